@@ -24,6 +24,7 @@ from paxos_impl.leases import Grants
 from paxos_impl.log import AnyRecord, Checkpoint, ChosenRecord, PromiseRecord, VoteRecord
 from paxos_impl.messages import (
     NO_BALLOT,
+    NO_BEAT,
     Accept,
     Accepted,
     AnyMessage,
@@ -135,9 +136,14 @@ class Acceptor(Grants):
             votes.append(vote)
             size += 32 + value_bytes(vote.value)
             if size >= self.config.page_bytes:
-                yield Promise(message.ballot, start, False, self.floor, tuple(votes), since)
+                yield Promise(message.ballot, start, False, self.floor_to_report(), tuple(votes), since)
                 votes, size, start = [], 0, vote.slot + 1
-        yield Promise(message.ballot, start, True, self.floor, tuple(votes), since)
+        yield Promise(message.ballot, start, True, self.floor_to_report(), tuple(votes), since)
+
+    def floor_to_report(self) -> int:
+        """Slots up to this are chosen, and a promise need not tell their values. For a new member these are all slots of its
+        old self: it has no votes there, and keeps their values only until it installs a snapshot."""
+        return max(self.floor, self.context.votes_from - 1)
 
     def holds_since(self, ballot: Ballot) -> bool:
         """What was told with the promise of ``ballot`` still holds if no vote was cast since. Such a vote would have that
@@ -235,6 +241,11 @@ class Acceptor(Grants):
         """The leader's ballot is lower than the promised one. It is told so, and no longer protected from elections."""
         return self.precedes(ballot, self.promised)
 
+    def may_confirm(self, message: Heartbeat) -> bool:
+        """A new member confirms no leader that is still in the slots of its old self, which may have promised a higher
+        ballot."""
+        return message.commit + 1 >= self.context.votes_from
+
     def on_heartbeat(self, source: int, message: Heartbeat) -> None:
         if self.context.forgot and not self.may_answer(message):
             return
@@ -244,7 +255,8 @@ class Acceptor(Grants):
         self.leader_heard_ns = self.context.now_ns
         self.grant_lease(message.ballot)
         applied, durable = self.local.progress()
-        self.send(source, HeartbeatReply(message.ballot, message.beat, applied, durable))
+        beat = message.beat if self.may_confirm(message) else NO_BEAT
+        self.send(source, HeartbeatReply(message.ballot, beat, applied, durable))
         if message.stable > self.stable:
             self.stable = message.stable
             self.on_stable()

@@ -141,6 +141,9 @@ class LocalRoles:
     def behind(self, source: int, floor: int) -> None:
         """Node ``source`` has cut its log up to slot ``floor``, which is above what is known here."""
 
+    def ask_for_news(self) -> None:
+        """This node is no member, as far as it knows, and hears no leader."""
+
     def news_ns(self) -> int:
         """When the learner of this process last got something that it was missing, or began to ask for it."""
         return 0

@@ -29,6 +29,8 @@ from paxos_impl.messages import (
 )
 from paxos_impl.sessions import APPLIED, Outcome, StateMachine
 
+FORGET_EVERY = 64
+"""After so many slots the sessions drop old results that are long."""
 _encode = msgspec.msgpack.Encoder().encode
 
 
@@ -63,13 +65,16 @@ class Applier(Agent):
         value = self.decided[slot]
         skipped = []
         outcomes = []
+        answers = self.answers_clients()
         for place, command in enumerate(value):
             outcome = self.machine.execute(slot, place, command)
             outcomes.append(outcome)
             if outcome.how != APPLIED:
                 skipped.append([place, outcome.how])
-            if self.answers_clients():
+            if answers:
                 self.answer(command, outcome)
+        if slot % FORGET_EVERY == 0:
+            self.machine.forget_long_results()
         self.applied = slot
         if outcomes:
             self.outcomes = zlib.crc32(_encode(outcomes), self.outcomes)

@@ -24,7 +24,7 @@ from collections.abc import Collection
 
 from paxos_impl.agent import Agent, Context
 from paxos_impl.log import RoundRecord
-from paxos_impl.messages import NO_BALLOT, Ballot, Heartbeat, HeartbeatReply, Nack, PreVote, PreVoteReply
+from paxos_impl.messages import NO_BALLOT, NO_BEAT, Ballot, Heartbeat, HeartbeatReply, Nack, PreVote, PreVoteReply
 
 FOLLOWING, POLLING, PREPARING, LEADING = "following", "polling", "preparing", "leading"
 MAX_BACKOFF = 4
@@ -129,6 +129,7 @@ class Election(Agent):
             self.await_leader()
             return
         if not self.may_try():
+            self.local.ask_for_news()
             self.await_leader()
             return
         self.ask_for_pre_votes()
@@ -238,7 +239,8 @@ class Election(Agent):
 
     def is_sign_of_life(self, source: int, message: HeartbeatReply) -> bool:
         """Check-quorum counts only acceptors that follow this very ballot. (Learners answer heartbeats too.)"""
-        return self.state == LEADING and message.ballot == self.ballot and source in self.voters()
+        follows = message.ballot == self.ballot and message.beat != NO_BEAT
+        return self.state == LEADING and follows and source in self.voters()
 
     def on_nack(self, source: int, message: Nack) -> None:
         self.note_round(message.promised)

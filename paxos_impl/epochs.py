@@ -35,7 +35,7 @@ def epoch_of(command: Command) -> int | None:
 
 def is_open(command: Command) -> bool:
     """Whether it is to be bound to an epoch that its client does not know yet."""
-    return any(operand is None for _, operand in _tests(command))
+    return command.f == "multi" and any(operand is None for _, operand in _tests(command))
 
 
 def bound_to(command: Command, epoch: int | None) -> Command:
@@ -76,5 +76,4 @@ class Epochs:
 
     def is_outdated(self, command: Command) -> bool:
         """Asked when the command is executed. Another leader may have begun since it was taken."""
-        epoch = epoch_of(command)
-        return epoch is not None and epoch != self.epoch()
+        return command.f == "multi" and any(epoch not in (None, self.epoch()) for _, epoch in _tests(command))

@@ -155,6 +155,9 @@ class Learner(Checksums):
             self.fetch_tries += 1
             self.fetch_pages()
             return
+        self.ask_next_peer()
+
+    def ask_next_peer(self) -> None:
         self.asked += 1
         self.ask_for_values(self.catch_up_peer())
 

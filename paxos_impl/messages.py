@@ -146,6 +146,10 @@ class Heartbeat(Message, frozen=True, tag=5):
     stable: int
 
 
+NO_BEAT = -1
+"""In the answer of a node that only tells how far it is. It cannot say that it has promised no higher ballot."""
+
+
 class HeartbeatReply(Message, frozen=True, tag=6):
     """``applied``: slots that the sender has applied; ``durable``: slots that its durable snapshot covers."""
 

@@ -22,6 +22,7 @@ from paxos_impl.learner import Learner
 from paxos_impl.log import AnyRecord, Checkpoint
 from paxos_impl.members import Members
 from paxos_impl.messages import (
+    NO_BEAT,
     Accept,
     Ballot,
     Command,
@@ -88,8 +89,8 @@ class Replica(Agent, LocalRoles):
 
     def on_heartbeat(self, source: int, message: Heartbeat) -> None:
         if self.context.forgot and self.config.by_decree and self.node not in self.members().latest:
-            # It may be added only when it has caught up, and the leader counts no answer of it for anything else.
-            self.send(source, HeartbeatReply(message.ballot, message.beat, *self.progress()))
+            # It may be added only when it has caught up. It may also be a member, and have forgotten that too.
+            self.send(source, HeartbeatReply(message.ballot, NO_BEAT, *self.progress()))
         self.acceptor.on_heartbeat(source, message)
         self.proposer.on_heartbeat(source, message)
         self.learner.on_heartbeat(source, message)
@@ -128,8 +129,18 @@ class Replica(Agent, LocalRoles):
 
     def knows_as_removed(self, candidate: int, learned: int) -> bool:
         """A node that was removed and has not heard of it must not disturb. Whoever has learned more knows the members better:
-        the candidate may also have been added, and this replica does not know it yet."""
-        return learned <= self.learner.learned and candidate not in self.members().latest
+        the candidate may also have been added, and this replica does not know it yet. One that knows of its removal tries only
+        to close its last slots, and perhaps nobody else can."""
+        members = self.members()
+        knows_it = members.in_force_from(learned) >= members.last_change
+        if knows_it and candidate in members.at(self.learner.learned + 1):
+            return False
+        return learned <= self.learner.learned and candidate not in members.latest
+
+    def ask_for_news(self) -> None:
+        """A decree may have made this node a member, and those who know it may be none any more. Then nobody else would try to
+        lead, and tell it."""
+        self.learner.ask_next_peer()
 
     # -- lost memory --------------------------------------------------------------------------------------------------
 

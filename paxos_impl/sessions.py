@@ -6,6 +6,7 @@ Rules (Ongaro's thesis, section 6.3, for a log of commands; The Part-Time Parlia
 * A session remembers its last command and the result. The same seq again is answered from there; a lower seq is not
   executed.
 * A read changes nothing, so its result is not kept: the same read again is read again, at its new place in the log.
+* Long results of other commands are kept for the sessions that were used last, up to ``KEPT_RESULTS_BYTES`` in all.
 * There are at most ``max_sessions``. The one unused for longest is removed, *decided by the log*, never by a clock. A
   command of a removed session is not executed, and its client is told so.
 * Sessions are part of the state: every snapshot has them.
@@ -19,8 +20,8 @@ from typing import Any
 
 import msgspec
 
-from paxos_impl.decrees import CHECKSUM, EPOCH, is_decree
-from paxos_impl.epochs import Epochs
+from paxos_impl.decrees import CHECKSUM, DECREES, EPOCH
+from paxos_impl.epochs import Epochs, epoch_of
 from paxos_impl.kv import LONGEST_TEXT_BYTES, KeyValueStore, length_of
 from paxos_impl.members import Members
 from paxos_impl.messages import EXPIRED, NEW_EPOCH, OK, Command
@@ -29,6 +30,10 @@ APPLIED, DUPLICATE, OUTDATED = "applied", "duplicate", "outdated"
 PLACES_IN_VALUE = 1 << 16
 FORGOTTEN = "forgotten"
 """Stands in a session for a result that is not kept. No command that changes something has a text for its result."""
+
+KEPT_RESULTS_BYTES = 4 << 20
+SHORT_RESULT_BYTES = 256
+"""A result up to this is kept as long as its session."""
 
 
 class Outcome(msgspec.Struct, array_like=True, gc=False):
@@ -78,7 +83,7 @@ class StateMachine(Epochs):
         """Run one chosen command, the ``place``-th of ``slot``'s value."""
         if command.f == "open":
             return self.open(slot, place, command)
-        if is_decree(command):
+        if command.f in DECREES:
             return Outcome(APPLIED if self.obey(slot, command) else DUPLICATE, OK, None)
         session = self.session_of(command)
         if session is None:
@@ -86,6 +91,8 @@ class StateMachine(Epochs):
         if self.is_duplicate(session, command):
             return self.answer_again(session, command)
         if self.is_outdated(command):
+            if (epoch_of(command) or 0) > self.epoch():
+                self.remember(session, command, FORGOTTEN)  # or a late copy would be executed if that epoch comes
             return self.refuse(command)
         result = self.store.execute(command)
         self.remember(session, command, result)
@@ -151,6 +158,16 @@ class StateMachine(Epochs):
         if command.f == "cas" and isinstance(result[1], list) and length_of(result[1]) > LONGEST_TEXT_BYTES:
             return FORGOTTEN
         return result
+
+    def forget_long_results(self) -> None:
+        """A MultiOp or a compare-and-set may have read much, and its client may never come again. Every replica calls this
+        after the same slots."""
+        room = KEPT_RESULTS_BYTES
+        for session in reversed(self.sessions.values()):
+            if type(session.result) is list and (size := len(_encode(session.result))) > SHORT_RESULT_BYTES:
+                room -= size
+                if room < 0:
+                    session.result = FORGOTTEN
 
     def session_to_evict(self) -> int:
         """The client whose session was unused for longest, in the order of the log."""

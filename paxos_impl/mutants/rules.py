@@ -9,6 +9,7 @@ RULE_METHODS: dict[str, tuple[str, ...]] = {
         "may_pre_vote", "grant_lease", "lease_end_ns",
         "is_leased_to_others", "must_wait_for_leases",
         "recover_leases", "is_caught_up", "is_deposed", "may_answer", "on_stable", "cut",
+        "floor_to_report", "may_confirm",
         "checkpoint", "recover_checkpoint", "recover_promise", "recover_vote", "is_stale",
     ),
     "proposer": (
@@ -36,13 +37,13 @@ RULE_METHODS: dict[str, tuple[str, ...]] = {
     ),
     "replica": (
         "knows_all_before", "knows_as_removed", "outcome_of", "progress", "chosen_in_log", "learned", "checkpoint",
-        "on_checkpoint_durable",
+        "on_checkpoint_durable", "ask_for_news",
     ),
     "tally": ("add", "counted_under", "forget"),
     "state_machine": (
         "open", "session_of", "without_session", "is_duplicate", "answer_again", "remember", "result_to_keep",
         "session_to_evict", "cached", "image", "restore", "checksum_of", "checksum_of_rest",
-        "begin_epoch", "is_outdated", "refuse",
+        "begin_epoch", "is_outdated", "refuse", "forget_long_results",
     ),
     "store": (
         "read", "write", "compare_and_set", "delete", "matches", "append", "snapshot", "restore", "multi", "guard_holds",

@@ -183,3 +183,55 @@ def test_an_operator_asks_the_next_one_if_nobody_answers_and_whom_it_is_told() -
     assert [(target, message.of) for target, message in operator.outbox[2:]] == [(2, -1), (2, 5)]
     operator.on_reply(2, MembersReply(7, 1, "ok", of=9), 15)
     assert (operator.deadline_ns, len(operator.wishes)) == (None, 0)
+
+
+def apart(some: tuple[int, ...], others: tuple[int, ...]) -> set[tuple[int, int]]:
+    return {link for one in some for other in others for link in ((one, other), (other, one))}
+
+
+@pytest.mark.parametrize("rejoins", [False, True])
+def test_who_has_forgotten_a_later_leader_confirms_no_read_of_an_earlier_one(
+    hand_cluster: Any, client: int, rejoins: bool
+) -> None:
+    """With an empty disk it knows the founders only, and takes itself for no member. As a new member it has no promise."""
+    cluster = hand_cluster(Cluster(nodes=3, spares=1), founded=True, by_decree=True, window=4, reads="index")
+    cluster.start()
+    cluster.elect(0)
+    assert ask(cluster, 0, client, add=3, remove=2).status == "ok"
+    session = cluster.open(0, client + 1)
+    stopped, cluster.nodes[0] = cluster.nodes[0], None
+    cluster.elect(1)
+    cluster.request(1, Command(client + 1, 1, session, "write", "k", "new"))
+    assert ask(cluster, 1, client + 2, add=2, remove=0).status == "ok"
+    cluster.lose_disk(3)
+    cluster.start(3)
+    if rejoins:
+        cluster.pass_time(4 * ELECTION_NS)
+    assert bool(cluster.node(3).context.forgot) != rejoins
+    cluster.nodes[0], cluster.cut = stopped, apart((0, 3), (1, 2))
+    cluster.replies.clear()
+    cluster.request(0, Command(client + 1, 2, session, "read", "k"))
+    cluster.quiet()
+    assert [reply for reply in cluster.replies if reply.status == "ok"] == []
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_the_only_member_is_replaced_though_its_successor_misses_the_decree(
+    hand_cluster: Any, client: int, restarts: bool
+) -> None:
+    """After a restart the old member knows the decree, but not that its own last slots are chosen."""
+    cluster = hand_cluster(Cluster(nodes=1, spares=1), founded=True, by_decree=True, window=4)
+    cluster.start()
+    cluster.elect(0)
+    cluster.pass_time(ELECTION_NS)
+    cluster.cut = apart((0,), (1,))
+    cluster.inject((client >> 32, 0, 0, ChangeMembers(client, 1, add=1, remove=0, of=0)))
+    cluster.quiet()
+    assert (members_of(cluster, 0), members_of(cluster, 1)) == ({1}, {0})
+    if restarts:
+        cluster.kill(0)
+        cluster.start(0)
+    cluster.cut = set()
+    cluster.pass_time(10 * ELECTION_NS)
+    assert cluster.agent(1).proposer.state == "leading"
+    assert cluster.violations == []

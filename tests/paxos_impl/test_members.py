@@ -8,7 +8,7 @@ from typing import Any
 from nemesis.plan import Cluster
 from paxos_impl.acceptor import Acceptor
 from paxos_impl.members import Members
-from paxos_impl.messages import AnyMessage, Command, Prepare
+from paxos_impl.messages import AnyMessage, Command, Prepare, Promise, SnapshotPage
 from paxos_impl.parts import CORRECT
 
 HEARTBEAT_NS, ELECTION_NS = 20_000_000, 100_000_000
@@ -55,6 +55,24 @@ def test_a_replica_that_lost_its_disk_votes_again_after_a_decree(hand_cluster: A
     assert cluster.node(1).context.forgot == "", "it remembers what it did as the new member"
     cluster.elect(1)
     assert cluster.violations == []
+
+
+def test_a_new_member_calls_no_slot_of_its_old_self_free(hand_cluster: Any, client: int) -> None:
+    """It has no votes there, and a snapshot from a peer takes the chosen values away before the log is cut."""
+    cluster = hand_cluster(founded=True, by_decree=True, window=4)
+    cluster.start()
+    cluster.elect(0)
+    cluster.open(0, client)
+    cluster.lose_disk(1)
+    cluster.start(1)
+    cluster.pass_time(3 * ELECTION_NS)
+    cluster.cut = {(0, 1)}
+    cluster.open(0, client + 1)
+    leader = cluster.agent(0).learner
+    cluster.inject((2, 1, 1, SnapshotPage(leader.applied, 0, 1, leader.snapshot_content())), sync=False)
+    cluster.inject((2, 1, 1, Prepare((5000, 2), 1)))
+    (promise,) = [packet.message for packet in cluster.under_way(kind=Promise)]
+    assert promise.floor >= cluster.node(1).context.votes_from - 1 > 0
 
 
 class VotesAgain(Acceptor):

@@ -126,3 +126,35 @@ def test_a_long_list_that_a_failed_compare_and_set_found_is_not_kept() -> None:
     assert state.execute(2, 0, cas).result[0] is False
     assert state.execute(3, 0, cas) == state.cached(cas) == Outcome(DUPLICATE, EXPIRED, None)
     assert len(state.image(3, 0)) < 130_000
+
+
+def in_epochs(session: int, *epochs: int) -> Command:
+    return Command(7, 1, session, "multi", "", [[["write", "k", "v"]], []], [["epoch", "", one] for one in epochs])
+
+
+def test_every_test_for_an_epoch_counts() -> None:
+    state = machine()
+    state.begin_epoch(5)
+    assert state.execute(9, 0, in_epochs(open_(state, 7, 6), 5, 3)).status == "new_epoch"
+
+
+def test_what_was_refused_is_not_executed_when_its_epoch_comes() -> None:
+    state = machine()
+    early = in_epochs(open_(state, 7, 1), 5)
+    assert state.execute(2, 0, early).status == "new_epoch"
+    state.begin_epoch(5)
+    state.execute(6, 0, early)
+    assert "k" not in state.store.data
+
+
+def test_idle_sessions_do_not_keep_what_their_transactions_read() -> None:
+    state = machine(most=1000)
+    state.store.data["k"] = "x" * 60_000
+    write = Command(1000, 1, open_(state, 1000, 1), "write", "other", "v")
+    reads = [Command(one, 1, open_(state, one, 2), "multi", "", [[["read", "k", None]], []], []) for one in range(200)]
+    for command in (write, *reads):
+        state.execute(3, 0, command)
+    state.forget_long_results()
+    assert len(state.image(3, 0)) < 4_400_000, "all of them would be 12 MB"
+    statuses = [state.execute(4, 0, command).status for command in (write, reads[0], reads[-1])]
+    assert statuses == [OK, EXPIRED, OK], "short results stay, and the newest long ones"
