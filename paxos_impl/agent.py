@@ -69,7 +69,7 @@ class Config(msgspec.Struct, frozen=True):
     def pages_at_once(self) -> int:
         """Pages that are sent without waiting for the next question. Small ones are meant for slow links, where heartbeats
         would wait behind them."""
-        return max(1, min(16, self.page_bytes // 4096))
+        return max(1, min(8, self.page_bytes // 4096))
 
     @property
     def quorum(self) -> int:

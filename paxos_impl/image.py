@@ -10,13 +10,35 @@ Source: Paxos Made Live, section 5.5 (snapshots are taken while the replica goes
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from io import BytesIO
 from itertools import islice
+from typing import Any
 
 from paxos_impl.sessions import StateMachine
 
 PIECE_BYTES = 262_144
 MOST_KEYS = 4096
-"""In one piece."""
+"""Encoded in one call."""
+
+
+class Pieces:
+    """The entries of a store, a few at a time. How many follows from the size of those before, and grows slowly: one may be a
+    long list."""
+
+    def __init__(self, entries: Mapping[str, Any]) -> None:
+        self.left = len(entries)
+        self._entries = iter(entries.items())
+        self._keys = 1
+
+    def take(self) -> list[tuple[str, Any]]:
+        taken = list(islice(self._entries, self._keys))
+        self.left -= len(taken)
+        return taken
+
+    def note(self, size_bytes: int) -> None:
+        """Those taken last were so long."""
+        self._keys = max(1, min(MOST_KEYS, 4 * self._keys, PIECE_BYTES // 4 * self._keys // size_bytes))
 
 
 class ImageInPieces:
@@ -27,22 +49,27 @@ class ImageInPieces:
         self._encode = machine.encode
         self.entries = dict(machine.store.data)
         """Of the store, after that slot. Copying a million keys takes 50 ms."""
-        self._entries = iter(self.entries.items())
+        self._pieces = Pieces(self.entries)
         self._sessions = machine.encode(machine.sessions)
-        self._keys = 64
-        """In the next piece."""
         self._members = machine.encode(machine.members.terms) if machine.members.terms else b""
         fields = b"\x95" if self._members else b"\x94"
-        self.content = bytearray(fields + machine.encode(slot) + machine.encode(outcomes))
-        self.content += b"\xdf" + len(self.entries).to_bytes(4, "big")
+        self._content = BytesIO()
+        self._content.write(fields + machine.encode(slot) + machine.encode(outcomes))
+        self._content.write(b"\xdf" + len(self.entries).to_bytes(4, "big"))
+
+    @property
+    def content(self) -> bytes:
+        """Not a copy, which would take as long as fifty pieces."""
+        return self._content.getvalue()
 
     def go_on(self) -> bool:
         """Encode one more piece; returns whether it was the last one."""
-        piece = dict(islice(self._entries, self._keys))
-        if not piece:
-            self.content += self._sessions + self._members
+        if not self._pieces.left:
+            self._content.write(self._sessions + self._members)
             return True
-        coded = memoryview(self._encode(piece))[1 if len(piece) < 16 else 3 :]
-        self.content += coded
-        self._keys = max(1, min(MOST_KEYS, PIECE_BYTES * len(piece) // len(coded)))
+        end = self._content.tell() + PIECE_BYTES
+        while self._pieces.left and self._content.tell() < end:
+            some = dict(self._pieces.take())
+            without_head = memoryview(self._encode(some))[1 if len(some) < 16 else 3 :]
+            self._pieces.note(self._content.write(without_head))
         return False

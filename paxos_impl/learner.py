@@ -22,6 +22,7 @@ from paxos_impl.agent import Context, ProtocolViolation
 from paxos_impl.checksums import Checksums
 from paxos_impl.log import AnyRecord, Checkpoint, ChosenRecord, VoteRecord
 from paxos_impl.messages import (
+    Applied,
     Ballot,
     CatchUp,
     FetchPage,
@@ -34,7 +35,7 @@ from paxos_impl.messages import (
     Value,
     Vote,
     client_name,
-    value_bytes,
+    page_of_values,
 )
 from paxos_impl.sessions import StateMachine
 from paxos_impl.snapshot_transfer import FETCH_TRIES, PAGES_ON_THE_WAY
@@ -68,6 +69,7 @@ class Learner(Checksums):
             StateChecksum: self.on_state_checksum,
         }
         self.on_timer("catch_up", self.on_catch_up_due)
+        self.on_timer("position", self.tell_position)
 
     # -- learning -----------------------------------------------------------------------------------------------------
 
@@ -82,6 +84,15 @@ class Learner(Checksums):
         self.note_commit(source, message.ballot, message.commit)
         if not self.config.collapsed:
             self.send(source, HeartbeatReply(message.ballot, message.beat, self.applied, self.durable_slot))
+            if "position" not in self.context.timers:
+                self.tell_position()
+
+    def tell_position(self) -> None:
+        """A classic learner with a large state spares the next leader all that it has applied (``learner_watch.py``)."""
+        if self.is_large():
+            for proposer in self.config.proposers:
+                self.send(proposer, Applied(self.applied))
+            self.set_timer("position", self.config.heartbeat_ns)
 
     def note_commit(self, source: int, ballot: Ballot, commit: int) -> None:
         """The leader of ``ballot`` says that all slots up to ``commit`` are chosen."""
@@ -195,13 +206,7 @@ class Learner(Checksums):
 
     def values_to_serve(self, slot: int) -> tuple[Value, ...]:
         """The chosen values from ``slot`` on, without a gap, as many as fit into a page."""
-        values: list[Value] = []
-        size = 0
-        while slot in self.decided and size < self.config.page_bytes:
-            values.append(self.decided[slot])
-            size += value_bytes(self.decided[slot])
-            slot += 1
-        return tuple(values)
+        return page_of_values(self.decided, slot, self.config.page_bytes)
 
     def on_learn(self, source: int, message: Learn) -> None:
         before = self.learned

@@ -27,20 +27,21 @@ import functools
 import struct
 import zlib
 from collections.abc import Callable, Iterator
+from itertools import accumulate
 
 import msgspec
 
 from paxos_impl.files import Files
-from paxos_impl.messages import NO_BALLOT, Ballot, Value
+from paxos_impl.messages import NO_BALLOT, Ballot, Value, wire_bytes
 
 MAGIC = b"PxL\x01"
 _HEAD = struct.Struct("<4sIIQQ")
 _START, _BODY = struct.Struct("<4sII"), struct.Struct("<QQ")
 """The two parts of a record's head. The checksum covers the second part and the content."""
 HEAD_BYTES = _HEAD.size
-LARGE_BYTES = 1 << 20
-"""Checkpoints with a longer state are written in pieces."""
-PIECE_BYTES = 524_288
+LARGE_BYTES = 1 << 18
+"""Longer checkpoints are written in pieces."""
+PIECE_BYTES = 1 << 18
 
 
 class Record(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -257,7 +258,7 @@ class Log:
         self._next_checkpoint = msgspec.structs.replace(checkpoint, offset=self.end)
         try:
             self.files.create(scratch)
-            if len(checkpoint.state) > LARGE_BYTES:
+            if is_large(checkpoint):
                 self._pieces = frame_in_pieces(self._next_checkpoint)
                 self.checkpoint_steps = ["sync_pieces"]
             else:
@@ -459,6 +460,12 @@ class Log:
         self.files.truncate(names[0], position)
         for name in names[1:]:
             self.files.remove(name)
+
+
+def is_large(checkpoint: Checkpoint) -> bool:
+    """By its state or by its values: that of a classic acceptor has nothing but votes."""
+    values = (wire_bytes(entry[-1]) for entry in (*checkpoint.votes, *checkpoint.chosen))
+    return any(size > LARGE_BYTES for size in accumulate(values, initial=len(checkpoint.state)))
 
 
 def frame_in_pieces(checkpoint: Checkpoint) -> Iterator[bytes]:

@@ -12,6 +12,7 @@ pages.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 import msgspec
@@ -282,6 +283,12 @@ class Learn(Message, frozen=True, tag=15):
     commit: int
 
 
+class Applied(Message, frozen=True, tag=25):
+    """From a classic learner with a large state to all proposers, again and again: it has applied every slot up to this."""
+
+    slot: int
+
+
 class FetchPage(Message, frozen=True, tag=16):
     """Send page ``page`` of your snapshot that covers ``slot``."""
 
@@ -328,6 +335,7 @@ AnyMessage = (
     | Truncated
     | CatchUp
     | Learn
+    | Applied
     | FetchPage
     | SnapshotPage
     | Join
@@ -349,9 +357,30 @@ class Envelope(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 def value_bytes(value: Value) -> int:
     """About how many bytes a value takes on the wire, at least. Only used for limits."""
-    return sum(
-        48 + _text_bytes(command.key) + _text_bytes(command.value) + _text_bytes(command.expected) for command in value
-    )
+    return sum(map(command_bytes, value))
+
+
+def command_bytes(command: Command) -> int:
+    key, value = command.key, command.value
+    if command.expected is None and type(value) is type(key) is str and value.isascii() and key.isascii():
+        return 48 + len(key) + len(value)
+    return 48 + _text_bytes(key) + _text_bytes(value) + _text_bytes(command.expected)
+
+
+def wire_bytes(value: Value) -> int:
+    """How many bytes a value takes on the wire, exactly."""
+    return len(msgspec.msgpack.encode(value))
+
+
+def page_of_values(values: Mapping[int, Value], slot: int, page_bytes: int) -> tuple[Value, ...]:
+    """The values from ``slot`` on, without a gap, as many as fit into a page."""
+    page: list[Value] = []
+    size = 0
+    while slot in values and size < page_bytes:
+        page.append(values[slot])
+        size += value_bytes(values[slot])
+        slot += 1
+    return tuple(page)
 
 
 def _text_bytes(text: Any) -> int:

@@ -8,7 +8,8 @@ Rules (Paxos Made Simple, sections 2.2 to 3; The Part-Time Parliament, section 3
 * **Gaps** below the highest reported slot are closed with no-ops before anything new is proposed behind them.
 * A new command (``requests.py``) takes the next slot above everything known, but none further than ``window`` from the first
   open one.
-* **Retransmission** repeats the same value in the same slot and ballot.
+* What is in flight is bounded **by bytes** too, also of slots that were taken over: heartbeats wait behind it.
+* **Retransmission** repeats the same value in the same slot and ballot; of long values only the first few.
 * A slot is chosen when a quorum of acceptors, counted by sender, accepted it in this ballot.
 * A leader that waits too long for values that an acceptor of its quorum has deleted from its log steps down, so that a
   new phase 1 asks the nodes that are there now.
@@ -26,57 +27,49 @@ import msgspec
 from paxos_impl.acceptor import promise_pages_at_once
 from paxos_impl.agent import Context
 from paxos_impl.election import LEADING, PREPARING
+from paxos_impl.learner_watch import GONE_TIMEOUTS, PATIENCE_TIMEOUTS, LearnerWatch
 from paxos_impl.log import EMPTY_CHECKPOINT, AnyRecord, Checkpoint, RoundRecord
 from paxos_impl.members import Membership
 from paxos_impl.messages import (
     NO_OP,
     Accept,
     Accepted,
-    CatchUp,
     Command,
     Heartbeat,
-    HeartbeatReply,
-    Learn,
     PastVote,
     Prepare,
     Promise,
     Truncated,
     Value,
-    value_bytes,
+    wire_bytes,
 )
-from paxos_impl.own_decrees import OwnDecrees
 from paxos_impl.promises import BEHIND_ALL, Answers, PromiseBook, ToldBefore, told_up_to
 
 RECOVERY_WINDOW = 64
 """Most slots in flight that were taken over from earlier leaders. All were open before, so a small window would only
 slow the failover down."""
+FLIGHT_BYTES = 1 << 18
+"""No further slot is begun while the values in flight are so long."""
+REPEATED_BYTES = 1 << 16
+"""Of values that are repeated in one retransmission interval, about."""
 
-
-PATIENCE_TIMEOUTS = 2
-"""How long a leader waits for values that others have cut, in election timeouts without any progress. Time enough to
-ask every peer."""
-
-
-GONE_TIMEOUTS = 10
-"""A learner that was not heard for so many election timeouts counts as gone."""
-
-
-__all__ = ["BEHIND_ALL", "PromiseBook", "Proposal", "Proposer"]
+__all__ = ["BEHIND_ALL", "GONE_TIMEOUTS", "PATIENCE_TIMEOUTS", "PromiseBook", "Proposal", "Proposer"]
 
 
 class Proposal:
     """A slot in flight: its value, who accepted it, and when it was sent last. ``members``: of the slot, if they may change."""
 
-    __slots__ = ("accepted_by", "members", "sent_ns", "value")
+    __slots__ = ("accepted_by", "members", "sent_ns", "size_bytes", "value")
 
     def __init__(self, value: Value, sent_ns: int, members: Membership | None = None) -> None:
         self.value = value
+        self.size_bytes = wire_bytes(value)
         self.sent_ns = sent_ns
         self.members = members
         self.accepted_by: set[int] = set()
 
 
-class Proposer(OwnDecrees):
+class Proposer(LearnerWatch):
     role = "proposer"
 
     def __init__(self, context: Context, make_book: Callable[[], PromiseBook] = PromiseBook) -> None:
@@ -85,16 +78,10 @@ class Proposer(OwnDecrees):
         self.rounds_logged = 0
         """Rounds in the log since its last checkpoint."""
         self.chosen_above: set[int] = set()
-        self.stable = 0
-        self.learner_durable: dict[int, int] = {}
-        self.learner_heard_ns: dict[int, int] = {}
-        """Learner -> when it was heard last, or when this leadership began. Classic deployment only."""
         self.next_slot = 1
         self.proposals: dict[int, Proposal] = {}
         self.inherited: deque[tuple[int, Value]] = deque()
         """Slots that phase 1 found open, with the value that each must get."""
-        self.decided: dict[int, Value] = {}
-        """Classic deployment: chosen values that are not in durable snapshots yet, for learners that miss them."""
         self.handlers.update(
             {
                 Promise: self.on_promise,
@@ -102,8 +89,6 @@ class Proposer(OwnDecrees):
                 Truncated: self.on_truncated,
             }
         )
-        if not self.config.collapsed:
-            self.handlers[CatchUp] = self.on_catch_up
         self.on_timer("retransmit", self.on_retransmit_due)
 
     # -- phase 1 ------------------------------------------------------------------------------------------------------
@@ -124,9 +109,9 @@ class Proposer(OwnDecrees):
         self.await_leader()
 
     def known_prefix(self) -> int:
-        """Slots up to this need no phase 1: they are chosen and learned (collapsed), or in durable snapshots (classic)."""
+        """Slots up to this need no phase 1: they are chosen and learned here (collapsed), or learners have them (classic)."""
         learned = self.local.learned()
-        return self.stable if learned is None else learned
+        return max(self.stable, self.applied_by_a_learner()) if learned is None else learned
 
     def first_slot_to_prepare(self) -> int:
         """Phase 1 covers every slot not known to be chosen, gaps included (Paxos Made Simple, section 3)."""
@@ -257,8 +242,10 @@ class Proposer(OwnDecrees):
     def on_heartbeat_due(self) -> None:
         if self.state == LEADING and self.waits_in_vain():
             self.step_down("values that another node has cut do not come")
-            return
-        super().on_heartbeat_due()
+        elif self.state == LEADING and not self.config.collapsed and self.left_out_too_much():
+            self.step_down("no learner has the slots that phase 1 left out")
+        else:
+            super().on_heartbeat_due()
 
     def waits_in_vain(self) -> bool:
         """Phase 1 left out the slots that an acceptor had cut, and now that acceptor is gone, so nothing after them can
@@ -316,17 +303,24 @@ class Proposer(OwnDecrees):
     def pump(self) -> None:
         """Open slots as far as the window allows: first those taken over, then batches of waiting commands."""
         window = self.config.window
-        while self.inherited and len(self.proposals) < max(window, RECOVERY_WINDOW):
+        while self.inherited and len(self.proposals) < max(window, RECOVERY_WINDOW) and self.has_room():
             if self.config.by_decree and not self.knows_members_of(self.inherited[0][0]):
                 break
             slot, value = self.inherited.popleft()
             self.propose(slot, value)
         while self.queue and not self.inherited and len(self.proposals) < window and self.may_begin(self.next_slot):
+            if not self.has_room():
+                break
             slot = self.next_slot
             self.next_slot += 1
             self.propose(slot, self.next_batch())
         if self.config.by_decree and not self.inherited:
             self.fill_up()
+
+    def has_room(self) -> bool:
+        """Few bytes are in flight. With more the acceptors would be busy for so long that the leader takes them for dead."""
+        proposals = self.proposals
+        return not proposals or sum([proposal.size_bytes for proposal in proposals.values()]) < FLIGHT_BYTES
 
     def fill_up(self) -> None:
         """No-ops up to the first slot of the new members, or these would wait until clients ask for enough."""
@@ -443,10 +437,12 @@ class Proposer(OwnDecrees):
         return answers is None or self.context.now_ns - answers.came_ns >= self.config.retransmit_ns
 
     def retransmit(self) -> None:
-        """Repeat what is undecided, with the same value, slot and ballot, to the acceptors that did not answer."""
-        before_ns = self.context.now_ns - self.config.retransmit_ns
+        """Repeat what is undecided, with the same value, slot and ballot, to the acceptors that did not answer. Long values
+        are more often slow than lost, and copies of all would make them slower still."""
+        before_ns, room = self.context.now_ns - self.config.retransmit_ns, REPEATED_BYTES
         for slot, proposal in self.proposals.items():
-            if proposal.sent_ns <= before_ns:
+            if proposal.sent_ns <= before_ns and room > 0:
+                room -= proposal.size_bytes
                 proposal.sent_ns = self.context.now_ns
                 message = Accept(self.ballot, slot, self.value_to_retransmit(slot, proposal), self.commit)
                 for acceptor in proposal.members or self.config.acceptors:
@@ -457,7 +453,6 @@ class Proposer(OwnDecrees):
         super().on_clock_set_back(by_ns)
         for answers in self.answers.values():
             answers.came_ns -= by_ns
-        self.learner_heard_ns = {one: heard_ns - by_ns for one, heard_ns in self.learner_heard_ns.items()}
         for proposal in self.proposals.values():
             proposal.sent_ns -= by_ns
 
@@ -481,59 +476,10 @@ class Proposer(OwnDecrees):
         """Learners may take slots up to this as chosen. So they notice when they miss even the last value."""
         return self.commit
 
-    def on_heartbeat_reply(self, source: int, message: HeartbeatReply) -> None:
-        super().on_heartbeat_reply(source, message)
-        self.learner_heard_ns[source] = self.context.now_ns
-        if source in self.config.learners and message.durable > self.learner_durable.get(source, 0):
-            self.learner_durable[source] = message.durable
-            self.count_stable(self.stable_slot())
-
-    def count_stable(self, stable: int) -> None:
-        """Durable snapshots cover the slots up to ``stable``. Their values are no longer kept for learners."""
-        self.stable = max(self.stable, stable)
-        if self.state == LEADING and self.stable > self.commit and self.local.learned() is None:
-            self.pass_over(self.stable)
-        for slot in [slot for slot in self.decided if slot <= self.stable]:
-            del self.decided[slot]
-
-    def stable_slot(self) -> int:
-        """The slot up to which a majority of the learners has durable snapshots."""
-        durable = sorted((self.learner_durable.get(learner, 0) for learner in self.config.learners), reverse=True)
-        return durable[len(self.config.learners) // 2]
-
-    def stable_without_the_gone(self) -> int:
-        """A learner that has not answered for long does not hold up the cut, or the log would grow as long as it is away.
-        When it comes back it fetches a snapshot of another one. So the learners that are there count, and half of them are
-        not enough."""
-        since_ns = self.context.now_ns - GONE_TIMEOUTS * self.config.election_timeout_ns
-        there = [one for one in self.config.learners if self.learner_heard_ns.get(one, since_ns) > since_ns]
-        durable = sorted((self.learner_durable.get(one, 0) for one in there), reverse=True)
-        return durable[len(there) // 2] if there else 0
-
     def on_heartbeat(self, source: int, message: Heartbeat) -> None:
         super().on_heartbeat(source, message)
         self.told_before = {}
         self.note_stable(message.stable)
-
-    def note_stable(self, stable: int) -> None:
-        """Another leader has counted durable snapshots. What they cover stays covered."""
-        self.stable = max(self.stable, stable)
-
-    # -- catch-up (classic) -------------------------------------------------------------------------------------------
-
-    def on_catch_up(self, source: int, message: CatchUp) -> None:
-        """A learner misses values. The leader sends those that were chosen while it led."""
-        if self.state != LEADING:
-            return
-        values: list[Value] = []
-        size = 0
-        slot = message.slot
-        while slot in self.decided and size < self.config.page_bytes:
-            values.append(self.decided[slot])
-            size += value_bytes(self.decided[slot])
-            slot += 1
-        if values:
-            self.send(source, Learn(message.slot, tuple(values), self.commit))
 
     # -- giving up ----------------------------------------------------------------------------------------------------
 

@@ -25,8 +25,8 @@ from paxos_impl.messages import (
     Request,
     Value,
     client_address,
+    command_bytes,
     is_client,
-    value_bytes,
 )
 from paxos_impl.promises import PromiseBook
 from paxos_impl.quorums import Quorums
@@ -105,7 +105,7 @@ class Requests(Quorums):
         while self.queue and len(batch) < self.config.batch_commands and size < self.config.batch_bytes:
             command = self.queue.popleft()
             batch.append(command)
-            size += value_bytes((command,))
+            size += command_bytes(command)
         return tuple(batch)
 
     def release(self, value: Value) -> None:

@@ -10,7 +10,7 @@ Source: Paxos Made Live, section 5.5.
 from __future__ import annotations
 
 from collections.abc import Callable
-from itertools import islice
+from itertools import filterfalse, islice
 
 from paxos_impl.agent import Context
 from paxos_impl.messages import CatchUp, FetchPage, SnapshotPage
@@ -114,7 +114,7 @@ class SnapshotTransfer(Snapshots):
     def pages_to_fetch(self, pages: int) -> list[int]:
         """The first few pages that are missing. One at a time would take long, all at once would hold up all other
         messages."""
-        return list(islice((page for page in range(pages) if page not in self.pages), PAGES_ON_THE_WAY))
+        return list(islice(filterfalse(self.pages.__contains__, range(pages)), PAGES_ON_THE_WAY))
 
     def assemble(self, pages: int) -> bytes:
         """The pages in order of their numbers."""

@@ -128,7 +128,7 @@ class Snapshots(Applier):
             self.image = None  # a newer one came from a peer
         elif image.go_on():
             self.image = None
-            self.on_snapshot_taken(image.slot, bytes(image.content), None)
+            self.on_snapshot_taken(image.slot, image.content, None)
         else:
             self.set_timer("snapshot", PIECES_PAUSE_NS)
 

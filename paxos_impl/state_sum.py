@@ -11,10 +11,9 @@ Source: Paxos Made Live, section 6.2 (checksums of the replicas' databases).
 from __future__ import annotations
 
 from collections.abc import Mapping
-from itertools import islice
 from typing import Any
 
-from paxos_impl.image import MOST_KEYS, PIECE_BYTES
+from paxos_impl.image import PIECE_BYTES, Pieces
 from paxos_impl.sessions import StateMachine
 
 
@@ -28,19 +27,17 @@ class StateSum:
         self.slot = slot
         self.total = machine.checksum_of_rest(outcomes)
         self._machine = machine
-        self._entries = iter((dict(machine.store.data) if entries is None else entries).items())
+        self._pieces = Pieces(dict(machine.store.data) if entries is None else entries)
         self.piece_bytes = 0
-        """Of the last piece. One long list is a piece of its own."""
-        self._keys = 64
-        """In the next piece."""
+        """Of the last piece. A long list makes it longer than usual."""
 
     def go_on(self) -> bool:
         """Add one more piece; returns whether it was the last one."""
-        before = self._machine.coded_bytes
-        piece = list(islice(self._entries, self._keys))
-        self.total += self._machine.checksum_of(piece)
-        if len(piece) < self._keys:
-            return True
-        self.piece_bytes = self._machine.coded_bytes - before
-        self._keys = max(1, min(MOST_KEYS, PIECE_BYTES * len(piece) // max(1, self.piece_bytes)))
-        return False
+        self.piece_bytes = 0
+        while self._pieces.left and self.piece_bytes < PIECE_BYTES:
+            before = self._machine.coded_bytes
+            self.total += self._machine.checksum_of(self._pieces.take())
+            size_bytes = max(1, self._machine.coded_bytes - before)
+            self._pieces.note(size_bytes)
+            self.piece_bytes += size_bytes
+        return not self._pieces.left

@@ -25,7 +25,7 @@ RULE_METHODS: dict[str, tuple[str, ...]] = {
         "stable_slot", "stable_without_the_gone", "note_stable", "on_catch_up", "waits_in_vain", "on_stepped_down",
         "skips_log", "read_index", "note_beat", "note_vote", "has_led_since", "is_quorum_of", "is_applied", "answer_reads",
         "note_lease", "lease_ns", "holds_lease", "give_up_leases",
-        "is_checksum_due", "may_lead", "begin_epoch",
+        "is_checksum_due", "may_lead", "begin_epoch", "has_room", "applied_by_a_learner", "left_out_too_much",
     ),
     "promise_book": ("add", "complete", "told"),
     "learner": (

@@ -41,7 +41,7 @@ MAX_FRAME_BYTES = 131_072
 MAX_PACKET_BYTES = MAX_FRAME_BYTES + 4096
 """What is longer goes in pieces, also where the socket would take more: every receiver keeps a buffer for two of them."""
 LONGEST_BYTES = 128 << 20
-"""No longer frame can be sent. The longest that our Paxos has is the answer to a read of a full list of the longest values."""
+"""No longer frame can be sent. A full list of the longest values fits; the answer to a MultiOp that reads more is lost."""
 WAITING_BYTES_MAX = 64 << 20
 """Of frames that wait in a process until the network has room."""
 PIECE = struct.Struct("<IHH")
@@ -351,7 +351,7 @@ class Mailbox:
                     pass
                 except (BrokenPipeError, ConnectionResetError):
                     raise EOFError("the network is gone") from None
-            if self._waiting and self._waiting_bytes + len(frame) > WAITING_BYTES_MAX:
+            if len(frame) > LONGEST_BYTES or (self._waiting and self._waiting_bytes + len(frame) > WAITING_BYTES_MAX):
                 self.dropped += 1
                 continue
             packets = self.queue.packets(frame)

@@ -183,7 +183,7 @@ def test_large_pages_come_several_at_once_and_only_the_last_asks_for_more(hand_c
         questions += 1
         cluster.deliver(kind=CatchUp)
         cluster.deliver(kind=Learn)
-    assert questions == 2
+    assert questions == 3, "eight pages of two values each time"
 
 
 def test_a_checkpoint_has_each_value_once_and_tells_what_is_chosen(hand_cluster: Any, client: int) -> None:

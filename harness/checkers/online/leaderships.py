@@ -3,7 +3,8 @@
 Rules
 -----
 * phase-1/uncovered: phase 1 covers every slot that the agent does not know as chosen (Paxos Made Simple 3). A replica
-  knows what its learner has; a classic proposer knows what is stable (``heartbeats.py``).
+  knows what its learner has; a classic proposer knows what is stable (``heartbeats.py``), and what a learner has told it
+  that it has applied.
 * proposal/gap: a leader begins a new slot only if it has proposed in every slot below, from the first of its phase 1
   on, or that slot is chosen. A gap would block the log for ever (PMS 3).
 
@@ -72,11 +73,22 @@ class Leaderships:
         self.prepared: dict[int, int] = {}
         """Agent -> first slot of its latest phase 1."""
         self.leads: dict[int, _Leadership] = {}
+        self.applied: dict[int, int] = {}
+        """Classic proposer -> the last slot of which it has rightly heard that a learner applied it."""
         self.handlers: dict[str, Handler] = {
+            "heard_applied": self.on_heard_applied,
             "prepare": self.on_prepare,
             "leader": self.on_leader,
             "propose": self.on_propose,
         }
+
+    def on_heard_applied(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        known = self.applied.get(agent, 0)
+        while known < slot and self._is_chosen(known + 1):
+            known += 1
+        self.applied[agent] = known
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.prepared[agent] = slot
@@ -96,7 +108,7 @@ class Leaderships:
     def _known(self, agent: int, inc: int) -> int | None:
         """Its phase 1 may leave out slots up to this; None: not known."""
         if agent not in self.snapshots.learners:
-            return self.snapshots.stable() if self.snapshots.heard else None
+            return max(self.snapshots.stable(), self.applied.get(agent, 0)) if self.snapshots.heard else None
         return self.decisions.learned_by(agent, inc)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:

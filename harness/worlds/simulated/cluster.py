@@ -333,7 +333,12 @@ class SimulatedCluster:
     def _end_work(self, process: SimulatedProcess, incarnation: int, at_ns: int) -> None:
         processor = process.processor
         assert processor is not None
-        if process.incarnation != incarnation or not process.blocked or processor.free_ns != at_ns:
+        if (
+            process.incarnation != incarnation
+            or not process.blocked
+            or processor.free_ns != at_ns
+            or processor.sync_waits
+        ):
             return
         if process.paused:
             process.defer(lambda: self._work_on(process, processor, incarnation))
@@ -396,9 +401,12 @@ class SimulatedCluster:
         if process.paused:
             process.defer(lambda: self._end_sync(process, incarnation, None))
             return
-        if process.processor is not None and process.processor.free_ns > self.loop.now_ns:
-            self.loop.at(process.processor.free_ns, self._end_sync, process, incarnation)
-            return
+        processor = process.processor
+        if processor is not None:
+            processor.sync_waits = processor.free_ns > self.loop.now_ns
+            if processor.sync_waits:
+                self.loop.at(processor.free_ns, self._end_sync, process, incarnation)
+                return
         self._step(process, self._sync_done, process)
 
     def _sync_done(self, process: SimulatedProcess, now_ns: int) -> None:
@@ -438,14 +446,17 @@ class SimulatedCluster:
         batch, process.inbox = process.inbox, []
         if overslept or batch:
             self._send(process, node.take_outbox())
-        if overslept:
-            self.steps += 1
+        self.steps += overslept + len(batch)
+        # An agent whose work takes time hears the others before its timers call them silent, as a real process does.
+        hears_first = process.processor is not None
+        if overslept and not hears_first:
             self._fire_timers(node, now_ns)
         if batch:
-            self.steps += len(batch)
             for sender, message in batch:
                 self.seen_messages.arrived(process, sender, message)
             node.handle(batch, now_ns)
+        if overslept and hears_first:
+            self._fire_timers(node, now_ns)
 
     def _deliver_sized(self, target: int, sized: tuple[Sender, int], message: AnyMessage) -> None:
         sender, size = sized

@@ -35,6 +35,8 @@ class Processor:
         self.costs = costs
         self.process = process
         self.free_ns = 0
+        self.sync_waits = False
+        """A sync has ended meanwhile. It comes before further work, or a busy agent would never hear of it."""
         self._owed_ns = 0.0
         """Price of what was done since the core's time was last reckoned."""
         self._node: Node | None = None
@@ -82,7 +84,7 @@ class Processor:
 
     def _begin(self, node: Node, now_ns: int) -> None:
         """The agent has just started: it has read its files."""
-        self._node, self.free_ns = node, now_ns
+        self._node, self.free_ns, self.sync_waits = node, now_ns, False
         agent = node.agent
         learner = agent.learner if isinstance(agent, Replica) else agent
         self._machine = learner.machine if isinstance(learner, Learner) else None

@@ -24,6 +24,7 @@ from paxos_impl.messages import (
     Accept,
     Accepted,
     AnyMessage,
+    Applied,
     CatchUp,
     Heartbeat,
     HeartbeatReply,
@@ -124,6 +125,7 @@ class SeenMessages:
                 Vote: self._hear_vote,
                 CatchUp: self._hear_catch_up,
                 Truncated: self._hear_cut,
+                Applied: self._hear_applied,
             }
 
     def _tell(
@@ -259,6 +261,9 @@ class SeenMessages:
     def _hear_catch_up(self, process: SimulatedProcess, sender: Sender, message: CatchUp) -> None:
         if self._is_of_this_life(sender):
             self._tell("heard_catch_up", process, slot=message.slot, extra=(sender[0], self._means_it_now(process)))
+
+    def _hear_applied(self, process: SimulatedProcess, sender: Sender, message: Applied) -> None:
+        self._tell("heard_applied", process, slot=message.slot)
 
     def _hear_cut(self, process: SimulatedProcess, sender: Sender, message: Truncated) -> None:
         if self._is_of_this_life(sender):

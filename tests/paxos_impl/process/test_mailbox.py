@@ -267,6 +267,15 @@ def test_a_full_network_loses_frames_and_counts_them(
     assert mailbox.dropped
 
 
+def test_an_answer_that_is_too_long_ends_nobody(
+    pair: tuple[SeqQueue, SeqQueue], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(mailboxes, "LONGEST_BYTES", 1 << 20)
+    mailbox, beat = Mailbox(pair[0], 0, 1), Heartbeat((1, 0), 1, 0, 0)
+    mailbox.send_all([(1, Accept((1, 0), 1, _value(2 << 20), 0)), (1, beat)])
+    assert (mailbox.dropped, decode_frame(pair[1].get_nowait())[2]) == (1, [beat])
+
+
 def test_all_that_is_at_hand_is_received_at_once_up_to_the_limit(pair: tuple[SeqQueue, SeqQueue]) -> None:
     near, far = pair
     mailbox = Mailbox(far, 1, 1)

@@ -1,0 +1,123 @@
+"""Learner watch: what a proposer knows of the learners and keeps for them. It matters in the classic deployment, where they
+have processes of their own and log nothing but snapshots.
+
+Rules (Paxos Made Simple, sections 2.3 and 3; Paxos Made Live, section 5.5)
+* Slots are **stable** when a majority of the learners that are there has them in durable snapshots. The leader keeps all later
+  values for learners that miss them.
+* Snapshots of a large state are rare, and a new leader would fetch and propose again all that was chosen since. So its phase 1
+  **leaves out what a learner has applied**, if that learner has just said so.
+* That learner may restart, or be gone. If **nobody has those slots** any more, the leader steps down, and the next phase 1
+  fetches them from the acceptors.
+"""
+
+from __future__ import annotations
+
+from paxos_impl.agent import Context
+from paxos_impl.election import LEADING
+from paxos_impl.messages import Applied, CatchUp, HeartbeatReply, Learn, Value, page_of_values
+from paxos_impl.own_decrees import OwnDecrees
+from paxos_impl.promises import PromiseBook
+
+PATIENCE_TIMEOUTS = 2
+"""How long a leader waits for values that others have cut, in election timeouts without any progress. Time enough to
+ask every peer."""
+GONE_TIMEOUTS = 10
+"""A learner that was not heard for so many election timeouts counts as gone."""
+
+
+class LearnerWatch(OwnDecrees):
+    def __init__(self, context: Context, promises: PromiseBook) -> None:
+        super().__init__(context, promises)
+        self.stable = 0
+        self.learner_durable: dict[int, int] = {}
+        self.learner_heard_ns: dict[int, int] = {}
+        """Learner -> when it was heard last, or when this leadership began. Classic deployment only."""
+        self.learner_applied: dict[int, tuple[int, int]] = {}
+        """Learner with a large state -> the slot that it has applied, and when it said so."""
+        self.covered_ns = 0
+        """When a learner last had all slots that phase 1 left out."""
+        self.decided: dict[int, Value] = {}
+        """Classic deployment: chosen values that are not in durable snapshots yet, for learners that miss them."""
+        if not self.config.collapsed:
+            self.handlers[CatchUp] = self.on_catch_up
+            self.handlers[Applied] = self.on_applied
+
+    def on_leading(self) -> None:
+        super().on_leading()
+        self.covered_ns = self.context.now_ns
+
+    def on_clock_set_back(self, by_ns: int) -> None:
+        super().on_clock_set_back(by_ns)
+        self.covered_ns -= by_ns
+        self.learner_heard_ns = {one: heard_ns - by_ns for one, heard_ns in self.learner_heard_ns.items()}
+        self.learner_applied = {one: (slot, at_ns - by_ns) for one, (slot, at_ns) in self.learner_applied.items()}
+
+    # -- stable slots -------------------------------------------------------------------------------------------------
+
+    def on_heartbeat_reply(self, source: int, message: HeartbeatReply) -> None:
+        super().on_heartbeat_reply(source, message)
+        self.learner_heard_ns[source] = self.context.now_ns
+        if message.applied >= self.first_slot - 1:
+            self.covered_ns = self.context.now_ns
+        if source in self.config.learners and message.durable > self.learner_durable.get(source, 0):
+            self.learner_durable[source] = message.durable
+            self.count_stable(self.stable_slot())
+
+    def count_stable(self, stable: int) -> None:
+        """Durable snapshots cover the slots up to ``stable``. Their values are no longer kept for learners."""
+        self.stable = max(self.stable, stable)
+        if self.state == LEADING and self.stable > self.commit and self.local.learned() is None:
+            self.pass_over(self.stable)
+        for slot in [slot for slot in self.decided if slot <= self.stable]:
+            del self.decided[slot]
+
+    def stable_slot(self) -> int:
+        """The slot up to which a majority of the learners has durable snapshots."""
+        durable = sorted((self.learner_durable.get(learner, 0) for learner in self.config.learners), reverse=True)
+        return durable[len(self.config.learners) // 2]
+
+    def stable_without_the_gone(self) -> int:
+        """A learner that has not answered for long does not hold up the cut, or the log would grow as long as it is away.
+        When it comes back it fetches a snapshot of another one. So the learners that are there count, and half of them are
+        not enough."""
+        since_ns = self.context.now_ns - GONE_TIMEOUTS * self.config.election_timeout_ns
+        there = [one for one in self.config.learners if self.learner_heard_ns.get(one, since_ns) > since_ns]
+        durable = sorted((self.learner_durable.get(one, 0) for one in there), reverse=True)
+        return durable[len(there) // 2] if there else 0
+
+    def note_stable(self, stable: int) -> None:
+        """Another leader has counted durable snapshots. What they cover stays covered."""
+        self.stable = max(self.stable, stable)
+
+    def pass_over(self, floor: int) -> None:
+        raise AssertionError("the proposer says how")
+
+    # -- applied slots ------------------------------------------------------------------------------------------------
+
+    def on_applied(self, source: int, message: Applied) -> None:
+        self.learner_applied[source] = (message.slot, self.context.now_ns)
+
+    def applied_by_a_learner(self) -> int:
+        """The last slot that a learner has which was heard within an election timeout. The others can get it from there."""
+        since_ns = self.context.now_ns - self.config.election_timeout_ns
+        return max((slot for slot, at_ns in self.learner_applied.values() if at_ns >= since_ns), default=0)
+
+    def left_out_too_much(self) -> bool:
+        """Phase 1 left out slots that are not stable, and no learner that has them answers any more."""
+        silent_ns = self.context.now_ns - self.covered_ns
+        return self.first_slot - 1 > self.stable and silent_ns >= PATIENCE_TIMEOUTS * self.config.election_timeout_ns
+
+    # -- catch-up -----------------------------------------------------------------------------------------------------
+
+    def on_catch_up(self, source: int, message: CatchUp) -> None:
+        """A learner misses values. The leader sends those that were chosen while it led, in as many pages as a learner
+        would."""
+        if self.state != LEADING:
+            return
+        slot = message.slot
+        for _ in range(self.config.pages_at_once):
+            values = page_of_values(self.decided, slot, self.config.page_bytes)
+            if not values:
+                break
+            self.send(source, Learn(slot, values, self.commit))
+            slot += len(values)
