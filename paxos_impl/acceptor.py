@@ -67,7 +67,7 @@ class Acceptor(Grants):
         self.floor = 0
         """Slots up to this are chosen, and their values are deleted here."""
         self.stable = 0
-        self.leader_heard_ns = NEVER_NS
+        self.leader_heard_ns = self.promised_ns = NEVER_NS
         self.vote_listeners = () if self.config.collapsed else self.config.learners
         self.handlers = {
             Prepare: self.on_prepare,
@@ -87,6 +87,7 @@ class Acceptor(Grants):
         if self.precedes(self.promised, message.ballot):
             if self.must_wait_for_leases(message.ballot):
                 return  # the candidate asks again
+            self.promised_ns = self.context.now_ns
             self.make_promise(message.ballot)
         elif message.told > message.slot:
             self.leader_heard_ns = self.context.now_ns  # phase 1 goes on: others need not try
@@ -154,6 +155,7 @@ class Acceptor(Grants):
 
     def on_accept(self, source: int, message: Accept) -> None:
         if self.context.forgot and not self.may_answer(message):
+            self.leader_heard_ns = self.context.now_ns
             return
         ballot, slot = message.ballot, message.slot
         if not self.may_accept(ballot, slot):
@@ -248,6 +250,7 @@ class Acceptor(Grants):
 
     def on_heartbeat(self, source: int, message: Heartbeat) -> None:
         if self.context.forgot and not self.may_answer(message):
+            self.leader_heard_ns = self.context.now_ns  # it may be a member again within an election timeout
             return
         if self.is_deposed(message.ballot):
             self.send(source, Nack(message.ballot, self.promised))
@@ -281,6 +284,7 @@ class Acceptor(Grants):
         """Otherwise a leader heard "in the future" would be protected until then, although it may be dead."""
         super().on_clock_set_back(by_ns)
         self.leader_heard_ns -= by_ns
+        self.promised_ns -= by_ns
 
     # -- bounded log --------------------------------------------------------------------------------------------------
 

@@ -141,6 +141,10 @@ class LocalRoles:
     def behind(self, source: int, floor: int) -> None:
         """Node ``source`` has cut its log up to slot ``floor``, which is above what is known here."""
 
+    def backs_another(self) -> bool:
+        """The acceptor of this process has promised a ballot of another node within the last election timeout."""
+        return False
+
     def ask_for_news(self) -> None:
         """This node is no member, as far as it knows, and hears no leader."""
 
@@ -165,7 +169,7 @@ class LocalRoles:
         return True
 
     def last_checksum(self) -> int:
-        """Slot of the last checksum decree that was applied in this process."""
+        """The slot at which this process was done with the last checksum decree."""
         return 0
 
     def answers_clients(self) -> bool:

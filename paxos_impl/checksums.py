@@ -3,13 +3,14 @@
 Rules (Paxos Made Live, section 6.2)
 * From time to time the leader proposes a **checksum decree** (``own_decrees.py``). Every learner computes the checksum of its
   state after *exactly that slot* (``state_sum.py``) and tells all others.
-* A learner whose checksum is not that of a **majority of the members** has a damaged state. It throws that away, and its own
-  snapshots too, and learns everything anew: from the others, and from the log as far as that was not cut.
+* A learner whose checksum is not that of a **majority of the members** has a damaged state. It throws that away,
+  and learns everything anew: from the others, and from the log as far as that was not cut.
 * If two differ and there is no majority yet, nobody knows who is right: both wait for the others **and do not guess**.
 * Whoever has a damaged state, or may have one, answers no client, does not lead, and a damaged one sends no snapshots. It goes
   on voting: what it promised and voted for is not part of the state.
 * A snapshot is taken where a checksum is, and **counts only when a majority has confirmed it**. Before that it is neither
-  written to the disk nor sent to others. So damage never outlives a restart.
+  written to the disk nor sent to others. So damage never outlives a restart. The one exception is the snapshot with which a
+  node that lost its memory rejoins; damage in that one is noticed at the next decree.
 
 Without checksum decrees (``checksum_every`` 0) snapshots count at once, and nothing is compared.
 """
@@ -41,6 +42,8 @@ class Checksums(SnapshotTransfer):
         self.recovering = False
         self.decree_slot = 0
         """The last checksum decree that was applied."""
+        self.summed_at = 0
+        """The slot that was applied when the last checksum was done."""
         self.told: dict[int, dict[int, int]] = {}
         """Slot -> learner -> checksum of its state after that slot."""
         self.summing: StateSum | None = None
@@ -95,7 +98,7 @@ class Checksums(SnapshotTransfer):
         if not summing.go_on():
             self.set_timer("checksum", PIECES_PAUSE_NS * max(1, summing.piece_bytes // PIECE_BYTES))
             return
-        self.summing = None
+        self.summing, self.summed_at = None, self.applied
         self.trace("checksum", None, summing.slot, None, summing.total)
         self.undecided = summing.slot
         self.note_checksum(self.node, summing.slot, summing.total)
@@ -104,6 +107,11 @@ class Checksums(SnapshotTransfer):
                 self.send(learner, StateChecksum(summing.slot, summing.total))
         self.set_timer("compare", self.config.retransmit_ns)
         self.compare(summing.slot)
+
+    def last_checksum(self) -> int:
+        """From here a leader counts the slots to the next decree. The checksum of a large state takes many slots, and learners
+        that each left out other decrees would have nothing to compare."""
+        return self.applied if self.summing is not None else max(self.decree_slot, self.summed_at)
 
     # -- comparing ----------------------------------------------------------------------------------------------------
 

@@ -210,6 +210,8 @@ class Learner(Checksums):
 
     def on_learn(self, source: int, message: Learn) -> None:
         before = self.learned
+        if message.slot > before + 1 and message.slot not in self.decided:
+            self.pages_came += 1  # it has overtaken another one
         for slot, value in enumerate(message.values, message.slot):
             self.learn(slot, None, value)
         if message.commit > self.known_commit:

@@ -1,5 +1,6 @@
-"""Learner watch: what a proposer knows of the learners and keeps for them. It matters in the classic deployment, where they
-have processes of their own and log nothing but snapshots.
+"""Learner watch: what a proposer knows of the learners and keeps for them.
+
+It matters in the classic deployment, where they have processes of their own and log nothing but snapshots.
 
 Rules (Paxos Made Simple, sections 2.3 and 3; Paxos Made Live, section 5.5)
 * Slots are **stable** when a majority of the learners that are there has them in durable snapshots. The leader keeps all later

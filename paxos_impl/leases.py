@@ -11,6 +11,7 @@ Rules (Paxos Made Live, section 5.2)
   earlier by what the clocks may drift. With leases of a quorum it answers reads at once, and without them as ``reads.py``
   says.
 * A leader that gives up has no lease any more.
+* Who has just promised another node's ballot begins no phase 1. It would depose that leader and then wait for its lease.
 
 **What this asks of clocks.** Within a lease no clock runs more than ``Config.clock_drift`` too fast or too slow, and none
 jumps. If one does, another leader may be elected and choose new values while the old one still answers from its state:
@@ -78,6 +79,10 @@ class Leases(Reads):
         """Number of a heartbeat -> when it was sent. Not of those that are older than a lease."""
         self.leased_from_ns: dict[int, int] = {}
         """Acceptor -> when the heartbeat was sent for which it granted its latest lease."""
+
+    def has_pre_votes(self) -> bool:
+        """A quorum would promise, and is not about to grant a lease to the candidate that this node has just backed."""
+        return super().has_pre_votes() and not (self.config.reads == BY_LEASE and self.local.backs_another())
 
     def begin_beat(self) -> None:
         super().begin_beat()

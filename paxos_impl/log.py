@@ -464,26 +464,50 @@ class Log:
 
 def is_large(checkpoint: Checkpoint) -> bool:
     """By its state or by its values: that of a classic acceptor has nothing but votes."""
-    values = (wire_bytes(entry[-1]) for entry in (*checkpoint.votes, *checkpoint.chosen))
-    return any(size > LARGE_BYTES for size in accumulate(values, initial=len(checkpoint.state)))
+    values = [value for _, _, value in checkpoint.votes] + [value for _, value in checkpoint.chosen]
+    return any(size > LARGE_BYTES for size in accumulate(map(wire_bytes, values), initial=len(checkpoint.state)))
 
 
 def frame_in_pieces(checkpoint: Checkpoint) -> Iterator[bytes]:
-    """The bytes of ``Log.frame(checkpoint, 0, 0)``, without a copy of the state. Empty pieces come while the checksum is
+    """The record of ``Log.frame(checkpoint, 0, 0)``, never all of it in memory. Empty pieces come while the checksum is
     computed, which stands in the head."""
-    bare = _encode(msgspec.structs.replace(checkpoint, state=b""))
-    before = len(_encode((0, checkpoint.slot))) - len(_encode(0)) + len(_encode(CHECKPOINT_TAG))
-    state = memoryview(checkpoint.state)
-    parts = [memoryview(bare[:before] + b"\xc6" + len(state).to_bytes(4, "big")), state, memoryview(bare[before + 2 :])]
-    crc = zlib.crc32(_BODY.pack(0, 0))
+    crc, length = zlib.crc32(_BODY.pack(0, 0)), 0
+    for piece in _joined(_encoded_parts(checkpoint), 4 * PIECE_BYTES):
+        crc, length = zlib.crc32(piece, crc), length + len(piece)
+        yield b""
+    yield _START.pack(MAGIC, length, crc) + _BODY.pack(0, 0)
+    yield from _joined(_encoded_parts(checkpoint), PIECE_BYTES)
+
+
+def _encoded_parts(checkpoint: Checkpoint) -> Iterator[bytes]:
+    """Its fields one by one; the state in slices, and each vote by itself."""
+    fields = (CHECKPOINT_TAG, *msgspec.structs.astuple(checkpoint))
+    yield _array_head(len(fields))
+    for field in fields:
+        if isinstance(field, bytes):
+            yield b"\xc6" + len(field).to_bytes(4, "big")
+            yield from (field[start : start + PIECE_BYTES] for start in range(0, len(field), PIECE_BYTES))
+        elif isinstance(field, tuple):
+            yield _array_head(len(field))
+            yield from map(_encode, field)
+        else:
+            yield _encode(field)
+
+
+def _array_head(count: int) -> bytes:
+    """What stands before so many items in msgpack."""
+    return _encode([None] * count).removesuffix(_encode(None) * count)
+
+
+def _joined(parts: Iterator[bytes], size: int) -> Iterator[bytes]:
+    """The same bytes, in pieces of about that size."""
+    piece = bytearray()
     for part in parts:
-        for start in range(0, len(part), 4 * PIECE_BYTES):
-            crc = zlib.crc32(part[start : start + 4 * PIECE_BYTES], crc)
-            yield b""
-    yield _START.pack(MAGIC, sum(map(len, parts)), crc) + _BODY.pack(0, 0)
-    for part in parts:
-        for start in range(0, len(part), PIECE_BYTES):
-            yield bytes(part[start : start + PIECE_BYTES])
+        piece += part
+        if len(piece) >= size:
+            yield bytes(piece)
+            piece.clear()
+    yield bytes(piece)
 
 
 @functools.cache

@@ -129,10 +129,14 @@ class Reads(Requests):
         )
 
     def is_quorum_of(self, slot: int, nodes: Collection[int]) -> bool:
-        """Whether these are a quorum of the members of that slot: another leader would have begun there at the latest."""
+        """Whether these are a quorum of the members of that slot: another leader would have begun there at the latest. If the
+        state has passed it meanwhile, the next slot counts, since the members of an old one may never answer again. And phase 1
+        must have asked them: an earlier leader may have chosen more among them."""
         if not self.config.by_decree:
             return self.is_quorum(nodes)
-        members = self.local.members().at(slot)
+        members = self.local.members().at(max(slot, self.local.progress()[0] + 1))
+        if not self.promised_by(members):
+            return False
         return self.is_quorum_among(members, [one for one in nodes if self.is_member(one, self.said_in[one], members)])
 
     # -- answers ------------------------------------------------------------------------------------------------------

@@ -228,7 +228,7 @@ class Replica(Agent, LocalRoles):
         return self.learner.is_sound()
 
     def last_checksum(self) -> int:
-        return self.learner.decree_slot
+        return self.learner.last_checksum()
 
     def members(self) -> Members:
         return self.learner.machine.members
@@ -238,6 +238,10 @@ class Replica(Agent, LocalRoles):
 
     def behind(self, source: int, floor: int) -> None:
         self.learner.hear_commit(source, floor)
+
+    def backs_another(self) -> bool:
+        recent = self.context.now_ns - self.acceptor.promised_ns < self.config.election_timeout_ns
+        return recent and self.acceptor.promised[1] != self.node
 
     def news_ns(self) -> int:
         return self.learner.news_ns

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import errno
 import os
+import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -26,6 +27,7 @@ from paxos_impl.marker import is_marker
 from paxos_impl.process.panel import Panel, Word
 
 LIMBO = ".limbo"
+LARGE_FILE_BYTES = 1 << 20
 
 
 class NameChange(msgspec.Struct, frozen=True, array_like=True):
@@ -76,6 +78,17 @@ def publish_sync(panel: Panel, record: DiskRecord, inode: int) -> None:
     publish(panel, record)
     words[Word.SYNCED_BYTES] = record.durable[inode]
     words[Word.SYNCED_INODE] = inode
+
+
+def unlink_without_waiting(path: Path) -> None:
+    """The name is gone at once. Freeing the blocks of a long log takes a tenth of a second, and happens where the file is
+    closed last: in a thread."""
+    fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    path.unlink()
+    if os.fstat(fd).st_size < LARGE_FILE_BYTES:
+        os.close(fd)
+    else:
+        threading.Thread(target=os.close, args=(fd,), daemon=True).start()
 
 
 class RealFiles:
@@ -180,7 +193,7 @@ class RealFiles:
         gone = list(self.limbo.iterdir())
         for path in gone:
             self.record.durable.pop(path.stat().st_ino, None)
-            path.unlink()
+            unlink_without_waiting(path)
         if gone:
             publish(self.panel, self.record)
 

@@ -235,3 +235,17 @@ def test_the_only_member_is_replaced_though_its_successor_misses_the_decree(
     cluster.pass_time(10 * ELECTION_NS)
     assert cluster.agent(1).proposer.state == "leading"
     assert cluster.violations == []
+
+
+def test_a_read_that_waits_through_a_change_is_confirmed_by_the_new_members(hand_cluster: Any, client: int) -> None:
+    """Otherwise it would wait for ever, and all later reads behind it."""
+    cluster = hand_cluster(Cluster(nodes=2, spares=1), founded=True, by_decree=True, window=1, reads="index")
+    cluster.start()
+    cluster.elect(0)
+    cluster.inject((client >> 32, 0, 0, ChangeMembers(client, 1, remove=1, of=0)))
+    cluster.deliver(target=1)
+    cluster.kill(1)
+    cluster.request(0, Command(client + 1, 1, 1, "read", "k"))
+    assert cluster.replies == []
+    cluster.quiet()
+    assert [reply.status for reply in cluster.replies] == ["ok"]

@@ -51,6 +51,10 @@ WHAT_WENT_WRONG = {
         "A proposer that was stopped counts promises at the very end of the run: a checker called that a cluster "
         "without a settled leader."
     ),
+    "candidates-depose-leaders-and-wait-for-their-leases": (
+        "A replica promised a ballot and then began a higher one of its own. That deposed the leader, whose lease held "
+        "off the new ballot: nobody led for a second."
+    ),
     "long-catch-up-in-small-pages": "A checker did not allow a learner the round trips that small pages take.",
     "pages-of-a-promise-come-twice": (
         "A checker joined the first pages of a repeated promise with the last one of another answer, which divided the "
