@@ -11,25 +11,26 @@ import statistics
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from bisect import bisect
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import msgspec
+import psutil
 
-from benchmarks.failover import kill_plan, outages_ns
+from benchmarks.failover import kill_plan
 from benchmarks.measure import Report, Table, busy_share
 from benchmarks.peers import PeerFailed
 from harness.record.rows import RecordedRun
-from harness.runs.run import run_real
+from harness.runs.run import Status, run_real
 from harness.search.replay import in_real_time
-from nemesis.plan import SECOND, Plan, Workload
+from nemesis.plan import SECOND, Cluster, Deployment, Plan, Workload
 from paxos_impl.log import EMPTY_CHECKPOINT, checkpoint_name, frame_in_pieces
 from paxos_impl.sessions import StateImage
 
 KEYS, QUICK_KEYS = 1_000_000, 50_000
-WRITTEN_KEYS = 50_000
-"""Of all keys, so many are written again and again: a plan has 100,000 at most."""
 VALUE_BYTES = 100
 SECONDS, QUICK_SECONDS = 60, 5
 SILENCE_MS = 200.0
@@ -51,13 +52,13 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
 
 def _large_state(quick: bool, say: Callable[[str], None]) -> Table:
     keys, seconds = (QUICK_KEYS, QUICK_SECONDS) if quick else (KEYS, SECONDS)
-    plan = in_real_time(load_plan(seconds))
+    plan = in_real_time(load_plan(seconds, keys))
     plan = msgspec.structs.replace(plan, duration_ns=round(plan.duration_ns / plan.timing.scale))
-    busy = busy_share(0.5)
-    with _recorded(plan, lambda data: fill(data, plan, keys)) as record:
-        history = record.history()
-        leaders = sum(event.kind == "leader" for events in record.agent_events("trace").values() for event in events)
-    answers_ns = sorted(operation.time_ns for operation in history if operation.type == "ok")
+    busy, peaks = busy_share(0.5), Peaks()
+    with _recorded(plan, peaks, lambda data: fill(data, plan, keys)) as record:
+        answers_ns = _answers_ns(record)
+        steps = Counter(event.kind for events in record.agent_events("trace").values() for event in events)
+    leaders, snapshots = steps["leader"], steps["snapshot"]
     if len(answers_ns) < 2:
         raise PeerFailed("sizes: nobody was served")
     silence_ms = max(later - before for before, later in itertools.pairwise(answers_ns)) / 1e6
@@ -70,9 +71,11 @@ def _large_state(quick: bool, say: Callable[[str], None]) -> Table:
             "bytes each",
             "seconds",
             "answers a second",
+            "snapshots",
             "leaderships",
             "longest silence",
             "goal",
+            *Peaks.COLUMNS,
             "CPUs busy before",
         ),
         (
@@ -81,9 +84,11 @@ def _large_state(quick: bool, say: Callable[[str], None]) -> Table:
                 str(VALUE_BYTES),
                 str(seconds),
                 f"{rate:,.0f}",
+                str(snapshots),
                 str(leaders),
                 f"{silence_ms:.0f} ms",
                 f"1 leadership, ≤ {SILENCE_MS:.0f} ms",
+                *peaks.cells(),
                 f"{busy:.0%}",
             ),
         ),
@@ -91,8 +96,8 @@ def _large_state(quick: bool, say: Callable[[str], None]) -> Table:
     )
 
 
-def load_plan(seconds: int) -> Plan:
-    workload = Workload(clients=64, rate=0.0, keys=WRITTEN_KEYS, mix={"write": 1.0}, value_bytes=VALUE_BYTES)
+def load_plan(seconds: int, keys: int = KEYS) -> Plan:
+    workload = Workload(clients=64, rate=0.0, keys=keys, mix={"write": 1.0}, value_bytes=VALUE_BYTES)
     return Plan(name="large-state", duration_ns=seconds * SECOND, final_power_cut=False, workload=workload, faults=())
 
 
@@ -112,45 +117,72 @@ def fill(data: Path, plan: Plan, keys: int) -> None:
 
 
 def _killed_leaders(quick: bool, say: Callable[[str], None]) -> Table:
-    workload = Workload(clients=CLIENTS, rate=0.0, keys=1000, mix={"write": 1.0}, value_bytes=LARGE_VALUE_BYTES)
-    plan = in_real_time(kill_plan(QUICK_KILLS if quick else KILLS, workload, PERIOD_NS))
-    timeout_ns = round(plan.timing.election_timeout_ns * plan.timing.scale)
-    with _busy_processes(BUSY_PROCESSES), _recorded(plan) as record:
-        waits_ns = outages_ns(list(record.faults()), list(record.history()), names(plan))
-    if not waits_ns:
-        raise PeerFailed("sizes: no kill hit a leader that had answered")
-    units = sorted(wait_ns / timeout_ns for wait_ns in waits_ns)
-    median = statistics.median(units)
-    say(f"killed leaders: median {median:.2f} election timeouts, most {units[-1]:.2f}, over {len(units)} kills")
+    kills = QUICK_KILLS if quick else KILLS
     return Table(
         "Killed leaders, large values, a busy machine",
+        ("deployment", "served again", "election timeout", "median (timeouts)", "most", "goal", *Peaks.COLUMNS),
+        (_killed_leaders_of("collapsed", kills, say), _killed_leaders_of("classic", kills, say)),
         (
-            "kills",
-            "clients",
-            "bytes a value",
-            "busy processes",
-            "election timeout",
-            "median (timeouts)",
-            "most",
-            "goal",
+            f"{CLIENTS} clients write values of {LARGE_VALUE_BYTES:,} bytes to 1,000 keys, "
+            f"beside {BUSY_PROCESSES} busy processes.",
+            "Of each kill counts the longest silence until the next one, so a second election counts too.",
         ),
-        (
-            (
-                f"{len(units)} of {len(plan.faults)}",
-                str(CLIENTS),
-                f"{LARGE_VALUE_BYTES:,}",
-                str(BUSY_PROCESSES),
-                f"{timeout_ns / 1e6:.0f} ms",
-                f"{median:.2f}",
-                f"{units[-1]:.2f}",
-                f"≤ {MEDIAN_GOAL:g}, ≤ {MOST_GOAL:g}",
-            ),
-        ),
-        ("From the last answer of the leader that was killed to the first answer of another one.",),
     )
 
 
+def _killed_leaders_of(deployment: Deployment, kills: int, say: Callable[[str], None]) -> tuple[str, ...]:
+    workload = Workload(clients=CLIENTS, rate=0.0, keys=1000, mix={"write": 1.0}, value_bytes=LARGE_VALUE_BYTES)
+    plan = msgspec.structs.replace(in_real_time(kill_plan(kills, workload, PERIOD_NS)), cluster=Cluster(deployment))
+    timeout_ns, peaks = round(plan.timing.election_timeout_ns * plan.timing.scale), Peaks()
+    with _busy_processes(BUSY_PROCESSES), _recorded(plan, peaks) as record:
+        kills_ns = [one.time_ns for one in record.faults() if (one.kind, one.edge) == ("kill", "begin")]
+        waits_ns = silences_ns(kills_ns, _answers_ns(record), round(PERIOD_NS * plan.timing.scale))
+    if not waits_ns:
+        raise PeerFailed("sizes: nobody was served after a kill")
+    median, most = statistics.median(waits_ns) / timeout_ns, max(waits_ns) / timeout_ns
+    say(f"killed leaders, {deployment}: median {median:.2f} election timeouts, most {most:.2f}")
+    served, goal = f"{len(waits_ns)} of {kills}", f"≤ {MEDIAN_GOAL:g}, ≤ {MOST_GOAL:g}"
+    return deployment, served, f"{timeout_ns / 1e6:.0f} ms", f"{median:.2f}", f"{most:.2f}", goal, *peaks.cells()
+
+
+def silences_ns(kills_ns: Sequence[int], answers_ns: Sequence[int], period_ns: int) -> list[int]:
+    """For each kill the longest time between two answers, of which the later one came within the period. A kill without an
+    answer in the second half of its period is left out: clients were not served again."""
+    longest = []
+    for kill_ns in kills_ns:
+        times_ns = answers_ns[max(0, bisect(answers_ns, kill_ns) - 1) : bisect(answers_ns, kill_ns + period_ns)]
+        if len(times_ns) > 1 and times_ns[-1] > kill_ns + period_ns // 2:
+            longest.append(max(later - before for before, later in itertools.pairwise(times_ns)))
+    return longest
+
+
 # -- both -------------------------------------------------------------------------------------------------------------
+
+
+class Peaks:
+    """The most memory that a process of the run had, and the most bytes in the files of one agent, looked at once a second."""
+
+    COLUMNS = ("most memory", "most on disk")
+
+    def __init__(self) -> None:
+        self.memory_bytes = self.disk_bytes = self._next_ns = 0
+
+    def look(self, status: Status) -> None:
+        if status.phase != "torture" or status.elapsed_ns < self._next_ns:
+            return
+        self._next_ns = status.elapsed_ns + SECOND
+        with suppress(psutil.NoSuchProcess, FileNotFoundError):  # killed or cut just now
+            for process in psutil.Process().children(recursive=True):
+                self.memory_bytes = max(self.memory_bytes, process.memory_info().rss)
+            for folder in (status.directory / "data").iterdir():
+                self.disk_bytes = max(self.disk_bytes, sum(file.stat().st_size for file in folder.iterdir()))
+
+    def cells(self) -> tuple[str, str]:
+        return f"{self.memory_bytes / 1e6:.0f} MB", f"{self.disk_bytes / 1e6:.0f} MB"
+
+
+def _answers_ns(record: RecordedRun) -> list[int]:
+    return sorted(operation.time_ns for operation in record.history() if operation.type == "ok")
 
 
 def names(plan: Plan) -> list[str]:
@@ -158,9 +190,9 @@ def names(plan: Plan) -> list[str]:
 
 
 @contextmanager
-def _recorded(plan: Plan, prepare: Callable[[Path], None] | None = None) -> Iterator[RecordedRun]:
+def _recorded(plan: Plan, peaks: Peaks, prepare: Callable[[Path], None] | None = None) -> Iterator[RecordedRun]:
     with tempfile.TemporaryDirectory(prefix="paxos-benchmark-", ignore_cleanup_errors=True) as store:
-        ran = run_real(plan, Path(store), prepare=prepare)
+        ran = run_real(plan, Path(store), prepare=prepare, progress=peaks.look)
         if ran.errors or ran.interrupted:
             raise PeerFailed(f"sizes: {'; '.join(ran.errors) or 'interrupted'}")
         yield RecordedRun(ran.directory)

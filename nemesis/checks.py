@@ -69,7 +69,7 @@ _AT_MOST = {
     "limits.page_bytes": HIGHEST_MESSAGE_BYTES,
     "workload.value_bytes": HIGHEST_MESSAGE_BYTES // 2,
     "workload.clients": 10_000,
-    "workload.keys": 100_000,
+    "workload.keys": 10_000_000,
     "duration_ns": LONGEST_NS,
     "settle_ns": LONGEST_NS,
     "timing.scale": 10_000,

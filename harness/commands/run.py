@@ -118,7 +118,7 @@ class DirectoryName(click.ParamType[str]):
 )
 @click.option("--rate", type=Rate(), help="Operations a second intended; 0: as fast as they are answered.")
 @click.option("--clients", type=click.IntRange(1, 10_000), help="Logical clients.")
-@click.option("--keys", type=click.IntRange(1, 100_000), help="Keys of each kind.")
+@click.option("--keys", type=click.IntRange(1, 10_000_000), help="Keys of each kind.")
 @click.option("--mix", metavar="F=SHARE,…", help="For example read=0.5,write=0.5.")
 @click.option(
     "--value-bytes", type=click.IntRange(1, 65_536), help="Size of the values written; longer ones are refused."

@@ -59,7 +59,7 @@ REPORTS_AT_MOST = 10
 @click.option("--settle", type=Duration(), help="What each schedule may take to recover.  [default: drawn, 1.2s or 2s]")
 @click.option("--clients", type=click.IntRange(1, 10_000), help="Logical clients.  [default: drawn, 1 to 8]")
 @click.option("--rate", type=Rate(), help="Operations a second intended.  [default: drawn, mostly 15 to 400]")
-@click.option("--keys", type=click.IntRange(1, 100_000), help="Keys of each kind.  [default: drawn, 1 to 5]")
+@click.option("--keys", type=click.IntRange(1, 10_000_000), help="Keys of each kind.  [default: drawn, 1 to 5]")
 @click.option(
     "--lockstep",
     type=click.IntRange(0),
