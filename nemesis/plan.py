@@ -23,7 +23,7 @@ PLAN_VERSION = 1
 MILLISECOND = 1_000_000
 SECOND = 1_000_000_000
 DEFAULT_MIX = {"read": 0.35, "local-read": 0.05, "write": 0.3, "cas": 0.15, "delete": 0.05, "append": 0.1}
-FUNCTIONS = (*DEFAULT_MIX, "txn", "txn-register", "bank", "counter", "unique-ids", "queue", "fifo-queue")
+FUNCTIONS = (*DEFAULT_MIX, "txn", "txn-register", "bank", "counter", "unique-ids", "queue", "fifo-queue", "guarded")
 """What a mix may ask for: besides functions of the store, transactions, transfers between accounts, counts and identities."""
 
 Deployment = Literal["collapsed", "classic", "system", "maelstrom"]
@@ -134,11 +134,11 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     settle_rate: float = 1.0
     """Simulator: share of ``rate`` that goes on after the faults."""
     keys: int = 5
-    """Keys of each kind."""
+    """Keys of each kind; at most ten million."""
     mix: dict[str, float] = msgspec.field(default_factory=lambda: dict(DEFAULT_MIX))
     """How often each function is asked for, in proportion. Also ``txn``: transactions of appends and reads;
     ``txn-register``: of writes and reads; ``bank``: transfers between accounts, and reads of all balances;
-    ``counter``: additions and reads; ``unique-ids``; ``queue``, ``fifo-queue``."""
+    ``counter``: additions and reads; ``unique-ids``; ``queue``, ``fifo-queue``; ``guarded``: MultiOps of any shape."""
     lists_apart: bool = True
     """Appends have keys of their own. If false, all functions share all keys, and a list may be deleted or overwritten."""
     value_bytes: int = 16

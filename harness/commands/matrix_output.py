@@ -158,12 +158,12 @@ def slips_in(trials: Sequence[Trial]) -> list[Trial]:
 
 def command_for(kill: Trial) -> str:
     """The command that runs the killing schedule and keeps it."""
+    from harness.mutation.aim import strategy_for
     from harness.mutation.matrix import common_deployments
-    from harness.mutation.trial import strategy_for
     from paxos_impl.mutants.registry import find
 
     mutants = find(kill.mutant)
-    deployments, strategy = common_deployments(mutants), strategy_for(kill.strategy, mutants)
+    deployments, strategy = common_deployments(mutants), strategy_for(kill.strategy, mutants, kill.seed)
     options = [f"--strategy {strategy}"] if strategy != "portfolio" else []
     options += [f"--deployment {deployments[0]}"] if len(deployments) == 1 else []
     return " ".join(

@@ -20,6 +20,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import HarnessFault
+from harness.mutation.aim import strategy_for
 from harness.mutation.override_calls import MethodCalls, counting, total
 from harness.record.results import Violation
 from harness.search.campaign import LITTLE_MEMORY, code_hash
@@ -86,37 +87,15 @@ class Task(msgspec.Struct, frozen=True):
     """Seeds left out, because they were run before."""
 
 
-STRATEGIES_OF_FAMILIES = {"checksums": "checksums", "epochs": "epochs", "reads": "reads", "member_changes": "members"}
-"""These bugs show only with options that few plans of the portfolio have. So they get a strategy of their own."""
-
-
-def strategy_for(strategy: str, mutants: Sequence[Mutant]) -> str:
-    """The strategy that makes the plans of these bugs' trials."""
-    return next(
-        (STRATEGIES_OF_FAMILIES[one.family] for one in mutants if one.family in STRATEGIES_OF_FAMILIES), strategy
-    )
-
-
 def plan_for(strategy: str, seed: int, mutants: Sequence[Mutant]) -> Plan:
     """The plan a trial of these bugs runs for that seed, with what they need to show at all."""
-    strategy = strategy_for(strategy, mutants)
-    return plan_of(strategy, seed, common_deployments(mutants), at_once=asks_at_once(mutants))
+    return plan_of(strategy_for(strategy, mutants, seed), seed, common_deployments(mutants))
 
 
-def plan_of(strategy: str, seed: int, deployments: tuple[str, ...], *, at_once: bool = False) -> Plan:
-    """The plan a trial runs for that seed; a mutant that lives in one deployment only fixes it. ``at_once``: clients ask for
-    several operations at once."""
+def plan_of(strategy: str, seed: int, deployments: tuple[str, ...]) -> Plan:
+    """The plan a trial runs for that seed; a mutant that lives in one deployment only fixes it."""
     deployment: Any = deployments[0] if len(deployments) == 1 else None
-    plan = generate(strategy, seed, Frame(deployment=deployment))
-    return replace(plan, workload=replace(plan.workload, mix=dict(AT_ONCE))) if at_once else plan
-
-
-AT_ONCE = {"txn": 0.5, "bank": 0.5}
-
-
-def asks_at_once(mutants: Sequence[Mutant]) -> bool:
-    """Whether these bugs show only where clients ask for several operations at once."""
-    return any(one.family == "multi_op" for one in mutants)
+    return generate(strategy, seed, Frame(deployment=deployment))
 
 
 def run_trial(task: Task) -> Trial:

@@ -11,6 +11,7 @@ What concerns several keys at once (``AT_ONCE``: transactions, transfers between
 from __future__ import annotations
 
 from bisect import bisect_right
+from collections import Counter
 from collections.abc import Callable
 from itertools import accumulate
 from typing import Any
@@ -19,6 +20,7 @@ import msgspec
 
 from harness.workloads.bank import Bank
 from harness.workloads.counter import CountingOnes
+from harness.workloads.guarded import GUARDED, GuardedCommands
 from harness.workloads.multi_op import as_command
 from harness.workloads.queue import ShortFirstInFirstOut, ShortQueueing
 from harness.workloads.transactions import Appends, RegisterTransactions
@@ -32,6 +34,8 @@ HOPES_FOR_NONE = 0.1
 """Share of the compare-and-sets that expect a key never written, whatever was seen there: a deleted one is not that."""
 LONGEST_LIST = 256
 """Values that one generator appends to a list."""
+MOST_READ_BACK = 100_000
+"""More would not be read in the time that the end of a run has. The agreed log is checked for every write all the same."""
 
 MIXES: dict[str, dict[str, float]] = {
     "register": {"read": 0.5, "write": 0.25, "cas": 0.25},
@@ -88,7 +92,8 @@ class MixedWorkload:
             f: AT_ONCE[f](draw, f"{writer}{f[0]}") for f in workload.mix if f in AT_ONCE and workload.mix[f] > 0
         }
         """What several keys at once are asked for."""
-        self._appended = [0] * workload.keys
+        self._guarded = GuardedCommands(draw)
+        self._appended: Counter[int] = Counter()
         """Values appended to the lists of each number, by this generator."""
 
     def next(self) -> Intent:
@@ -96,6 +101,9 @@ class MixedWorkload:
         f = self._functions[min(bisect_right(self._limits, at), len(self._functions) - 1)]
         if f in self._whole:
             return self._perhaps_bound(_at_once(self._whole[f].next(0)))
+        if f == GUARDED:
+            guard, lists = self._guarded.next()
+            return self._perhaps_bound(Intent("multi", "", lists, guard))
         number = int(self._draw() * self._keys)
         if (f == "append" and self._appends) or (f in READS and self._reads_a_list()):
             key = _list_key(number, self._appended[number] // LONGEST_LIST)
@@ -121,13 +129,14 @@ class MixedWorkload:
         return (self._draw() < 0.2 and self._appends) or self._only_lists
 
     def reads(self) -> list[Intent]:
-        """One read of every key."""
+        """One read of every key, up to ``MOST_READ_BACK`` of each kind."""
+        numbers = range(min(self._keys, MOST_READ_BACK))
         lists = [
             _list_key(number, generation)
-            for number, appended in enumerate(self._appended)
-            for generation in range(appended // LONGEST_LIST + 1)
+            for number in numbers
+            for generation in range(self._appended[number] // LONGEST_LIST + 1)
         ]
-        keys = (*(f"key{number}" for number in range(self._keys)), *lists)
+        keys = (*(f"key{number}" for number in numbers), *lists)
         whole = [_at_once(request) for workload in self._whole.values() for request in workload.last(0)]
         return [*(Intent("read", key) for key in keys), *whole]
 

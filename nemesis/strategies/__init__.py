@@ -82,6 +82,9 @@ STRATEGIES: dict[str, Strategy] = {
         ("members", "a plan of the portfolio in which members are added, removed and replaced at bad moments", 0.0),
         ("checksums", "a plan of the portfolio in which replicas compare their states, and memory is damaged", 0.0),
         ("epochs", "a plan of the portfolio whose clients want no operation that waited for another leader", 0.0),
+        ("multi_ops", "a plan of the portfolio with transactions, transfers, and guards and lists of any shape", 0.0),
+        ("together", "a plan of the portfolio with several of: members, lost disks, leases, checksums, epochs", 0.0),
+        ("second_try", "a candidate goes on with the pages of a failed phase 1, though another has led since", 0.0),
         ("jepsen", "for comparison: one kind at a time, a fault every five election timeouts or slower", 0.0),
         (
             "jepsen_fixed",

@@ -25,31 +25,31 @@ _MOMENTS = ("applied", "applied", "chosen", "snapshot", "checksum")
 
 def generate(seed: int, frame: Frame) -> Plan:
     plan = generate_by_name("portfolio", seed, frame)
-    if not _can_compare(plan) and frame.deployment is None:
+    if not can_compare(plan) and frame.deployment is None:
         plan = generate_by_name("portfolio", seed, msgspec.structs.replace(frame, deployment="collapsed"))
-    if not plan.limits.checksum_every and frame.limits is None and _can_compare(plan):
+    if not plan.limits.checksum_every and frame.limits is None and can_compare(plan):
         plan = with_checksums(plan)
     return msgspec.structs.replace(plan, strategy="checksums")
 
 
 def draws_checksums(plan: Plan, frame: Frame) -> bool:
     """Whether the portfolio's plan of this seed has checksums. Never if its limits are given."""
-    return frame.limits is None and _can_compare(plan) and stream(f"{plan.seed}/compares")() < SHARE
+    return frame.limits is None and can_compare(plan) and stream(f"{plan.seed}/compares")() < SHARE
 
 
-def _can_compare(plan: Plan) -> bool:
+def can_compare(plan: Plan) -> bool:
     """A third learner must tell which of two states is right, so none may have lost its disk or be taken out."""
     lost = any(fault.kind in ("wipe", "corrupt", "members") for fault in plan.faults)
     return len(playing(plan.cluster, "learner")) > 2 and not lost
 
 
-def with_checksums(plan: Plan) -> Plan:
+def with_checksums(plan: Plan, *, damages: bool = True) -> Plan:
     draw = stream(f"{plan.seed}/checksums")
     often, seldom = choice(draw, (1, 2, 5, 10)), choice(draw, (20, 50))
     # A checksum reads the whole state, and takes a slot of its own if a batch is one command: then it is rare.
     dear = plan.costs is not None or plan.limits.batch_commands == 1
     limits = msgspec.structs.replace(plan.limits, checksum_every=seldom if dear else often)
-    faults = [damage(plan, draw)] if draw() < _DAMAGED else []
+    faults = [damage(plan, draw)] if draw() < _DAMAGED and damages else []
     heal: Heal = "all" if faults else plan.heal
     return msgspec.structs.replace(
         plan, limits=limits, heal=heal, faults=(*plan.faults[:-1], *faults, *plan.faults[-1:])

@@ -12,8 +12,8 @@ from nemesis.draws import choice, stream
 from nemesis.plan import Plan
 from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame
+from nemesis.strategies.multi_ops import MIX
 
-MIX = {"txn": 0.5, "bank": 0.5}
 SHARE = 0.02
 """Of the plans of the portfolio."""
 

@@ -24,25 +24,25 @@ _ARRANGED = 0.4
 """Share of these plans in which the others that voted are away."""
 EXPOSED = "first would_forget"
 """When the portfolio cuts the power of an agent whose disk lacks something. In correct code that never happens."""
-_AGAIN = 0.3
-"""Share in which it loses its disk once more, when it is a member again."""
+_AGAIN = 0.5
+"""Share in which it loses its memory once more, when it is a member again."""
 _MOMENTS = ("accepted", "promised", "sent_accepted", "sent_promise", "synced")
 _MOMENTS_OF_LEADERS = ("leader", "propose")
 
 
 def generate(seed: int, frame: Frame) -> Plan:
     plan = generate_by_name("portfolio", seed, frame)
-    if not _forgets(plan) and _can_forget(plan):
+    if not _forgets(plan) and can_forget(plan):
         plan = with_lost_memory(plan)
     return msgspec.structs.replace(plan, strategy="forgetful")
 
 
 def draws_lost_memory(plan: Plan) -> bool:
     """Whether the portfolio's plan of this seed gets such a fault."""
-    return _can_forget(plan) and stream(f"{plan.seed}/forgets")() < SHARE
+    return can_forget(plan) and stream(f"{plan.seed}/forgets")() < SHARE
 
 
-def _can_forget(plan: Plan) -> bool:
+def can_forget(plan: Plan) -> bool:
     """A second agent that stays away could be the majority."""
     return len(playing(plan.cluster, "acceptor")) > 2 and not any(fault.kind == "corrupt" for fault in plan.faults)
 
@@ -69,8 +69,33 @@ def with_lost_memory(plan: Plan) -> Plan:
     else:
         faults = [Fault(kind, "it", trigger=trigger, duration_ns=length_ns, params=params)]
     if draw() < _AGAIN and plan.cluster.deployment == "collapsed":
-        faults.append(Fault("wipe", "it", trigger="first rejoined", after_ns=spread(draw, unit(plan), 0.0, 3.0)))
+        again_ns = spread(draw, unit(plan), 0.0, 3.0)
+        faults.append(Fault(kind, "it", trigger="first rejoined", after_ns=again_ns, params=params))
+    faults += _on_its_way_back(plan, draw)
     return msgspec.structs.replace(plan, faults=(*plan.faults[:-1], *faults, *plan.faults[-1:]))
+
+
+def _on_its_way_back(plan: Plan, draw: Draw) -> list[Fault]:
+    """It restarts before it is a new member or just after, or the leader is cut off when it has been asked for the decree."""
+    faults = [
+        Fault("kill", "it", trigger=trigger, after_ns=spread(draw, unit(plan), 0.0, 1.5))
+        for trigger in ("first memory_lost", "2nd memory_lost", "first rejoined")
+        if draw() < 0.4
+    ]
+    if draw() < 0.3:
+        mute: dict[str, Parameter] = {"shape": "one_way", "direction": "mute"}
+        after_ns, length_ns = spread(draw, unit(plan), 0.6, 1.0), spread(draw, unit(plan), 1.0, 3.0)
+        faults.append(
+            Fault(
+                "partition",
+                "leader",
+                trigger="first memory_lost",
+                after_ns=after_ns,
+                duration_ns=length_ns,
+                params=mute,
+            )
+        )
+    return faults
 
 
 def _while_others_are_away(plan: Plan, draw: Draw, loss: Fault) -> list[Fault]:

@@ -16,7 +16,7 @@ from nemesis.faults import Fault, Parameter
 from nemesis.plan import Plan, changes_members, playing
 from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame, spread
-from nemesis.strategies.moves import hop, stands_first, unit
+from nemesis.strategies.moves import hop, perhaps_short_logs, stands_first, unit
 from nemesis.triggers import ordinal
 
 SHARE = 0.06
@@ -33,23 +33,23 @@ def generate(seed: int, frame: Frame) -> Plan:
     if frame.deployment is None:
         frame = msgspec.structs.replace(frame, deployment="collapsed")
     plan = generate_by_name("portfolio", seed, frame)
-    if not changes_members(plan) and _can_change(plan):
-        plan = with_changes(plan)
+    if not changes_members(plan) and can_change(plan):
+        plan = with_changes(plan, frame)
     return msgspec.structs.replace(plan, strategy="members")
 
 
 def draws_changes(plan: Plan) -> bool:
     """Whether the portfolio's plan of this seed changes members."""
-    return _can_change(plan) and stream(f"{plan.seed}/changes members")() < SHARE
+    return can_change(plan) and stream(f"{plan.seed}/changes members")() < SHARE
 
 
-def _can_change(plan: Plan) -> bool:
+def can_change(plan: Plan) -> bool:
     """An agent with a damaged log stays away for good: with a member less the others could be no quorum."""
     replicas = plan.cluster.deployment == "collapsed" and plan.cluster.nodes > 1
     return replicas and not any(fault.kind == "corrupt" for fault in plan.faults)
 
 
-def with_changes(plan: Plan) -> Plan:
+def with_changes(plan: Plan, frame: Frame) -> Plan:
     draw = stream(f"{plan.seed}/members")
     spares, kept = choice(draw, (1, 1, 2)), choice(draw, _KEPT)
     others = tuple(fault for fault in plan.faults[:-1] if draw() < kept)
@@ -71,6 +71,7 @@ def with_changes(plan: Plan) -> Plan:
         fault if fault.at_ns is None else msgspec.structs.replace(fault, at_ns=min(fault.at_ns, last_ns))
         for fault in faults
     ]
+    plan = perhaps_short_logs(plan, draw, frame)
     cluster = msgspec.structs.replace(plan.cluster, spares=spares)
     return msgspec.structs.replace(plan, cluster=cluster, heal="all", faults=(*others, *faults, *plan.faults[-1:]))
 

@@ -160,6 +160,12 @@ def some_in_flight(plan: Plan, draw: Draw, frame: Frame, snapshots: tuple[int, .
     )
 
 
+def perhaps_short_logs(plan: Plan, draw: Draw, frame: Frame) -> Plan:
+    """In some plans logs keep next to nothing. Then a new leader often knows slots as chosen that it has yet to fetch."""
+    limits = msgspec.structs.replace(plan.limits, snapshot_every=choice(draw, (2, 3, 5)), keep_slots=0, window=16)
+    return msgspec.structs.replace(plan, limits=frame.limits or limits) if draw() < 0.3 else plan
+
+
 def just_enough(plan: Plan, draw: Draw, stands: str, without: Sequence[str]) -> list[str]:
     """A bare quorum. It includes the candidate if that has a vote, and agents of ``without`` only if there are no
     others."""

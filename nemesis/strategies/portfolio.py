@@ -5,7 +5,8 @@ Every plan also cuts the power of an agent whenever its disk would lack somethin
 *opening*: a fault at one of the first leader's first Accepts. Many bugs show when leaders change with something in
 flight, and this is the earliest such moment. A few plans have real sizes (``sizes.py``), an agent that loses its memory
 (``forgetful.py``), leaders that answer reads from their state (``reads.py``), members that change (``members.py``), replicas
-that compare their states (``checksums.py``), or operations that are bound to an epoch (``epochs.py``).
+that compare their states (``checksums.py``), MultiOps (``multi_ops.py``), operations that are bound to an epoch
+(``epochs.py``), or several of these (``together.py``).
 """
 
 from __future__ import annotations
@@ -23,38 +24,48 @@ from nemesis.strategies.forgetful import EXPOSED, draws_lost_memory, with_lost_m
 from nemesis.strategies.frame import Frame, spread
 from nemesis.strategies.members import draws_changes, with_changes
 from nemesis.strategies.moves import ahead, encore, unit
+from nemesis.strategies.multi_ops import draws_multi_ops, with_multi_ops
 from nemesis.strategies.reads import way_drawn, with_old_leaders
 from nemesis.strategies.schism import story
+from nemesis.strategies.second_try import draws_second_try
 from nemesis.strategies.sizes import draws_sizes, with_sizes
+from nemesis.strategies.together import draws_several, with_several
 from nemesis.triggers import ordinal
 
 OPENED = 0.7
 """Share of the plans that get an opening."""
-_PLAIN = ("calm", "power_sweep", "gaps", "heir")
+_PLAIN = ("calm", "power_sweep", "gaps", "heir", "second_try")
 """Strategies without an opening: it would disturb what they do with the first leader, or they are about having few
 faults."""
 _KINDS = ("kill", "pause", "partition", "power", "clock_jump", "clock_jump", "encore", "schism", "schism")
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    plan = _generate(seed, frame)
+    plan = plain(seed, frame)
+    if draws_several(plan):
+        return with_several(plan, frame)
     if draws_lost_memory(plan):
         plan = with_lost_memory(plan)
     way = frame.reads or way_drawn(plan)
     if way != "log":
         plan = with_old_leaders(plan, way, frame)
     elif draws_changes(plan):
-        plan = with_changes(plan)
+        plan = with_changes(plan, frame)
     if draws_sizes(seed, frame):
         plan = with_sizes(plan, frame)
     if draws_epochs(plan, frame):
         plan = with_epochs(plan)
+    elif draws_multi_ops(plan, frame):
+        plan = with_multi_ops(plan)
     return with_checksums(plan) if draws_checksums(plan, frame) else plan
 
 
-def _generate(seed: int, frame: Frame) -> Plan:
+def plain(seed: int, frame: Frame) -> Plan:
+    """The plan without any of the optional rules."""
     weights = {name: strategy.weight for name, strategy in STRATEGIES.items()}
     plan = generate_by_name(weighted(stream(f"{seed}/portfolio"), weights), seed, frame)
+    if draws_second_try(plan):
+        plan = generate_by_name("second_try", seed, frame)
     plan = msgspec.structs.replace(plan, faults=(*plan.faults, exposure(plan)))
     draw = stream(f"{seed}/opening")
     if plan.strategy in _PLAIN or draw() >= OPENED:

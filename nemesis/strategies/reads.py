@@ -18,7 +18,7 @@ from nemesis.faults import Fault, Parameter
 from nemesis.plan import Network, Plan, Reads, Timing, playing
 from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame, settle_share, spread
-from nemesis.strategies.moves import ahead, hop, patient, unit
+from nemesis.strategies.moves import ahead, hop, patient, perhaps_short_logs, unit
 from nemesis.strategies.ways_of_reads import with_reads
 
 SHARE = 0.06
@@ -33,6 +33,8 @@ _DRIFTING = 0.7
 """Share of the plans with leases in which clocks drift."""
 _IMPATIENT = 0.4
 """Share of the blows at leases that are about those who granted them."""
+_HEARD_LATE = 0.4
+"""Share of the others in which leases are granted during an election."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:
@@ -60,7 +62,7 @@ def with_old_leaders(plan: Plan, way: Reads, frame: Frame) -> Plan:
         at_ns += spread(draw, unit(plan), 2.0, 5.0)
     if way == "lease" and draw() < _DRIFTING:
         faults.append(Fault("clock_drift", "all", at_ns=0, duration_ns=-1))  # ``with_reads`` draws the rates
-    plan = _busy(plan, draw, frame)
+    plan = perhaps_short_logs(_busy(plan, draw, frame), draw, frame)
     return with_reads(msgspec.structs.replace(plan, faults=(*kept[:-1], *faults, *kept[-1:])), way)
 
 
@@ -111,10 +113,23 @@ def _parted(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
             Fault("drop", "leader", at_ns=at_ns, duration_ns=5 * unit(plan), params=away),
             Fault("kill", f"agent:{others}", at_ns=restart_ns, duration_ns=0),
         ]
+    if draw() < _HEARD_LATE:
+        return _heard_during_phase_1(plan, draw, at_ns)
     late: dict[str, Parameter] = {"delay_ns": spread(draw, unit(plan), 0.2, 0.6), "way": "in"}
     cut_ns = min(at_ns + spread(draw, unit(plan), 0.5, 1.5), plan.duration_ns - 1)
     kind, length_ns = choice(draw, ("partition", "partition", "pause")), spread(draw, unit(plan), 1.0, 2.5)
     return [
         Fault("delay", "leader", at_ns=at_ns, duration_ns=3 * unit(plan), params=late),
         Fault(kind, "leader", at_ns=cut_ns, duration_ns=length_ns),
+    ]
+
+
+def _heard_during_phase_1(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
+    """The leader's heartbeats are so late that a candidate gets its pre-votes. They arrive while its Prepare waits for the
+    disk."""
+    late: dict[str, Parameter] = {"delay_ns": spread(draw, unit(plan), 1.2, 2.0), "way": "out"}
+    slow: dict[str, Parameter] = {"delay_ns": spread(draw, unit(plan), 0.2, 0.6)}
+    return [
+        Fault("delay", "leader", at_ns=at_ns, duration_ns=unit(plan), params=late),
+        Fault("slow_sync", "others", at_ns=at_ns, duration_ns=2 * unit(plan), params=slow),
     ]

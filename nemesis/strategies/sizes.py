@@ -26,6 +26,10 @@ _RATES = (60.0, 120.0, 120.0, 400.0)
 _LISTS_SHARE = 0.1
 """Most of a processor's time that reading lists may take. Lists grow, and each read returns all of one: without a bound no
 cluster could serve the load, and would be called wrong for that."""
+_BUSY_SHARE = 0.5
+"""Most of a processor's or a link's time that the load may take."""
+_MESSAGES = 10
+"""That a leader of five sends and receives for one operation."""
 _LARGE = 0.5
 """Share of the plans of the strategy with this name that are large."""
 _LARGE_VALUES = ((10_000, 400), (1000, 4000), (200, 16_000))
@@ -39,7 +43,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     if frame.workload is None and draw() < _LARGE:
         (keys, value_bytes), rate = choice(draw, _LARGE_VALUES), choice(draw, _LARGE_RATES)
         workload = msgspec.structs.replace(sized.workload, clients=64, rate=rate, keys=keys, value_bytes=value_bytes)
-        sized = msgspec.structs.replace(sized, workload=workload)
+        sized = msgspec.structs.replace(sized, workload=within_capacity(workload, sized.costs or Costs(), sized))
     return msgspec.structs.replace(sized, strategy="sizes")
 
 
@@ -61,12 +65,30 @@ def with_sizes(plan: Plan, frame: Frame) -> Plan:
     )
     limits = msgspec.structs.replace(
         plan.limits, window=16, batch_commands=64, batch_bytes=65_536, snapshot_every=kept, page_bytes=65_536,
-        queue_commands=4096, max_sessions=4096,
+        queue_commands=4096, max_sessions=4096, checksum_every=plan.limits.checksum_every and kept,
     )  # fmt: skip
-    workload = msgspec.structs.replace(workload, rate=min(rate, rate_for_lists(workload, costs, plan)))
+    workload = within_capacity(workload, costs, plan)
     return msgspec.structs.replace(
         plan, costs=costs, workload=frame.workload or workload, limits=frame.limits or limits
     )
+
+
+def within_capacity(workload: Workload, costs: Costs, plan: Plan) -> Workload:
+    """A load that leaves processors and links the time to catch up after a fault. And no more clients than can be served before
+    they all repeat their requests: they never slow down, so their copies alone would fill a link."""
+    each_ns = operation_ns(workload, costs)
+    rate = min(workload.rate, _BUSY_SHARE * SECOND / each_ns, rate_for_lists(workload, costs, plan))
+    clients = max(1, min(workload.clients, int(plan.timing.client_retry_ns / each_ns)))
+    return msgspec.structs.replace(workload, rate=rate, clients=clients)
+
+
+def operation_ns(workload: Workload, costs: Costs) -> float:
+    """What a write takes of the leader's processor, or of a link if that is more. A compare-and-set carries two values. Each
+    byte is received, sent and logged, and later is part of a snapshot."""
+    size = workload.value_bytes * (1 + workload.mix.get("cas", 0.0) / sum(workload.mix.values()))
+    kb_ns = 2 * costs.coding_ns_per_kb + 2 * costs.log_ns_per_kb + costs.state_ns_per_kb
+    work_ns = costs.slower * (costs.command_ns + _MESSAGES * costs.message_ns + kb_ns * size / 1000)
+    return max(work_ns, size * SECOND / costs.link_bytes_per_second)
 
 
 def rate_for_lists(workload: Workload, costs: Costs, plan: Plan) -> float:

@@ -101,7 +101,7 @@ def test_plans_at_the_margin_have_sizes_that_others_do_not_have() -> None:
 
 def test_the_portfolio_is_made_of_all_with_a_weight() -> None:
     names = {generate("portfolio", seed).strategy for seed in range(400)}
-    assert names == {name for name, strategy in STRATEGIES.items() if strategy.weight > 0}
+    assert names == {name for name, strategy in STRATEGIES.items() if strategy.weight > 0} | {"second_try"}
 
 
 def test_a_part_of_the_portfolio_has_real_sizes_and_the_rest_is_as_without_them() -> None:
@@ -110,11 +110,20 @@ def test_a_part_of_the_portfolio_has_real_sizes_and_the_rest_is_as_without_them(
     plan = generate("portfolio", sized[0])
     assert plan.workload.value_bytes * plan.workload.keys >= 40_000
     assert generate("sizes", sized[0]).faults == plan.faults
-    small = generate("portfolio", sized[0] + 1)
-    big = generate("sizes", sized[0] + 1)
+    other = next(seed for seed in range(400) if seed not in sized)
+    small, big = generate("portfolio", other), generate("sizes", other)
     assert small.costs is None and big.costs is not None and big.faults == small.faults
     frame = Frame(workload=small.workload)
     assert all(generate("portfolio", seed, frame).costs is None for seed in sized)
+
+
+def test_the_optional_rules_meet_in_one_plan() -> None:
+    plans = [generate("together", seed) for seed in range(200)]
+    leased = [(plan, {fault.kind for fault in plan.faults}) for plan in plans if plan.cluster.reads == "lease"]
+    assert any(
+        {"wipe", "members"} <= kinds and plan.limits.checksum_every and plan.workload.bound for plan, kinds in leased
+    )
+    assert not any("clock_jump" in kinds for _, kinds in leased), "leases rely on clocks"
 
 
 def test_calm_has_no_faults() -> None:

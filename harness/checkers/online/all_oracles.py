@@ -28,7 +28,8 @@ Rules, by the file that checks them
 * ``memberships.py``: members/old-slot, members/too-early; members/not-admitted, members/not-promised, if the
   window is known
 * ``member_changes.py``, if members may be added and removed: members/not-as-decreed, members/no-member; members/lagging,
-  members/no-quorum-left, members/goes-on, members/disturbs, if it is seen what leaves an agent
+  members/no-quorum-left, members/goes-on, members/disturbs, members/not-known, members/not-filled,
+  if it is seen what leaves an agent
 * ``open_slots.py``, online, if leaders are learners too: proposal/window
 * ``leaderships.py``, online: phase-1/uncovered, proposal/gap
 * ``heartbeats.py``, online, if it is seen what leaves a leader: commit/not-chosen, stable/not-durable, cut/not-stable,
@@ -40,11 +41,12 @@ Rules, by the file that checks them
 * ``elections.py``, online, if it is seen what leaves an agent: election/no-pre-vote, election/granted-too-soon,
   election/lagging, election/idle
 * ``answers.py``, online, if requests and answers are seen: answer/not-executed, answer/refused, proposal/twice
-* ``reads.py``, online, if reads need not take a slot: read/old
+* ``reads.py``, online, if reads need not take a slot: read/old, read/inherited, read/not-confirmed
 * ``leases.py``, online, if leaders hold leases: lease/broken, lease/not-granted
 * ``epochs.py``, online, if leaders begin epochs: epoch/not-begun, epoch/executed, epoch/refused, epoch/bound-anew
 * ``checksums.py``: checksum/false-alarm, checksum/leads; checksum/unnoticed, checksum/overdue, checksum/serves, if it is
   seen what leaves an agent
+* ``confirmed_snapshots.py``, online, if there are checksums: checksum/unconfirmed
 
 The cost is small, since values are compared by identity first (``python -m benchmarks checkers``). Memory grows with
 the number of slots.
@@ -60,6 +62,7 @@ from harness.checkers.online.answers import Answers
 from harness.checkers.online.ballots import Ballots
 from harness.checkers.online.catch_ups import CatchUps
 from harness.checkers.online.checksums import Checksums
+from harness.checkers.online.confirmed_snapshots import ConfirmedSnapshots
 from harness.checkers.online.counted_promises import CountedPromises
 from harness.checkers.online.counted_votes import CountedVotes
 from harness.checkers.online.decisions import Decisions
@@ -158,7 +161,7 @@ class OnlineOracles:
             for last in (counted_promises, counted_votes, catch_ups, repeats):
                 self.add(last.handlers)
             if reads != "log":
-                self.add(Reads(sink, decisions, answers).handlers)
+                self.add(Reads(sink, decisions, answers, members).handlers)
             if reads == "lease":
                 self.add(Leases(sink, self.electorate, lease_ns).handlers)
         if changes_members:
@@ -171,6 +174,8 @@ class OnlineOracles:
             decisions.first_applied = in_turn((epoch.on_first_applied, decisions.first_applied))
             self.add(epoch.handlers)
         self.add(Checksums(sink, *checksums, election_timeout_ns).handlers)
+        if checksums[0] and learners:
+            self.add(ConfirmedSnapshots(sink, self.electorate, learners).handlers)
         if window:
             self.add(OpenSlots(sink, window, decisions).handlers)
 

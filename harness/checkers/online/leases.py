@@ -64,7 +64,7 @@ class Leases:
             return
         since_ns = time_ns - self.lease_ns - ROUNDING_NS
         last = [one for one, leases in self.granted.items() if leases.get(agent, (ballot, since_ns))[1] > since_ns]
-        if not self.electorate.is_quorum(extra[3] + 1, sum(1 << one for one in last)):
+        if not self.electorate.is_quorum(max(extra[3], slot) + 1, sum(1 << one for one in last)):
             self.sink.add(
                 "lease/not-granted",
                 f"{self.sink.name(agent)} answers read {extra[1]} of client {extra[0]} at {show(ballot)} by lease, but the "

@@ -10,6 +10,9 @@ Rules (The Part-Time Parliament 3.3.6; Ongaro's thesis 4.2)
 * members/goes-on: a leader that was removed steps down when all slots before are chosen.
 * members/disturbs: who knows that it was removed does not ask for pre-votes any more, and gets none from those who know it
   if it does not.
+* members/not-known: no leader proposes further than a window from what it has learned. A decree in between could change the
+  members of that slot.
+* members/not-filled: a leader does not rest before new members are in force: without commands it proposes no-ops.
 
 Assumptions about the events
 ----------------------------
@@ -67,6 +70,10 @@ class MemberChanges:
         """Replica -> when it carried out its last decree, the slot of that, and the members then."""
         self.asked_ns: dict[int, int] = {}
         """Agent that knows that it was removed -> when it first asked for pre-votes all the same."""
+        self.last_slot: dict[Ballot, int] = {}
+        """Ballot -> the last slot in which its leader proposed."""
+        self.rests: dict[tuple[Ballot, int], int] = {}
+        """(ballot, commit index) -> when its leader first sent a heartbeat with nothing in flight, before new members."""
         self.handlers: dict[str, Handler] = {
             "members": self.on_members,
             "accepted": self.on_accepted,
@@ -140,6 +147,9 @@ class MemberChanges:
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         if not self.electorate.at(slot).has(agent):
             self._no_member(agent, time_ns, ballot, slot, "proposes")
+        self.last_slot[ballot] = slot
+        if self.elections is not None:
+            self._must_know_members(agent, inc, time_ns, slot)
         overtaken = ballot < max(self.promises.led, default=ballot)
         for command in value or ():
             known = (slot, command)
@@ -147,6 +157,21 @@ class MemberChanges:
                 self.proposed.add(known)
                 if not overtaken and int(command.expected) == self.electorate.last_change:
                     self._must_be_possible(agent, time_ns, slot, command.key)
+
+    def _must_know_members(self, agent: int, inc: int, time_ns: int, slot: int) -> None:
+        learned, window = self.decisions.learned_by(agent, inc), self.electorate.window
+        if learned is not None and slot > learned + window:
+            what = f"proposes in slot {slot} and has learned {learned}: it knows the members of {window} further slots only"
+            self.sink.add("members/not-known", f"{self.sink.name(agent)} {what}", time_ns, (agent,), slot)
+
+    def _must_fill_up(self, agent: int, time_ns: int, ballot: Ballot, commit: int) -> None:
+        first = self.electorate.last_change
+        if self.last_slot.get(ballot) != commit or not first - self.electorate.window <= commit < first - 1:
+            return
+        rested_ns = time_ns - self.rests.setdefault((ballot, commit), time_ns)
+        if rested_ns > self.timeout_ns // 2:
+            what = f"has proposed nothing behind slot {commit} for {rested_ns / 1e9:.3f} s; new members wait for slot {first}"
+            self.sink.add("members/not-filled", f"{self.sink.name(agent)} {what}", time_ns, (agent,), commit + 1)
 
     def _must_be_possible(self, agent: int, time_ns: int, slot: int, change: str) -> None:
         if not self.is_itself.get(agent) or not self.timeout_ns:
@@ -196,6 +221,8 @@ class MemberChanges:
             if agent in self.wanted:
                 self._must_be_there(agent, time_ns, [*extra[1], *self.heard.get(agent, ())])
             self.heard[agent] = extra[1]
+            if (self.decisions.learned_by(agent, inc) or 0) >= slot:
+                self._must_fill_up(agent, time_ns, ballot, slot)
         if self.electorate.at(slot + 1).has(agent) or (self.decisions.learned_by(agent, inc) or 0) < slot:
             return
         since_ns = self.over.setdefault((agent, ballot), time_ns)

@@ -29,7 +29,9 @@ from harness.checkers.linearizability.models.unique_ids import UniqueIds
 from harness.checkers.linearizability.outcome import ABOUT, NAME, to_check_result
 from harness.checkers.linearizability.shrink import condensed
 from harness.checkers.model import KNOWN
+from harness.checkers.recorded.guarded import Guarded
 from harness.record.results import RANK, CheckResult, Verdict
+from harness.workloads.guarded import GUARDED, group_of
 from harness.workloads.multi_op import as_operation
 
 STEPS = 2_000_000
@@ -52,7 +54,7 @@ def histories_of(calls: Iterable[Call]) -> list[tuple[History, Model]]:
     calls = list(calls)
     single = to_history(call for call in calls if call.f != "multi")
     found: list[tuple[History, Model]] = [(single, KeyValue())]
-    models: list[Model] = [MultiRegister(), Bank(0), Counter(0), UniqueIds(), UnorderedQueue(), FifoQueue()]
+    models: list[Model] = [MultiRegister(), Bank(0), Counter(0), UniqueIds(), UnorderedQueue(), FifoQueue(), Guarded()]
     at_once = _at_once(call for call in calls if call.f == "multi")
     found += [(at_once[model.name], model) for model in models if model.name in at_once]
     return [one for one in found if one[0].ops] or found[:1]
@@ -63,9 +65,10 @@ def _at_once(calls: Iterable[Call]) -> dict[str, History]:
     found: dict[str, History] = {}
     for call in calls:
         answered = call.type == "ok" and call.ret_ns is not None
-        model, f, asked, answer = as_operation(call.value, call.result if answered else None)
+        group, result = group_of(call.value), call.result if answered else None
+        model, f, asked, answer = (GUARDED, call.f, call.value, result) if group else as_operation(call.value, result)
         history = found.setdefault(model, History([], [], times_are_ns=True))
-        op = Op(call.index, call.process, f, None, freeze(asked), UNKNOWN, call.call_ns, NEVER)
+        op = Op(call.index, call.process, f, group, freeze(asked), UNKNOWN, call.call_ns, NEVER)
         if answered and call.ret_ns is not None:
             op.ret, op.result = call.ret_ns, freeze(answer)
         (history.failed if call.type == "fail" else history.ops).append(op)

@@ -109,3 +109,26 @@ def test_two_decrees_in_one_slot(changing: Trace) -> None:
     changing(2, "installed", None, 2)
     changing(2, "rejoined", None, 3, extra=9)
     assert changing.rules == []
+
+
+@pytest.mark.parametrize(("fills", "rules"), [(True, []), (False, ["members/not-filled"])])
+def test_a_leader_does_not_rest_before_new_members(changing: Trace, fills: bool, rules: list[str]) -> None:
+    decide(changing, 1, decree("+3"))
+    changing(0, "told_heartbeat", (1, 0), 1, extra=[0, [1, 2]])
+    if fills:
+        changing.propose((1, 0), 2, ())
+    changing.time += TIMEOUT_NS
+    changing(0, "told_heartbeat", (1, 0), 1, extra=[0, [1, 2]])
+    assert changing.rules == rules
+
+
+def test_a_leader_knows_the_members_of_a_window_of_slots() -> None:
+    trace = Trace()
+    trace.oracles = OnlineOracles(frozenset((0, 1, 2)), 2, learners=(0, 1, 2), decree_slots=2, changes_members=True)
+    trace.lead((1, 0), 0, 1, 2)
+    decide(trace, 1, X)
+    for slot in (2, 3):
+        trace.propose((1, 0), slot, ())
+    assert trace.rules == []
+    trace.propose((1, 0), 4, ())
+    assert trace.rules == ["members/not-known"]

@@ -1,0 +1,33 @@
+"""The store as a sequential model, for MultiOps of any shape (``workloads/guarded.py``)."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from harness.checkers.linearizability.history import UNKNOWN, Op, freeze, show_value
+from harness.checkers.linearizability.sequential import Illegal, Model
+from harness.checkers.model import KeyValueModel
+from harness.workloads.guarded import GUARDED
+
+
+class Guarded(Model):
+    """The key of an operation is its group of keys, and a state is their entries as JSON."""
+
+    name = GUARDED
+    keyed = True
+    asks_who = False
+    init = b"{}"
+
+    def describe(self, state: bytes) -> str:
+        return state.decode()
+
+    def step(self, state: bytes, op: Op) -> Any:
+        store = KeyValueModel()
+        store.state = msgspec.json.decode(state)
+        guard, lists = op.value
+        answer = freeze(store.step("multi", "", lists, guard).value)
+        if op.result is not UNKNOWN and op.result != answer:
+            return Illegal(f"it would answer {show_value(answer)}")
+        return msgspec.json.encode(store.state, order="sorted")

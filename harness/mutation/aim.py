@@ -1,0 +1,73 @@
+"""Which strategy reaches a planted bug.
+
+Many rules are used only with an option or a fault that few plans of the portfolio have: leases, a change of members, a lost
+disk. A bug in one of them gets most of its plans from the strategy for that rule. The rule is known from the methods that the
+bug overrides, so this is the same for the bugs of a user's file.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from paxos_impl.mutants.registry import Mutant
+from paxos_impl.parts import CORRECT
+
+PORTFOLIO = "portfolio"
+TURN = 4
+"""One plan of so many stays the portfolio's: the method may matter elsewhere too."""
+
+MODULES = {
+    "members": ("members", "changes", "quorums"),
+    "forgetful": ("marker",),
+    "reads": ("reads", "leases"),
+    "checksums": ("checksums",),
+    "epochs": ("epochs",),
+    "multi_ops": ("multi_op",),
+}
+"""Strategy -> modules of ``paxos_impl`` whose methods need it."""
+METHODS = {
+    "members": (
+        "counts_vote", "heed_members", "resign", "fill_up", "knows_as_removed", "ask_for_news", "may_try", "voters",
+        "has_pre_votes", "electors",
+    ),
+    "forgetful": (
+        "may_answer", "may_stand", "may_vote_in", "may_confirm", "floor_to_report", "knows_all_before", "rejoin", "on_join",
+        "on_join_due", "admit", "first_slot_of", "is_member", "note_incarnation", "begin_as_new_member",
+    ),
+    "checksums": ("checksum_of", "checksum_of_rest", "clear", "is_checksum_due", "may_lead", "heed_state", "withdraw_answers"),
+    "epochs": ("begin_epoch", "epoch_has_begun", "bind"),
+    "second_try": ("holds_since", "still_holds", "go_on_from", "prepare_for"),
+    "sizes": (
+        "is_large", "is_worth_it", "on_piece_due", "_write_piece", "has_room", "tell_position", "applied_by_a_learner",
+        "left_out_too_much",
+    ),
+    PORTFOLIO: ("promise_quorum", "has_promises"),
+}  # fmt: skip
+"""Strategy -> methods that need it, in whatever module they stand."""
+FAMILIES = {
+    "checksums": "checksums",
+    "epochs": "epochs",
+    "reads": "reads",
+    "member_changes": "members",
+    "multi_op": "multi_ops",
+}
+"""Name of a file of planted bugs -> strategy, for those whose methods tell nothing."""
+
+
+def strategy_for(strategy: str, mutants: Sequence[Mutant], seed: int = 0) -> str:
+    """The strategy that makes the plan of this seed, in a trial of ``strategy``."""
+    if strategy != PORTFOLIO or seed % TURN == TURN - 1:
+        return strategy
+    return next((needed for mutant in mutants for needed in _needs(mutant)), strategy)
+
+
+def _needs(mutant: Mutant) -> Iterator[str]:
+    for place, class_ in mutant.classes:
+        bases = getattr(CORRECT, place).__mro__[::-1]
+        for name in vars(class_):
+            home = next((base.__module__.rpartition(".")[2] for base in bases if callable(vars(base).get(name))), None)
+            if home is not None:
+                yield from (strategy for strategy, methods in METHODS.items() if name in methods)
+                yield from (strategy for strategy, modules in MODULES.items() if home in modules)
+    if mutant.family in FAMILIES:
+        yield FAMILIES[mutant.family]

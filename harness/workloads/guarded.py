@@ -1,0 +1,49 @@
+"""MultiOps of every shape: any tests in the guard, any operations in both lists.
+
+Transfers and transactions use a few shapes only. Here values and keys are so few that tests hold about as often as they fail,
+and that the parts of one command meet on a key. Each group of keys serves a few commands, so its history is short to search.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from nemesis.draws import Draw, between, choice
+
+GUARDED = "guarded"
+"""The name in a mix, and the beginning of all its keys."""
+COMMANDS_A_GROUP = 12
+_TEXTS = ("a", "b", "")
+_NUMBERS = (-1, 0, 1, 2)
+
+
+class GuardedCommands:
+    def __init__(self, draw: Draw) -> None:
+        self._draw = draw
+        self._count = 0
+
+    def next(self) -> tuple[list[Any], list[Any]]:
+        """The guard and both lists. At least one of the three has a part."""
+        self._count += 1
+        tests, then, otherwise = (between(self._draw, 0, 3) for _ in range(3))
+        lists = [[self._operation() for _ in range(count)] for count in (then if tests else then + 1, otherwise)]
+        return [self._test() for _ in range(tests)], lists
+
+    def _key(self) -> str:
+        return f"{GUARDED}{self._count // COMMANDS_A_GROUP}.{between(self._draw, 0, 1)}"
+
+    def _test(self) -> list[Any]:
+        test = choice(self._draw, ("is", "not", "not", "at-least"))
+        operands: tuple[Any, ...] = _NUMBERS if test == "at-least" else (None, *_TEXTS, *_NUMBERS)
+        return [test, self._key(), choice(self._draw, operands)]
+
+    def _operation(self) -> list[Any]:
+        f = choice(self._draw, ("read", "read", "write", "add", "add", "append", "delete"))
+        values: tuple[Any, ...] = (None,) if f == "read" else _NUMBERS if f == "add" else _TEXTS
+        return [f, self._key(), choice(self._draw, values)]
+
+
+def group_of(asked: Any) -> str | None:
+    """The group of keys of a MultiOp, ``[guard, [then, else]]``; None if it is of another workload."""
+    guard, (then, _) = asked
+    return next((key.partition(".")[0] for _, key, _ in (*guard, *then) if key.startswith(GUARDED)), None)

@@ -1,0 +1,33 @@
+"""MultiOps: a plan of the portfolio whose clients ask for several operations at once: transactions, transfers, and guards and
+lists of any shape.
+
+The portfolio draws this for a part of its plans.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from nemesis.draws import stream
+from nemesis.plan import Plan
+from nemesis.strategies import generate as generate_by_name
+from nemesis.strategies.frame import Frame
+
+MIX = {"txn": 0.25, "bank": 0.25, "guarded": 0.5}
+SHARE = 0.05
+"""Of the plans of the portfolio."""
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    plan = generate_by_name("portfolio", seed, frame)
+    return replace(with_multi_ops(plan) if frame.workload is None else plan, strategy="multi_ops")
+
+
+def draws_multi_ops(plan: Plan, frame: Frame) -> bool:
+    """Whether the portfolio's plan of this seed has them. Never if its load is given."""
+    return frame.workload is None and stream(f"{plan.seed}/at once")() < SHARE
+
+
+def with_multi_ops(plan: Plan) -> Plan:
+    """About half of the operations, beside what the clients asked for before."""
+    return replace(plan, workload=replace(plan.workload, mix=plan.workload.mix | MIX))
