@@ -1,4 +1,7 @@
-"""Clients take a lock and give it back: never two at once."""
+"""Clients take a lock and give it back: never two at once.
+
+Nothing is asked at the end: the last questions come from new clients, and only its holder may release a lock.
+"""
 
 from __future__ import annotations
 
@@ -32,9 +35,6 @@ class Locking(Workload):
     def refused(self, client: int, request: Request) -> None:
         if request.f == "release":
             self._holds.add(client)
-
-    def last(self, client: int) -> list[Request]:
-        return [Request("release", KEY)] if client in self._holds else []
 
 
 class FencedLocking(Locking):

@@ -8,7 +8,7 @@ from harness.workloads.workload import Request, Workload
 
 KEY = "queue"
 LAST_DEQUEUES = 1000
-"""Most values that one client takes out at the end."""
+"""Dequeues at the end beyond one for each value that went in: values may come twice. An empty queue is asked no further."""
 TIDE = 200
 """Requests after which a queue that was filled is emptied, and the other way round: what is lost must be in it."""
 SHARES = (0.75, 0.4)
@@ -35,7 +35,7 @@ class Queueing(Workload):
         return Request("dequeue", self.key)
 
     def last(self, client: int) -> list[Request]:
-        return [Request("dequeue", self.key)] * LAST_DEQUEUES
+        return [Request("dequeue", self.key)] * (self._count + LAST_DEQUEUES)
 
 
 class FirstInFirstOut(Queueing):

@@ -120,3 +120,15 @@ def test_full_logs_are_replaced() -> None:
     sent = [request.key for request in asked if request.f == "send"]
     assert sent.count("t0") == sent.count("t2") == 3
     assert {request.key for request in workload.last(0)} >= {request.key for request in asked}
+
+
+def test_no_stranger_is_told_to_release_a_lock_at_the_end() -> None:
+    workload = WORKLOADS["lock"](random.Random(1).random)
+    workload.answered(0, Request("acquire", "lock"), None)
+    assert workload.last(0) == []
+
+
+def test_a_queue_is_emptied_however_long_it_has_grown() -> None:
+    workload = WORKLOADS["queue"](lambda: 0.0)
+    enqueues = [workload.next(0) for _ in range(5000)]
+    assert len(workload.last(0)) > len(enqueues)
