@@ -12,7 +12,7 @@ import click
 import psutil
 
 from harness.commands.maelstrom_plan import FAULTS, LEVELS, maelstrom_plan
-from harness.commands.options import Choice, emit, json_option, store_option
+from harness.commands.options import Choice, Duration, emit, json_option, store_option
 from harness.errors import UserError
 from harness.maelstrom.beginners import ProgramError, maelstrom_words
 from harness.maelstrom.setting import LATENCIES, MESSAGES_LOG
@@ -42,6 +42,23 @@ class Concurrency(click.ParamType[str]):
         if not re.fullmatch(r"[1-9]\d*n?", str(value)):
             self.fail(f"{value!r} is no number of clients; for example 10, or 2n for twice the nodes", param, ctx)
         return str(value)
+
+
+class Time(click.FloatRange):
+    """A bare number of the flag's own unit, as Maelstrom takes it; or with a unit, as our other commands do: ``10s``."""
+
+    name = "time"
+
+    def __init__(self, least: float, unit_ns: float = 1e9) -> None:
+        super().__init__(least)
+        self.unit_ns = unit_ns
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        if re.fullmatch(r"0+(ms|s)", str(value)):
+            value = 0
+        elif str(value)[-1:].isalpha():
+            value = Duration().convert(value, param, ctx) / self.unit_ns
+        return super().convert(value, param, ctx)
 
 
 class Availability(click.ParamType[float]):
@@ -116,7 +133,7 @@ class maelstrom_codes:
 @click.option("--bin", "program", required=True, metavar="PROGRAM", help="The program of a node.")
 @click.argument("arguments", nargs=-1)
 @click.option("--node-count", type=click.IntRange(1, 100), default=5, show_default=True, help="Nodes n0, n1, …")
-@click.option("--time-limit", type=click.FloatRange(0.5), help="Seconds of load.  [default: 60; echo: 1]")
+@click.option("--time-limit", type=Time(0.5), help="Seconds of load, or 2m.  [default: 60; echo: 1]")
 @click.option(
     "--rate",
     type=click.FloatRange(0),
@@ -128,13 +145,13 @@ class maelstrom_codes:
     "--concurrency", type=Concurrency(), default="1n", show_default=True, help="Clients; 2n: twice the nodes."
 )
 @click.option(
-    "--latency", type=click.FloatRange(0), default=0.0, show_default=True, help="Mean of messages between nodes, ms."
+    "--latency", type=Time(0, unit_ns=1e6), default=0.0, show_default=True, help="Mean of messages between nodes, ms."
 )
 @click.option("--latency-dist", type=Choice(LATENCIES), default="constant", show_default=True, help="How it varies.")
 @click.option("--nemesis", metavar="KIND,…", help=f"Faults: {', '.join(FAULTS)}.")
 @click.option(
     "--nemesis-interval",
-    type=click.FloatRange(0.5),
+    type=Time(0.5),
     default=10.0,
     show_default=True,
     help="Seconds on, and as many off.",

@@ -41,3 +41,16 @@ def test_settings_of_transactions() -> None:
 def test_what_means_nothing_is_said() -> None:
     _, told = plan_of("-w", "echo", "--key-count", "3", "--node-count", "1", "--nemesis", "partition")
     assert [text.split()[0] for text in told] == ["--nemesis", "--key-count"]
+
+
+@pytest.mark.parametrize(
+    ("flag", "with_unit", "bare"),
+    [
+        ("--time-limit", "2m", "120"),
+        ("--nemesis-interval", "3s", "3"),
+        ("--latency", "0.1s", "100"),
+        ("--latency", "0ms", "0"),
+    ],
+)
+def test_times_may_have_a_unit(flag: str, with_unit: str, bare: str) -> None:
+    assert plan_of("--nemesis", "kill", flag, with_unit) == plan_of("--nemesis", "kill", flag, bare)
