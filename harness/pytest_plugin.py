@@ -13,11 +13,12 @@ Rules
 
 from __future__ import annotations
 
+import hashlib
 import json
 import shlex
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -59,12 +60,16 @@ class Torture:
         self._config = request.config
         marker = request.node.get_closest_marker("torture")
         self._marked: dict[str, Any] = {} if marker is None else dict(marker.kwargs)
+        if marker is not None and (marker.args or marker.kwargs.keys() - {"seeds", "seed", "duration"}):
+            _fail("the marker torture takes seeds=, seed= and duration= only; give the rest to the fixture: torture(…)")
+        self._cache: pytest.Cache | None = getattr(request.config, "cache", None)
+        """None with ``-p no:cacheprovider``."""
 
     def __call__(
         self,
         system: str | Path | None = None,
         *,
-        faults: str | None = None,
+        faults: str | Sequence[str] | None = None,
         duration: str | None = None,
         workload: str | Path | None = None,
         seed: int | None = None,
@@ -78,10 +83,13 @@ class Torture:
         seed = self._first(self._config.getoption("--torture-seed"), seed, self._marked.get("seed"))
         duration = self._first(self._config.getoption("--torture-duration"), duration, self._marked.get("duration"))
         given: dict[str, Any] = {"faults": faults, "duration": duration, "workload": workload, **options}
+        if workload is not None and (self._node.path.parent / workload).is_file():
+            given["workload"] = self._node.path.parent / workload
         if system is not None:
             given["system"] = self._place(str(system))
-        words = [f"--{name.replace('_', '-')}={value}" for name, value in given.items() if value is not None]
-        key = f"torture/{self._node.nodeid}/{shlex.join(word for word in words if not word.startswith('--duration'))}"
+        words = [word for name, value in given.items() if value is not None for word in _words(name, value)]
+        asked = shlex.join([self._node.nodeid, *(word for word in words if not word.startswith("--duration"))])
+        key = f"torture/{hashlib.sha256(asked.encode()).hexdigest()}"  # it becomes the name of a file
         self._again(key)
         results = None
         for number in range(seeds):
@@ -101,12 +109,14 @@ class Torture:
 
     def _again(self, key: str) -> None:
         """Begin with the plan that failed last."""
-        plan, quiet = self._config.cache.get(key, None) or (None, 0)
+        if self._cache is None:
+            return
+        plan, quiet = self._cache.get(key, None) or (None, 0)
         if plan is None:
             return
         if Path(plan).is_file():
             self._run(key, [f"--plan={plan}"], f"the plan that failed last time ({plan}) fails again\n")
-        self._config.cache.set(key, [plan, quiet + 1] if Path(plan).is_file() and quiet + 1 < QUIET else None)
+        self._cache.set(key, [plan, quiet + 1] if Path(plan).is_file() and quiet + 1 < QUIET else None)
 
     def _run(self, key: str, words: list[str], before: str = "") -> Results:
         from harness.record.results import read_results
@@ -125,8 +135,8 @@ class Torture:
         self._node.user_properties.append(("torture_report", str(directory / "report.html")))
         results = read_results(directory)
         if told["verdict"] != "PASS":
-            if told["verdict"] == "FAIL":
-                self._config.cache.set(key, [str(directory / "plan.json"), 0])
+            if told["verdict"] == "FAIL" and self._cache is not None:
+                self._cache.set(key, [str(directory / "plan.json"), 0])
             _fail(before + failure(results, directory))
         return results
 
@@ -135,6 +145,14 @@ class Torture:
 def torture(request: pytest.FixtureRequest) -> Iterator[Torture]:
     """Tortures a system, and fails if it breaks a promise: `torture("my_store.py", faults="kill,power", duration="20s")`."""
     yield Torture(request)
+
+
+def _words(name: str, value: Any) -> list[str]:
+    """An argument as options of `torture run`. A map is NAME=VALUE for each entry; only ``--set`` is repeated for several."""
+    if isinstance(value, dict):
+        value = [f"{key}={one}" for key, one in value.items()]
+    values = [str(one) for one in value] if isinstance(value, list | tuple) else [str(value)]
+    return [f"--{name.replace('_', '-')}={one}" for one in (values if name == "set" else [",".join(values)])]
 
 
 def _fail(text: str) -> NoReturn:

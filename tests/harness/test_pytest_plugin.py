@@ -94,3 +94,14 @@ def test_what_cannot_run_says_why(pytester: pytest.Pytester, monkeypatch: pytest
     ended = run(pytester)
     ended.assert_outcomes(failed=1)
     ended.stdout.fnmatch_lines(["torture could not run: unknown system 'etdc'"])
+
+
+def test_lists_and_maps_become_options_and_no_cache_is_needed(pytester: pytest.Pytester, runs: Runs) -> None:
+    pytester.makepyfile('def test_it(torture):\n    torture(faults=["kill", "power"], set={"a": 1, "b": 2})\n')
+    run(pytester, "-p", "no:cacheprovider").stdout.fnmatch_lines(["FAIL: *"])
+    assert runs.called == [["--faults=kill,power", "--set=a=1", "--set=b=2"]]
+
+
+def test_a_marker_that_would_do_nothing_is_refused(pytester: pytest.Pytester) -> None:
+    pytester.makepyfile('import pytest\n\n@pytest.mark.torture(time="1m")' + TEST)
+    run(pytester).stdout.fnmatch_lines(["the marker torture takes seeds=, *"])
