@@ -25,6 +25,7 @@ class Antietcd(System):
     about = "replicated key-value store in JavaScript (TinyRaft)"
     missing = "npm install --global antietcd"
     recovery_s = 40.0
+    bug_line = "Error: BUG: "
     version_command = ("npm", "list", "--global", "antietcd")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {
         "data": ("memory", "disk", "synced"),

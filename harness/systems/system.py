@@ -72,6 +72,9 @@ class System:
     log_events: ClassVar[dict[str, str]] = {}
     """Name of an event -> regular expression: a line of a node's output in which it is found is that event. Faults can wait for
     it (trigger ``said:NAME``), and reports show it."""
+    bug_line: ClassVar[str] = ""
+    """Regular expression for a line by which the program admits a bug, such as a failed assertion. A node that prints it and
+    ends fails the run, also while faults go on: for any other reason it may end then."""
     missing: ClassVar[str] = ""
     """What to install if the program is not there, for instance ``apt install etcd-server``."""
 
@@ -146,7 +149,17 @@ MAY_SAY = (
         "start_timeout_s",
         "operation_timeout_s",
     ),
-    *("recovery_s", "quiet_s", "log_events", "missing", "packages", "settings", "setting", "version_command"),
+    *(
+        "recovery_s",
+        "quiet_s",
+        "log_events",
+        "bug_line",
+        "missing",
+        "packages",
+        "settings",
+        "setting",
+        "version_command",
+    ),
 )
 
 

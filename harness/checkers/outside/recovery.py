@@ -3,7 +3,7 @@
 Rules
 -----
 * recovery/no-progress: within the stated time after the heal every client gets an answer.
-* recovery/node-ended: no node's program ends by itself after the last fault.
+* recovery/node-ended: no node's program ends by itself after the last fault, nor at any time with its system's ``bug_line``.
 * recovery/node-lost: within the stated time after the last power cut every node answers, or refuses while others answer.
 """
 
@@ -42,19 +42,22 @@ def check(case: Case) -> CheckResult:
 
 
 def _ended(case: Case) -> Iterable[Violation]:
-    """Programs that ended by themselves when all was healed: most likely they cannot start with what is on their disk."""
+    """Programs that admitted a bug and ended, or ended when all was healed: most likely these cannot start with what is on
+    their disk."""
     assert case.healed_ns is not None
     excused = _may_refuse(case)
     seen: set[str] = set()
     for row in notes(case, "exit"):
         name = row.targets[0]
-        if row.time_ns > case.healed_ns and name not in excused | seen:
+        bug = row.evidence.get("bug")
+        if (bug or row.time_ns > case.healed_ns) and name not in excused | seen:
             seen.add(name)
             said = str(row.evidence.get("said") or "").strip().splitlines()
             last = f"; it said last: {said[-1]}" if said else ""
+            how = f"and admitted a bug: {bug}" if bug else f"after the last fault{last}"
             yield Violation(
                 "recovery/node-ended",
-                f"{name} ended by itself with code {row.evidence.get('code')} after the last fault{last}",
+                f"{name} ended by itself with code {row.evidence.get('code')} {how}",
                 row.time_ns,
                 agents=(name,),
                 details={"said": said},

@@ -57,6 +57,9 @@ def _remarks(case: Case) -> Iterable[str]:
     background = {name for row in notes(case, "background") for name in row.targets}
     if background:
         yield f"{', '.join(sorted(background))} went into the background; a program is better started in the foreground"
+    ended = {row.targets[0] for row in notes(case, "exit") if row.time_ns <= (case.healed_ns or 0)}
+    if ended:
+        yield f"{', '.join(sorted(ended))} ended without being killed while faults went on; logs/ has what was printed"
     for row in notes(case, "flood"):
         kept = row.evidence["first_bytes"] >> 20
         yield f"{', '.join(row.targets)} printed more than {kept} MB: of its output the first and the newest lines are kept"

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import os
 import pickle
+import re
 import select
 import socket
 import sys
@@ -71,6 +72,8 @@ GONE_S = 30.0
 """Longest wait for a killed program and all that it started to be gone: on a full machine that takes seconds."""
 SAID_LINES = 5
 """So many last lines of a program's output stand in the evidence of its end."""
+BUG_LINES = 100
+"""Among so many the system's ``bug_line`` is looked for: a stack trace may follow it."""
 
 
 class _Member(Member):
@@ -278,9 +281,13 @@ class BoxedWorld(ProcessWorld[_Member]):
         member.alive, member.victim = False, None
         member.exit_code = notice.code if member.exit_code is None else member.exit_code
         if not member.expected_to_die and not member.failure:
-            self.note(
-                "exit", (member.name,), {"code": member.exit_code, "said": "\n".join(self.last_lines(member.name))}
-            )
+            self.note("exit", (member.name,), self._how_it_ended(member))
+
+    def _how_it_ended(self, member: _Member) -> Evidence:
+        lines = self.last_lines(member.name, BUG_LINES)
+        seen: Evidence = {"code": member.exit_code, "said": "\n".join(lines[-SAID_LINES:])}
+        admitted = [line for line in lines if self.system.bug_line and re.search(self.system.bug_line, line)]
+        return seen | {"bug": admitted[-1]} if admitted else seen
 
     def _on_failed(self, notice: Failed) -> None:
         if notice.number < 0:
@@ -361,7 +368,11 @@ class BoxedWorld(ProcessWorld[_Member]):
                 member.disk.let_go()
         evidence = self._faults.kill(victims)
         if not self._wait(lambda: not any(member.alive for member in mortal), GONE_S):
-            left = [member.name for member in mortal if member.alive]
+            left = [
+                f"{one.name} ({one.victim.state() if one.victim else 'never seen to run'})"
+                for one in mortal
+                if one.alive
+            ]
             raise WorldError(f"killed, but not gone within {GONE_S:g} s: {', '.join(left)}")
         for member in mortal:
             if member.disk is not None:

@@ -25,14 +25,28 @@ from harness.record.rows import FaultEvent
 def test_a_node_is_back_if_it_answers(states: dict[str, str], verdict: Verdict) -> None:
     evidence = {"read_back": False, "last_reads": states}
     cut = [FaultEvent(1000, edge, -1, "power", tuple(states), evidence) for edge in ("begin", "end")]
+    assert verdict_of(cut) is verdict
+
+
+@pytest.mark.parametrize(
+    ("time_ns", "evidence", "verdict"),
+    [(500, {}, Verdict.PASS), (500, {"bug": "assertion failed"}, Verdict.FAIL), (950, {}, Verdict.FAIL)],
+)
+def test_a_node_may_end_under_faults_unless_it_admits_a_bug(
+    time_ns: int, evidence: dict[str, str], verdict: Verdict
+) -> None:
+    assert verdict_of([FaultEvent(time_ns, "note", -1, "exit", ("n1",), evidence)]) is verdict
+
+
+def verdict_of(faults: list[FaultEvent]) -> Verdict:
     call = Call(0, 1, 0, "read", "r", None, 10, 10, "ok", 20)
     case: Any = SimpleNamespace(
         calls=[call],
-        faults=cut,
+        faults=faults,
         healed_ns=900,
         ended_ns=2000,
         problems=defaultdict(list),
         plan=SimpleNamespace(settle_ns=20_000_000_000),
-        roster=SimpleNamespace(names=list(states)),
+        roster=SimpleNamespace(names=["n1", "n2"]),
     )
-    assert recovery.check(case).verdict is verdict
+    return recovery.check(case).verdict

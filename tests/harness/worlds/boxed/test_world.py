@@ -73,6 +73,17 @@ def test_a_program_that_ends_by_itself_is_noted_with_its_last_words(start: Start
     assert notes == [("exit", ("n1",), {"code": 3, "said": "no such option"})]
 
 
+def test_a_bug_that_it_admits_is_found_above_a_stack_trace(start: Start, notes: list[Any]) -> None:
+    class Admitting(Echo):
+        bug_line = "BUG"
+
+        def command(self, *about: Any) -> list[str]:
+            return ["sh", "-c", "echo BUG: not locked; seq 20; exit 1"]
+
+    start(system=Admitting()).world._wait(lambda: bool(notes), 10)
+    assert notes[0][2]["bug"] == "BUG: not locked"
+
+
 def test_an_order_may_be_long(start: Start) -> None:
     run = start()
     helper = run.world.run_in_clients_box(echo.tell_length, "x" * 3_000_000)
