@@ -1,7 +1,8 @@
 """Shrinking where no run repeats another: programs that are not ours, in real time.
 
 Rules
-* A smaller plan counts as soon as one run of it breaks a rule of the same kind as the first one did.
+* A smaller plan counts as soon as one run of it breaks a rule of the same kind as the first one did. A caller that
+  knows its bug says which violations count (``wanted``): a program with two bugs is else shrunk to the easier one.
 * It is given up after ``TRIES`` runs that do not. So a plan that shows the bug in at least half of its runs is given up by
   mistake with a chance of ``0.5 ** TRIES``, 3 %.
 * What is left is run as many times more, and the share of runs that show the bug is told.
@@ -21,7 +22,7 @@ from pathlib import Path
 import msgspec
 
 from harness.errors import HarnessFault
-from harness.record.results import Results, Verdict, read_results
+from harness.record.results import Results, Verdict, Violation, read_results
 from harness.runs.judgement import judge_run
 from harness.runs.run import run_real
 from nemesis.describe import describe
@@ -42,6 +43,8 @@ KINDS = {"durability": (DATA,), "linearizability": (DATA,), "recovery": (NO_RECO
 NO_DATA = ("recovery/node-lost", "recovery/node-ended")
 """A node cannot use what a power cut has left of its disk, so nobody can ask for the data. It is a matter of chance whether a
 missing sync shows as this or as lost writes."""
+Wanted = Callable[[Results, Path], Sequence[Violation]]
+"""The violations that count, given the results and the directory of a run."""
 
 
 class Shrunk(msgspec.Struct, frozen=True):
@@ -78,25 +81,27 @@ class TryingShrinker:
         progress: Callable[[str], None] | None = None,
         *,
         tries: int = TRIES,
+        wanted: Wanted | None = None,
     ) -> None:
         self.plan = plan
         self.budget = budget
         self.keep = keep
         self.progress = progress or (lambda text: None)
         self.tries = tries
+        self.wanted = wanted or self._of_the_same_kind
         self.runs = 0
         self.kinds: frozenset[str] = frozenset()
         """Of the violations of the first run that had any."""
         self.last: Results | None = None
+        self.violations: Sequence[Violation] = ()
+        """Those of ``last`` that count."""
 
     def shrink(self, recorded: Path | None) -> Shrunk:
         """``recorded``: a judged run of the plan that broke a rule, if there is one; else it is run first."""
         began_s = time.monotonic()
         before = len(self.plan.faults)
-        first = None if recorded is None else read_results(recorded)
-        if first is not None and first.verdict is Verdict.FAIL:
-            self.kinds, self.last = kinds_of(first), first
-        elif not self._shows(self.plan):
+        known = recorded is not None and self._take(read_results(recorded), recorded)
+        if not known and not self._shows(self.plan):
             return Shrunk(
                 self.plan, "", "", "", before, self.runs, 0, self.tries, time.monotonic() - began_s, False, ()
             )
@@ -111,8 +116,7 @@ class TryingShrinker:
         for number in range(self.tries):
             self.progress(f"how often does it show? run {number + 1} of {self.tries}")
             shown += self._run(self.plan)
-        assert self.last is not None
-        violation = next(one for check in self.last.checks for one in check.violations)
+        violation = self.violations[0]
         sentences = tuple(describe(fault, index, ()) for index, fault in enumerate(self.plan.faults))
         wall_s = time.monotonic() - began_s
         return Shrunk(
@@ -139,7 +143,7 @@ class TryingShrinker:
     def _before_violation(self) -> tuple[Fault, ...]:
         """The faults in the order in which they began, without those that came after the first violation."""
         assert self.last is not None
-        times = [one.time_ns for check in self.last.checks for one in check.violations if one.time_ns]
+        times = [one.time_ns for one in self.violations if one.time_ns]
         end_ns = max(times, default=0) or self.last.duration_ns
         begun = [fault for fault in self.last.faults if fault.begin_ns is not None and fault.begin_ns <= end_ns]
         begun.sort(key=lambda fault: fault.begin_ns or 0)
@@ -205,14 +209,24 @@ class TryingShrinker:
             results = judge_run(outcome.directory, errors=outcome.errors)
             if results.verdict is Verdict.ERROR:
                 raise HarnessFault(results.sentence)
-            kinds = kinds_of(results)
-            self.kinds = self.kinds or kinds
-            if self.kinds.isdisjoint(kinds):
+            if not self._take(results, outcome.directory):
                 return False
-            self.last = results
             shutil.rmtree(self.keep, ignore_errors=True)
             shutil.copytree(outcome.directory, self.keep)
         return True
+
+    def _take(self, results: Results, directory: Path) -> bool:
+        """Whether this run shows the bug; it is remembered if so."""
+        violations = self.wanted(results, directory)
+        if violations:
+            self.kinds = self.kinds or kinds_of(results)
+            self.last, self.violations = results, violations
+        return bool(violations)
+
+    def _of_the_same_kind(self, results: Results, directory: Path) -> list[Violation]:
+        if self.kinds and self.kinds.isdisjoint(kinds_of(results)):
+            return []
+        return [one for check in results.checks for one in check.violations]
 
 
 def kinds_of(results: Results) -> frozenset[str]:

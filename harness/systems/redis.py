@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import secrets
 import socket
+from contextlib import closing
 from typing import Any, ClassVar
 
 from harness.systems.system import Cluster, Node, Refused, System
@@ -31,11 +32,13 @@ class Redis(System):
     version_command = ("redis-server", "--version")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {
         "failover": ("sentinel", "none"),
-        "reads": ("master", "replica"),
-        "log": ("no", "everysec", "always"),
+        "reads": ("master", "replica", "last"),
+        "log": ("no", "everysec", "always", "replicas"),
         "client": ("plain", "redis-py"),
     }
-    """``failover=none``: the first node is the master for ever. ``log``: of every write, and how often it is synced.
+    """``failover=none``: the first node is the master for ever. ``reads``: with ``replica`` each client reads at its own node,
+    with ``last`` all read at the last one. ``log``: of every write, and how often it is synced; with ``replicas`` the master
+    has none, and the others sync each write.
     ``client``: counters are asked through that package, which by itself repeats what had no answer."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
@@ -47,8 +50,12 @@ class Redis(System):
         first = cluster.nodes[0]
         server = [f"bind {node.address}", f"port {PORT}", "protected-mode no", f"dir {node.folder}"]
         server += [] if node == first else [f"replicaof {first.address} {PORT}"]
-        if self.setting("log") != "no":
-            server += ["appendonly yes", f"appendfsync {self.setting('log')}"]
+        server += ["repl-diskless-sync-delay 0"]  # else a replica waits five seconds for its first copy
+        log = self.setting("log")
+        if log == "replicas":
+            log = "no" if node == first else "always"
+        if log != "no":
+            server += ["appendonly yes", f"appendfsync {log}"]
         sentinel = [
             f"bind {node.address}",
             f"port {SENTINEL}",
@@ -65,7 +72,13 @@ class Redis(System):
         master = cluster.nodes[0].address if self.setting("failover") == "none" else _master(node)
         if self.setting("client") == "redis-py":
             return RepeatingClient(master)
-        return Client(master, node.address if self.setting("reads") == "replica" else master)
+        read_from = {"master": master, "replica": node.address, "last": cluster.nodes[-1].address}
+        return Client(master, read_from[self.setting("reads")])
+
+    def ready(self, node: Node, cluster: Cluster) -> bool:
+        """A replica answers before it has its first copy: it is ready only when it follows its master."""
+        with closing(Line(node.address, PORT)) as line:
+            return "master_link_status:down" not in line.ask("info", "replication") and super().ready(node, cluster)
 
     def leader(self, cluster: Cluster) -> str | None:
         if self.setting("failover") == "none":

@@ -16,8 +16,9 @@ class Tarantool(System):
     packages = ("tarantool",)
     nodes = 2
     version_command = ("tarantool", "--version")
-    settings: ClassVar[dict[str, tuple[str, ...]]] = {"wal": ("write", "fsync")}
-    """``fsync``: the log is synced before the answer."""
+    settings: ClassVar[dict[str, tuple[str, ...]]] = {"wal": ("write", "fsync"), "start": ("usual", "synced")}
+    """``fsync``: the log is synced before the answer. ``start=synced``: its files are synced once when it has started; else it
+    may not start after an early power cut."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         return ["tarantool", str(node.folder / "node.lua")]
@@ -35,6 +36,8 @@ box.once('registers', function()
     box.schema.user.grant('guest', 'read,write,execute', 'universe')
 end)
 """
+        if self.setting("start") == "synced":
+            program += f"os.execute('cd \"{node.folder}\" && sync . *')\n"
         return {"node.lua": program}
 
     def connect(self, node: Node, cluster: Cluster) -> Client:

@@ -56,6 +56,7 @@ class Outcome(msgspec.Struct, frozen=True):
 
 def measure(rows: Sequence[Row], state: State, file: Path, trials: int, tell: Tell, jobs: int = 1) -> Outcome:
     """``trials``: of each row in all, those that the state holds included. ``jobs``: runs side by side."""
+    rows = [row for row in rows if not row.broken_by]
     versions, skipped = _installed(rows)
     interrupted = False
     with tempfile.TemporaryDirectory(prefix="torture-real-bugs-") as store:
@@ -103,11 +104,13 @@ class _Measurement:
 
     def trials(self, count: int) -> Iterator[Call]:
         """Up to so many of each row, and the smallest plans of what is found by then."""
+        done = {row.id: [trial.seed for trial in self.state.trials[row.id]] for row in self.rows}
+        unused = {id_: [seed for seed in range(1, count + 1) if seed not in seeds] for id_, seeds in done.items()}
         for number in range(count):
             for row in self.rows:
-                if len(self.state.trials[row.id]) <= number:
+                if len(done[row.id]) <= number:
                     self.ran += 1
-                    yield row, partial(run_trial, row, number + 1, self.versions[row.id]), self.store
+                    yield row, partial(run_trial, row, unused[row.id].pop(0), self.versions[row.id]), self.store
             yield from self.shrinks()
 
     def shrinks(self) -> Iterator[Call]:

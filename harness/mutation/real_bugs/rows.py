@@ -37,14 +37,22 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     seen: str = ""
     """What a client sees instead."""
     shows: tuple[str, ...] = ("durability", "linearizability")
-    """Checks that find what this row is about. Others may fail for other reasons."""
+    """Checks, or single rules, that find what this row is about. Others may fail for other reasons."""
+    sentence: str = ""
+    """Where two bugs break the same rule: a regular expression that the sentence of this one's violation holds."""
+    logged: str = ""
+    """Likewise: one that the output of a node holds."""
+    cause: str = ""
+    """How it comes about, by the system's own source or manual."""
+    broken_by: str = ""
+    """Of what was tried as a control and is none: the row of the bug that raised its alarms. It is not run any more."""
     source: str = ""
     """Where it can be read in public."""
     link: str = ""
     quick: bool = False
     """One of the few that CI repeats."""
     why_not: str = ""
-    """Why it is not found; of a control: what is known of its alarms."""
+    """Why it is not found."""
 
     def asked(self, seed: int) -> Asked:
         return Asked(

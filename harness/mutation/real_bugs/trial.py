@@ -7,7 +7,8 @@ import re
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 
 from harness.errors import UserError
@@ -58,7 +59,7 @@ def run_trial(row: Row, seed: int, version: str, store: Path) -> tuple[Trial, Pa
         raise KeyboardInterrupt
     results = judge_run(outcome.directory, errors=outcome.errors)
     load_s = (results.healed_ns or results.duration_ns) / 1e9
-    first = min(found(results, row.shows), key=lambda one: seen_ns(results, one), default=None)
+    first = min(found(row, results, outcome.directory), key=lambda one: seen_ns(results, one), default=None)
     told = {} if first is None else {"rule": first.rule, "sentence": first.sentence}
     if first is None and results.verdict != "PASS":
         told = {"sentence": results.sentence}
@@ -67,9 +68,17 @@ def run_trial(row: Row, seed: int, version: str, store: Path) -> tuple[Trial, Pa
     return trial, outcome.directory
 
 
-def found(results: Results, shows: Iterable[str]) -> list[Violation]:
-    """Violations that these checks found."""
-    return [violation for check in results.checks if check.name in shows for violation in check.violations]
+def found(row: Row, results: Results, run: Path) -> list[Violation]:
+    """The violations of a run that are what the row is about."""
+    outputs = (path.read_text("utf-8", "replace") for path in (run / "logs").glob("n*.log"))
+    if row.logged and not any(re.search(row.logged, output) for output in outputs):
+        return []
+    return [
+        violation
+        for check in results.checks
+        for violation in check.violations
+        if (check.name in row.shows or violation.rule in row.shows) and re.search(row.sentence, violation.sentence)
+    ]
 
 
 def seen_ns(results: Results, violation: Violation) -> int:
@@ -85,7 +94,8 @@ def find_smallest(row: Row, seed: int, run: Path | None, progress: Callable[[str
     with tempfile.TemporaryDirectory(prefix="torture-smallest-") as folder:
         plan = plan_for(row.asked(seed)) if run is None else load_plan(run / "plan.json")
         budget = max(1, min(BUDGET, BUDGET_S // row.duration_s))
-        result = TryingShrinker(plan, budget, Path(folder) / "run", progress, tries=TRIES).shrink(run)
+        shrinker = TryingShrinker(plan, budget, Path(folder) / "run", progress, tries=TRIES, wanted=partial(found, row))
+        result = shrinker.shrink(run)
     if not result.kind:
         return None
     return Smallest(

@@ -1,11 +1,12 @@
 """Plans of programs that are not ours are shrunk by running each several times."""
 
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
 from harness.record.results import CheckResult, Verdict, Violation
-from harness.search.shrink_by_trying import earlier, kinds_of
+from harness.search.shrink_by_trying import TryingShrinker, earlier, kinds_of
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Cluster, Plan, SystemUsed
 
@@ -51,3 +52,16 @@ def test_a_plan_with_triggers_stays_as_it_is() -> None:
 def test_a_disk_that_nobody_can_use_is_lost_data_too(rules: list[str], kinds: set[str]) -> None:
     checks = [CheckResult(rule.split("/")[0], Verdict.FAIL, "", (Violation(rule, ""),)) for rule in rules]
     assert kinds_of(SimpleNamespace(checks=checks)) == kinds
+
+
+def test_a_caller_that_knows_its_bug_keeps_the_plan_from_sliding_to_another(tmp_path: Path) -> None:
+    stale, gone = Violation("durability/lost-write", "stale"), Violation("durability/lost-write", "gone")
+
+    class TwoBugs(TryingShrinker):
+        def _run(self, plan: Plan) -> bool:
+            check = CheckResult("durability", Verdict.FAIL, "", (stale, gone) if plan.final_power_cut else (stale,))
+            return self._take(SimpleNamespace(checks=[check], faults=(), duration_ns=SECOND), tmp_path)
+
+    assert not TwoBugs(plan(), 20, tmp_path).shrink(None).plan.final_power_cut
+    shrunk = TwoBugs(plan(), 20, tmp_path, wanted=lambda results, _: results.checks[0].violations[1:]).shrink(None)
+    assert (shrunk.plan.final_power_cut, shrunk.sentence) == (True, "gone")

@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from harness.errors import UserError
 from harness.mutation.real_bugs import matrix
 from harness.mutation.real_bugs.page import document
 from harness.mutation.real_bugs.rows import Row, read_rows
 from harness.mutation.real_bugs.state import Smallest, State, Trial, read_lines
+from harness.mutation.real_bugs.trial import found
+from harness.record.results import CheckResult, Verdict, Violation
 from harness.systems.find import load, named
 from harness.systems.system import offers
 from harness.workloads.catalogue import find_workload
@@ -138,7 +142,7 @@ def test_the_page_tells_what_was_found_how_often_and_what_was_not() -> None:
     rows = [BUG, missed, waits, CONTROL]
     text = document(rows, State(rows, [*lines, smallest]))
     assert "1 of 3 rows are found" in text
-    assert re.search(r"\[bug\].*redis 7\.0.*\| 5 s \| 2 of 3 \| At 1 s: kill all \(2 of 3 runs\) \|", text)
+    assert re.search(r"\[bug\].*redis 7\.0.*\| 5 s \| 2 of 3 \| At 1 s: kill all \(2 of 3 more runs\) \|", text)
     assert text.index("## Not found") < text.index("[missed](#missed)") < text.index("Not run yet: [waits](#waits)")
     assert re.search(r"\[control\].*\| 1 \| 1 \| 0 \|", text)
 
@@ -146,3 +150,33 @@ def test_the_page_tells_what_was_found_how_often_and_what_was_not() -> None:
 def test_minutes_of_a_control_that_could_not_be_judged_do_not_count() -> None:
     lines = [trial(CONTROL, 1, load_s=120.0), trial(CONTROL, 2, load_s=600.0, verdict="INCONCLUSIVE")]
     assert re.search(r"\[control\].*\| 1 \| 2 \| 0 \|", document([CONTROL], State([CONTROL], lines)))
+
+
+def test_a_control_that_a_bug_broke_is_told_apart_and_not_run(world: dict[str, list[Any]], tmp_path: Path) -> None:
+    rows = [replace(CONTROL, broken_by="bug")]
+    state = State(rows, [trial(CONTROL, verdict="FAIL")])
+    assert "| 1: [bug](#bug) |" in document(rows, state).partition("tried as controls")[2]
+    assert matrix.measure(rows, state, tmp_path / "state.jsonl", 3, lambda text: None).ran == 0
+
+
+def test_no_seed_is_run_twice(world: dict[str, list[Any]], tmp_path: Path) -> None:
+    state = State([CONTROL], [trial(CONTROL, 3)])
+    matrix.measure([CONTROL], state, tmp_path / "state.jsonl", 4, lambda text: None)
+    assert [one.seed for one in state.trials["control"]] == [3, 1, 2, 4]
+
+
+@pytest.mark.parametrize(
+    ("fields", "counts"),
+    [
+        ({"shows": ("durability/lost-write",), "sentence": "found nothing", "logged": "empty"}, True),
+        ({"shows": ("recovery",)}, False),
+        ({"sentence": "found 'v1'"}, False),
+        ({"logged": "full"}, False),
+    ],
+)
+def test_another_bug_of_the_same_system_does_not_count(fields: dict[str, Any], counts: bool, tmp_path: Path) -> None:
+    (tmp_path / "logs").mkdir()
+    (tmp_path / "logs" / "n1.2.log").write_text("the file is empty")
+    lost = Violation("durability/lost-write", "a last read found nothing")
+    results: Any = SimpleNamespace(checks=[CheckResult("durability", Verdict.FAIL, "", (lost,))])
+    assert bool(found(replace(BUG, **fields), results, tmp_path)) is counts
