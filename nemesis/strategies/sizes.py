@@ -24,8 +24,8 @@ _VALUES = ((1000, 100), (100, 1000), (30, 4000), (5, 8000))
 """(keys, bytes of a value)"""
 _RATES = (60.0, 120.0, 120.0, 400.0)
 _LISTS_SHARE = 0.1
-"""Most of a processor's time that reading lists may take. Lists grow, and each read returns all of one: without a bound no
-cluster could serve the load, and would be called wrong for that."""
+"""Most of a processor's or a link's time that reading lists may take. Lists grow, and each read returns all of one: without a
+bound no cluster could serve the load, and would be called wrong for that."""
 _BUSY_SHARE = 0.5
 """Most of a processor's or a link's time that the load may take."""
 _MESSAGES = 10
@@ -97,5 +97,6 @@ def rate_for_lists(workload: Workload, costs: Costs, plan: Plan) -> float:
     reads, appends = workload.mix.get("read", 0.0) / total, workload.mix.get("append", 0.0) / total
     load_s = (plan.duration_ns + plan.settle_ns) / SECOND
     list_kb_a_rate = appends * load_s * workload.value_bytes / workload.keys / 1000
-    busy_s_a_rate_squared = reads * list_kb_a_rate * costs.coding_ns_per_kb * costs.slower / SECOND
+    kb_s = max(costs.coding_ns_per_kb * costs.slower / SECOND, 1000 / costs.link_bytes_per_second)
+    busy_s_a_rate_squared = reads * list_kb_a_rate * kb_s
     return math.sqrt(_LISTS_SHARE / busy_s_a_rate_squared) if busy_s_a_rate_squared else math.inf
