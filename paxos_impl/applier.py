@@ -13,7 +13,7 @@ import zlib
 import msgspec
 
 from paxos_impl.agent import Agent, Context
-from paxos_impl.decrees import is_decree
+from paxos_impl.decrees import DECREES
 from paxos_impl.messages import (
     BUSY,
     EXPIRED,
@@ -90,7 +90,7 @@ class Applier(Agent):
 
     def answer(self, command: Command, outcome: Outcome) -> None:
         """A client is answered only when its command is chosen and applied."""
-        if (outcome.status == EXPIRED and outcome.how != EXPIRED) or is_decree(command):
+        if (outcome.status == EXPIRED and outcome.how != EXPIRED) or command.f in DECREES:
             return
         self.send(
             client_address(command.client),

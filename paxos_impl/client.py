@@ -100,7 +100,7 @@ class ClientSession:
         assert self._operation is None, "one operation in flight per client"
         self.seq = self.next_seq()
         self._operation = Command(self.client, self.seq, self.session, f, key, value, expected)
-        self._is_open = is_open(self._operation)
+        self._is_open = expected is not None and is_open(self._operation)
         self._give_up_ns = now_ns + self.config.timeout_ns
         self._unanswered = self._refused = 0
         self._attempt(now_ns)
@@ -163,7 +163,7 @@ class ClientSession:
 
     def answers(self, reply: Reply, operation: Command) -> bool:
         """Whether this answers the present operation (or the opening of the session), not an earlier one."""
-        if is_open(operation) and self.session:
+        if self._is_open and self.session:
             return reply.seq == ASKS_EPOCH
         return reply.seq == (operation.seq if self.session or operation.f == LOCAL_READ else 0)
 
@@ -230,6 +230,8 @@ class ClientSession:
             return
         if self.session == 0:
             command = Command(self.client, 0, 0, "open", "")
+        elif self._operation.expected is None:
+            command = self._operation  # without a guard it is bound to no epoch
         else:
             command = self._operation = self.bind(self._operation)
             self._is_open = is_open(command)

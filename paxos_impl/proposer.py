@@ -290,7 +290,8 @@ class Proposer(LearnerWatch):
             self.heed_members()
         if self.state == LEADING and (self.queue or self.inherited or self.config.by_decree):
             self.pump()
-        super().flush()
+        if self.reads:
+            super().flush()
         if self.is_log_long() and not self.context.log.checkpointing:
             self.rounds_logged = 0
             self.context.log.start_checkpoint(msgspec.structs.replace(EMPTY_CHECKPOINT, round=self.round))

@@ -96,7 +96,8 @@ class Replica(Agent, LocalRoles):
         self.learner.on_heartbeat(source, message)
 
     def flush(self) -> None:
-        self.proposer.heed_state()
+        if self.config.checksum_every:
+            self.proposer.heed_state()
         if self.config.by_decree:
             if self.context.forgot:
                 self.rejoin()
@@ -222,7 +223,8 @@ class Replica(Agent, LocalRoles):
 
     def outcome_of(self, command: Command) -> Outcome | None:
         """The result of a command that was executed already, if the learner's sessions remember it."""
-        return self.learner.machine.cached(command) if self.learner.is_sound() else None
+        outcome = self.learner.machine.cached(command)
+        return outcome if outcome is None or self.learner.is_sound() else None
 
     def is_sound(self) -> bool:
         return self.learner.is_sound()

@@ -90,7 +90,7 @@ class StateMachine(Epochs):
             return self.without_session(command)
         if self.is_duplicate(session, command):
             return self.answer_again(session, command)
-        if self.is_outdated(command):
+        if command.expected and self.is_outdated(command):
             if (epoch_of(command) or 0) > self.epoch():
                 self.remember(session, command, FORGOTTEN)  # or a late copy would be executed if that epoch comes
             return self.refuse(command)
@@ -147,7 +147,7 @@ class StateMachine(Epochs):
     def remember(self, session: Session, command: Command, result: Any) -> None:
         """The result is stored in the state together with its effect, so that every replica answers a retry alike."""
         session.seq = command.seq
-        session.result = self.result_to_keep(command, result)
+        session.result = None if result is None else self.result_to_keep(command, result)
         self.sessions[command.client] = self.sessions.pop(command.client)
 
     def result_to_keep(self, command: Command, result: Any) -> Any:

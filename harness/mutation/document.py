@@ -26,6 +26,7 @@ def document(recorded: Recorded) -> str:
         "",
         "Generated from `docs/kill-matrix.json`; do not edit. A *kill* counts only if the same plan passes on the unmodified",
         "code. *Clients*: share of the kills that the history alone, without traces and logs, shows as well.",
+        "A bug in an optional rule gets most of its plans from [the strategy for that rule](mutants.md#measure-many).",
         "",
         f"{len(real)} planted bugs and pairs measured with the portfolio, {len(killed)} of them killed in every trial; "
         f"median of the medians: {typical} schedules. {_within(real)}{_outlived(real)}",

@@ -9,19 +9,20 @@ import pytest
 from harness.mutation.matrix import Task, run_trial
 from paxos_impl.mutants.registry import find
 
-VARIANTS = Path(__file__).parents[2] / "blind_bugs" / "harmless.py"
-IDS = [f"V{number:02}" for number in range(1, 31)]
+FOLDER = Path(__file__).parents[2] / "blind_bugs"
+IDS = [f"harmless.py:V{number:02}" for number in range(1, 31)]
+IDS += [f"harmless_newer.py:Y{number:02}" for number in range(1, 13)]
 
 
 @pytest.mark.parametrize("name", IDS)
 def test_each_says_why_it_is_harmless(name: str) -> None:
-    (one,) = find(f"{VARIANTS}:{name}")
+    (one,) = find(f"{FOLDER}/{name}")
     assert one.equivalent
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", IDS)
 def test_a_harmless_variant_breaks_no_rule(name: str) -> None:
-    done = run_trial(Task(f"{VARIANTS}:{name}", "portfolio", 40, 12))
+    done = run_trial(Task(f"{FOLDER}/{name}", "portfolio", 40, 12))
     assert not done.killed, f"{done.rule} at seed {done.seed}: {done.sentence}"
     assert not done.clean_violations
