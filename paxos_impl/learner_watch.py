@@ -7,8 +7,8 @@ Rules (Paxos Made Simple, sections 2.3 and 3; Paxos Made Live, section 5.5)
   values for learners that miss them.
 * Snapshots of a large state are rare, and a new leader would fetch and propose again all that was chosen since. So its phase 1
   **leaves out what a learner has applied**, if that learner has just said so.
-* That learner may restart, or be gone. If **nobody has those slots** any more, the leader steps down, and the next phase 1
-  fetches them from the acceptors.
+* That learner may restart, or be gone. If a learner **asks for such a slot in vain**, the leader begins phase 1 again, for
+  all slots that are not stable.
 """
 
 from __future__ import annotations
@@ -19,9 +19,6 @@ from paxos_impl.messages import Applied, CatchUp, HeartbeatReply, Learn, Value, 
 from paxos_impl.own_decrees import OwnDecrees
 from paxos_impl.promises import PromiseBook
 
-PATIENCE_TIMEOUTS = 2
-"""How long a leader waits for values that others have cut, in election timeouts without any progress. Time enough to
-ask every peer."""
 GONE_TIMEOUTS = 10
 """A learner that was not heard for so many election timeouts counts as gone."""
 
@@ -35,8 +32,8 @@ class LearnerWatch(OwnDecrees):
         """Learner -> when it was heard last, or when this leadership began. Classic deployment only."""
         self.learner_applied: dict[int, tuple[int, int]] = {}
         """Learner with a large state -> the slot that it has applied, and when it said so."""
-        self.covered_ns = 0
-        """When a learner last had all slots that phase 1 left out."""
+        self.missed: dict[int, tuple[int, int]] = {}
+        """Learner -> a slot that phase 1 left out, and since when it asks for it."""
         self.decided: dict[int, Value] = {}
         """Classic deployment: chosen values that are not in durable snapshots yet, for learners that miss them."""
         if not self.config.collapsed:
@@ -45,11 +42,11 @@ class LearnerWatch(OwnDecrees):
 
     def on_leading(self) -> None:
         super().on_leading()
-        self.covered_ns = self.context.now_ns
+        self.missed = {}
 
     def on_clock_set_back(self, by_ns: int) -> None:
         super().on_clock_set_back(by_ns)
-        self.covered_ns -= by_ns
+        self.missed = {}
         self.learner_heard_ns = {one: heard_ns - by_ns for one, heard_ns in self.learner_heard_ns.items()}
         self.learner_applied = {one: (slot, at_ns - by_ns) for one, (slot, at_ns) in self.learner_applied.items()}
 
@@ -58,8 +55,6 @@ class LearnerWatch(OwnDecrees):
     def on_heartbeat_reply(self, source: int, message: HeartbeatReply) -> None:
         super().on_heartbeat_reply(source, message)
         self.learner_heard_ns[source] = self.context.now_ns
-        if message.applied >= self.first_slot - 1:
-            self.covered_ns = self.context.now_ns
         if source in self.config.learners and message.durable > self.learner_durable.get(source, 0):
             self.learner_durable[source] = message.durable
             self.count_stable(self.stable_slot())
@@ -103,10 +98,14 @@ class LearnerWatch(OwnDecrees):
         since_ns = self.context.now_ns - self.config.election_timeout_ns
         return max((slot for slot, at_ns in self.learner_applied.values() if at_ns >= since_ns), default=0)
 
-    def left_out_too_much(self) -> bool:
-        """Phase 1 left out slots that are not stable, and no learner that has them answers any more."""
-        silent_ns = self.context.now_ns - self.covered_ns
-        return self.first_slot - 1 > self.stable and silent_ns >= PATIENCE_TIMEOUTS * self.config.election_timeout_ns
+    def left_out_too_much(self, learner: int, slot: int) -> bool:
+        """The learner has asked for this slot for an election timeout, so no peer has given it. Phase 1 left it out, and the
+        acceptors still have it."""
+        if not self.stable < slot < self.first_slot:
+            return False
+        if self.missed.get(learner, (0, 0))[0] != slot:
+            self.missed[learner] = (slot, self.context.now_ns)
+        return self.context.now_ns - self.missed[learner][1] >= self.config.election_timeout_ns
 
     # -- catch-up -----------------------------------------------------------------------------------------------------
 
@@ -116,6 +115,11 @@ class LearnerWatch(OwnDecrees):
         if self.state != LEADING:
             return
         slot = message.slot
+        if self.left_out_too_much(source, slot):
+            self.step_down(f"no learner has slot {slot}, which phase 1 left out")
+            self.learner_applied = {}
+            self.begin_phase_1()
+            return
         for _ in range(self.config.pages_at_once):
             values = page_of_values(self.decided, slot, self.config.page_bytes)
             if not values:

@@ -27,7 +27,7 @@ import msgspec
 from paxos_impl.acceptor import promise_pages_at_once
 from paxos_impl.agent import Context
 from paxos_impl.election import LEADING, PREPARING
-from paxos_impl.learner_watch import GONE_TIMEOUTS, PATIENCE_TIMEOUTS, LearnerWatch
+from paxos_impl.learner_watch import GONE_TIMEOUTS, LearnerWatch
 from paxos_impl.log import EMPTY_CHECKPOINT, AnyRecord, Checkpoint, RoundRecord
 from paxos_impl.members import Membership
 from paxos_impl.messages import (
@@ -52,8 +52,11 @@ FLIGHT_BYTES = 1 << 18
 """No further slot is begun while the values in flight are so long."""
 REPEATED_BYTES = 1 << 16
 """Of values that are repeated in one retransmission interval, about."""
+PATIENCE_TIMEOUTS = 2
+"""How long a leader waits for values that others have cut, in election timeouts without any progress. Time enough to
+ask every peer."""
 
-__all__ = ["BEHIND_ALL", "GONE_TIMEOUTS", "PATIENCE_TIMEOUTS", "PromiseBook", "Proposal", "Proposer"]
+__all__ = ["BEHIND_ALL", "GONE_TIMEOUTS", "PromiseBook", "Proposal", "Proposer"]
 
 
 class Proposal:
@@ -242,10 +245,8 @@ class Proposer(LearnerWatch):
     def on_heartbeat_due(self) -> None:
         if self.state == LEADING and self.waits_in_vain():
             self.step_down("values that another node has cut do not come")
-        elif self.state == LEADING and not self.config.collapsed and self.left_out_too_much():
-            self.step_down("no learner has the slots that phase 1 left out")
-        else:
-            super().on_heartbeat_due()
+            return
+        super().on_heartbeat_due()
 
     def waits_in_vain(self) -> bool:
         """Phase 1 left out the slots that an acceptor had cut, and now that acceptor is gone, so nothing after them can

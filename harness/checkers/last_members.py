@@ -7,13 +7,12 @@ from harness.checkers.online.electorate import Electorate
 from nemesis.plan import changes_members
 
 
-def last_members(case: Case) -> frozenset[int]:
-    """Ids of the agents that vote at the end. Without decrees these are the voters of the plan."""
-    voters = case.roster.voters
+def electorate_of(case: Case) -> Electorate:
+    """Who votes in which slot. Without decrees these are the voters of the plan."""
+    electorate = Electorate(case.roster.voters, case.roster.quorum, case.plan.limits.window)
     if not changes_members(case.plan):
-        return voters
-    electorate = Electorate(voters, case.roster.quorum, case.plan.limits.window)
+        return electorate
     for slot, chosen in case.log.items():
         for command in chosen.value:
             electorate.obey(slot, command)
-    return frozenset(electorate.latest.agents)
+    return electorate

@@ -55,6 +55,11 @@ WHAT_WENT_WRONG = {
         "A replica promised a ballot and then began a higher one of its own. That deposed the leader, whose lease held "
         "off the new ballot: nobody led for a second."
     ),
+    "old-members-lose-their-disks-before-a-change-is-in-force": (
+        "A checker looked for a lost majority among the latest members only, and called the standstill a bug."
+    ),
+    "a-busy-agent-gets-more-work": "The simulator missed the end of its work, and never let it go on.",
+    "a-deaf-learner-tells-what-it-has": "Each phase 1 left out slots that only a learner had which nobody could ask.",
     "long-catch-up-in-small-pages": "A checker did not allow a learner the round trips that small pages take.",
     "pages-of-a-promise-come-twice": (
         "A checker joined the first pages of a repeated promise with the last one of another answer, which divided the "

@@ -17,7 +17,7 @@ Assumptions about the events
 * How far a replica has learned is taken when its pre-vote leaves, and when the grant leaves. The one that grants may have
   learned more since it decided, so it may be twice as far ahead as the rule says.
 * A leader whose next members have not promised begins phase 1 again at once, without asking: it is the leader that pre-votes
-  protect.
+  protect. So does one that needs earlier slots than its phase 1 covered.
 * Pre-votes are not logged. So an agent may ask about the same ballot again after a restart, and late answers to its
   first question count.
 * A message may have been decided on a little earlier, before a sync. So a leader heard in the last half of a timeout
@@ -61,6 +61,8 @@ class Elections:
         """Agent -> the ballots that its pre-votes asked about before its restart."""
         self.granted: dict[Ballot, int] = {}
         """Ballot -> voters (bits) that granted its pre-vote."""
+        self.first_slot: dict[int, int] = {}
+        """Agent -> the first slot of its latest phase 1."""
         self.leads: set[int] = set()
         self.led_until_ns: dict[int, int] = {}
         """Agent -> when it last gave up a leadership."""
@@ -155,7 +157,8 @@ class Elections:
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.acted_ns[agent] = time_ns
-        if self.promises.electorate.last_change and self.led_until_ns.get(agent) == time_ns:
+        goes_back, self.first_slot[agent] = slot < self.first_slot.get(agent, 0), slot
+        if (self.promises.electorate.last_change or goes_back) and self.led_until_ns.get(agent) == time_ns:
             return
         members = self.promises.electorate.at(slot)
         quorum = members.quorum

@@ -12,6 +12,7 @@ Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6)
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Any, NamedTuple
 
 from paxos_impl.decrees import CHANGE, MEMBER
@@ -59,6 +60,15 @@ class Electorate:
             if term.first <= slot:
                 return term
         return self.terms[0]
+
+    def left_without_quorum(self, slot: int, lost: Collection[int]) -> list[int]:
+        """Those of the lost agents without which the members of this slot, or of a later one, are no quorum. New members cannot
+        begin before the old ones have closed their slots."""
+        for term in (self.at(slot), *(later for later in self.terms if later.first > slot)):
+            missed = [agent for agent in term.agents if agent in lost]
+            if len(term.agents) - len(missed) < term.quorum:
+                return missed
+        return []
 
     def is_quorum(self, slot: int, agents: int) -> bool:
         """Whether these agents (bits) choose a value there."""

@@ -24,7 +24,8 @@ from typing import Any
 import msgspec
 
 from harness.checkers.case import Case, conclude
-from harness.checkers.last_members import last_members
+from harness.checkers.last_members import electorate_of
+from harness.checkers.positions import final_positions
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.rows import AgentEvent
 
@@ -85,9 +86,10 @@ def without_memory(case: Case) -> set[str]:
 def lost_majority(case: Case) -> list[str]:
     """If so many voters take no part that the others are no quorum: nobody may know any more what was chosen, and nothing new
     can be."""
-    voters = [case.roster.names[one] for one in sorted(last_members(case))]
-    lost = [name for name in voters if name in without_memory(case)]
-    if len(voters) - len(lost) >= len(voters) // 2 + 1:
+    names, forgetful = case.roster.names, without_memory(case)
+    known = max((slot for name, slot in final_positions(case).items() if name not in forgetful), default=0)
+    lost = [names[one] for one in electorate_of(case).left_without_quorum(known + 1, [*map(names.index, forgetful)])]
+    if not lost:
         return []
     return [
         f"{' and '.join(lost)} lost their disks, and the other voters are no quorum: nothing can be chosen any more"

@@ -16,34 +16,16 @@ from __future__ import annotations
 from typing import Any
 
 from harness.checkers.case import Call, Case, conclude
-from harness.checkers.last_members import last_members
+from harness.checkers.last_members import electorate_of
+from harness.checkers.positions import final_positions, position_after
 from harness.checkers.recorded.crashes import excused, failed_disks, lost_majority
 from harness.record.results import CheckResult, Violation
-from harness.record.rows import AgentEvent
 from nemesis.plan import changes_members
+
+__all__ = ["ABOUT", "NAME", "check", "final_positions", "position_after"]
 
 NAME = "durability"
 ABOUT = "Every acknowledged write is in the agreed log and in a majority's state after the final power cut."
-
-
-def final_positions(case: Case) -> dict[str, int]:
-    """Learner -> the slots that its state covers at the end of the record."""
-    last: dict[str, tuple[int, int]] = {}
-    for (name, incarnation), rows in case.decided.items():
-        if name in case.roster.learner_names and incarnation >= last.get(name, (-1, 0))[0]:
-            last[name] = (incarnation, position_after(rows))
-    return {name: position for name, (_, position) in last.items()}
-
-
-def position_after(rows: list[AgentEvent]) -> int:
-    """The slots that the state covers after these rows of one incarnation."""
-    position = 0
-    for row in rows:
-        if row.kind == "applied" or row.kind == "installed":
-            position = row.slot
-        elif row.kind == "started" and isinstance(row.extra, dict):
-            position = max(position, int(row.extra.get("commit", 0)))
-    return position
 
 
 def check(case: Case) -> CheckResult:
@@ -52,7 +34,7 @@ def check(case: Case) -> CheckResult:
     positions = final_positions(case)
     counted = set(case.roster.learner_names)
     if changes_members(case.plan):  # who was removed, or is still to be added, need not hold anything
-        counted = {case.roster.names[one] for one in last_members(case)}
+        counted = {case.roster.names[one] for one in electorate_of(case).latest.agents}
     needed = len(counted) // 2 + 1
     covered = sorted((slot for name, slot in positions.items() if name in counted), reverse=True)
     safe_slot = covered[needed - 1] if len(covered) >= needed else 0

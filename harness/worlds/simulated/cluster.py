@@ -333,12 +333,11 @@ class SimulatedCluster:
     def _end_work(self, process: SimulatedProcess, incarnation: int, at_ns: int) -> None:
         processor = process.processor
         assert processor is not None
-        if (
-            process.incarnation != incarnation
-            or not process.blocked
-            or processor.free_ns != at_ns
-            or processor.sync_waits
-        ):
+        if process.incarnation != incarnation or process.node is None or not process.blocked or processor.sync_waits:
+            return
+        if processor.free_ns != at_ns:  # it got more work, for example since its clock jumped
+            if not process.node.log.syncing:  # else it goes on when that ends
+                self._work_on(process, processor, incarnation)
             return
         if process.paused:
             process.defer(lambda: self._work_on(process, processor, incarnation))
@@ -346,7 +345,7 @@ class SimulatedCluster:
         self._step(process, self._unblock, process)
 
     def _work_on(self, process: SimulatedProcess, processor: Processor, incarnation: int) -> None:
-        """The agent was stopped when its work would have ended. What it does first when it runs again takes time, too."""
+        """The agent was stopped, or had more to do, when its work would have ended."""
         if process.incarnation == incarnation and process.blocked:
             at_ns = processor.free_ns
             self.loop.at(max(at_ns, self.loop.now_ns), self._end_work, process, incarnation, at_ns)

@@ -41,6 +41,8 @@ from paxos_impl.messages import (
     Vote,
 )
 
+_UNASKED = frozenset({Applied, CatchUp})
+"""A learner sends these also if it hears nobody, so they do not show that it follows."""
 LONG_SYNC = 8
 """A sync that takes more than this part of ``recent_ns`` delays what an agent sends."""
 
@@ -224,7 +226,8 @@ class SeenMessages:
 
     def arrived(self, process: SimulatedProcess, sender: Sender, message: AnyMessage) -> None:
         """The agent is about to handle the message."""
-        process.heard_ns[sender[0]] = self.loop.now_ns
+        if type(message) not in _UNASKED:
+            process.heard_ns[sender[0]] = self.loop.now_ns
         hear = self._arrives.get(type(message))
         if hear is not None:
             hear(process, sender, message)

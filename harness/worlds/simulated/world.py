@@ -225,9 +225,9 @@ class SimulatedWorld(FaultyCluster):
 
     def _majority_is_lost(self) -> bool:
         """So many voters have lost their disks that the others are no quorum. Then nobody can be expected to make progress."""
-        votes = self.members[1]
-        lost = [one for one in self.ledger.forgetful if one in votes and self.processes[one].disk_was_damaged]
-        return len(votes) - len(lost) < len(votes) // 2 + 1
+        lost = [one for one in self.ledger.forgetful if self.processes[one].disk_was_damaged]
+        known = max((slot for one, (_, slot) in self.oracles.positions().items() if one not in lost), default=0)
+        return bool(self.oracles.electorate.left_without_quorum(known + 1, lost))
 
     def _check_end(self) -> None:
         """Violations that only the whole run shows."""
