@@ -463,17 +463,19 @@ class Host:
 
     def _on_answer(self, program: Program, kind: str, in_reply_to: int | None, body: msgspec.Raw) -> None:
         """To what the host asked: ``init``, then ``topology``."""
-        asked = {INIT_ID: "init", TOPOLOGY_ID: "topology"}.get(-1 if in_reply_to is None else in_reply_to)
-        if program.ready:
-            self._mistake(program, "again", f"{kind} came again: {asked or 'nothing'} had been answered")
+        if program.ready or (program.initialized and (kind, in_reply_to) == ("init_ok", INIT_ID)):
+            answered = {INIT_ID: "init", TOPOLOGY_ID: "topology"}.get(in_reply_to or 0, "nothing")
+            self._mistake(program, "again", f"{kind} came again: {answered} had been answered")
             return
-        if asked is None or kind != f"{asked}_ok":
-            wanted = f'type "{asked or "init"}_ok" and the msg_id of the request as in_reply_to'
+        asked, msg_id = ("topology", TOPOLOGY_ID) if program.initialized else ("init", INIT_ID)
+        if (kind, in_reply_to) != (f"{asked}_ok", msg_id):
+            wanted = f'type "{asked}_ok" and the msg_id of the request, {msg_id}, as in_reply_to'
             answer = f"type {kind!r} and in_reply_to {in_reply_to}"
-            self._mistake(program, "init", f"{asked or 'init'} was answered with {answer}; it wants {wanted}")
+            self._mistake(program, "init", f"{asked} was answered with {answer}; it wants {wanted}")
             return
         if asked == "topology" and (more := sorted(set(msgspec.json.decode(body)) - ENVELOPE)):
             self._mistake(program, "answer", f"{kind} has no fields of its own; it came with {', '.join(more)}")
+        program.initialized = True
         if asked == "init" and self.setting.workload == "broadcast":
             advice = encode({"type": "topology", "msg_id": TOPOLOGY_ID, "topology": self.neighbours})
             self._give(program, self._line(HOST, program.name, advice))

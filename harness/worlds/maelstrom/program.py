@@ -41,6 +41,8 @@ class Program:
         self, number: int, name: str, incarnation: int, command: tuple[str, ...], log: Path, since_ns: int
     ) -> None:
         self.number, self.name, self.incarnation = number, name, incarnation
+        self.initialized = False
+        """It has answered ``init``."""
         self.ready = False
         """It has answered ``init``, and what was asked of it next."""
         self.early: list[tuple[int, int, str, bytes, int]] | None = []

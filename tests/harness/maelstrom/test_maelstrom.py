@@ -87,6 +87,13 @@ def test_an_answer_to_init_that_does_not_come(words: tuple[str, ...], told: str,
     assert told in str(done.exception)
 
 
+def test_a_wrong_in_reply_to_names_the_request_that_was_made(tmp_path: Path) -> None:
+    reply = json.dumps({"src": "n0", "dest": "c0", "body": {"type": "init_ok", "in_reply_to": 2}})
+    given = ["maelstrom", "-w", "echo", "--bin", "sh", "--node-count", "1", "--store", str(tmp_path)]
+    done = CliRunner().invoke(torture, [*given, "--", "-c", f"read line; echo '{reply}'; read line"])
+    assert "init was answered with type 'init_ok' and in_reply_to 2" in str(done.exception)
+
+
 def test_who_prints_before_init_is_told_that_and_nothing_else(tmp_path: Path) -> None:
     """Maelstrom does not listen to it any more, so its answer to init is missed."""
     program = tmp_path / "node"
