@@ -134,11 +134,13 @@ class TryingShrinker:
         )
 
     def _leap(self) -> None:
-        """No fault, or the last one, two, three that began before the violation."""
+        """No fault, or the last one, two, three that began before the violation; else all of those."""
         faults = self._before_violation()
         for count in range(min(FEW, len(faults)) + 1):
             if self._works(faults[len(faults) - count :]):
                 return
+        if len(faults) > FEW:
+            self._works(faults)
 
     def _before_violation(self) -> tuple[Fault, ...]:
         """The faults in the order in which they began, without those that came after the first violation."""

@@ -8,7 +8,7 @@ from typing import ClassVar
 from harness.systems.system import Cluster, Node, System
 
 PORT = 11300
-FILE_BYTES = {"half-full": 1_000_000, "full": 100_000}
+FILE_BYTES = {"half-full": 1_000_000, "full": 100_000, "tiny": 4096}
 """Of one file of its log. The emptier it stays, the more jobs are moved at each request: of 10 MB, as is usual, a hundred."""
 
 
@@ -20,10 +20,10 @@ class Beanstalkd(System):
     version_command = ("beanstalkd", "-v")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {
         "log": ("no", "usual", "always"),
-        "files": ("half-full", "full"),
+        "files": tuple(FILE_BYTES),
     }
     """``usual``: as with ``-b``, which syncs at most every 50 ms; ``always`` syncs before each answer. ``files``: whether those
-    of the log fill up in a run."""
+    of the log fill up in a run; ``tiny`` ones do many times a second."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         log = ["-b", str(node.folder), "-s", str(FILE_BYTES[self.setting("files")])]

@@ -101,6 +101,8 @@ class _Measurement:
         """Row -> a run that shows it."""
         self._shrunk: set[str] = set()
         """Rows whose smallest plan was looked for."""
+        self._not_repeated: set[str] = set()
+        """Those of them whose old seed did not show it again: the next run that shows it is shrunk."""
 
     def trials(self, count: int) -> Iterator[Call]:
         """Up to so many of each row, and the smallest plans of what is found by then."""
@@ -125,6 +127,7 @@ class _Measurement:
     def take(self, row: Row, result: tuple[Trial, Path] | Smallest | None) -> None:
         """Write it down, and keep the first run that shows the row."""
         if result is None:
+            self._not_repeated.add(row.id)
             return
         if isinstance(result, Smallest):
             self._keep(result)
@@ -136,6 +139,8 @@ class _Measurement:
             shutil.rmtree(run)
         else:
             self._runs[row.id] = run
+            if row.id in self._not_repeated:
+                self._shrunk.discard(row.id)
 
     def _keep(self, line: Trial | Smallest) -> None:
         self.state.add(line)

@@ -180,3 +180,14 @@ def test_another_bug_of_the_same_system_does_not_count(fields: dict[str, Any], c
     lost = Violation("durability/lost-write", "a last read found nothing")
     results: Any = SimpleNamespace(checks=[CheckResult("durability", Verdict.FAIL, "", (lost,))])
     assert bool(found(replace(BUG, **fields), results, tmp_path)) is counts
+
+
+def test_a_new_run_is_shrunk_if_the_old_seed_shows_nothing(
+    world: dict[str, list[Any]], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setattr(
+        matrix, "find_smallest", lambda row, seed, run, tell: run and smallest_apart(row, seed, run, tell)
+    )
+    state = State([BUG], [trial(BUG, found_s=1.0)])
+    matrix.measure([BUG], state, tmp_path / "state.jsonl", 2, lambda text: None)
+    assert "bug" in state.smallest
