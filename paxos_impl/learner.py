@@ -55,7 +55,7 @@ class Learner(Checksums):
         self.votes: dict[int, tuple[Ballot, Value]] = {}
         """Own votes. In a collapsed replica this is its acceptor's dictionary."""
         self.commit_source = -1
-        self.asked = 0
+        self.asked = self.learned_when_asked = 0
         self.pages_came = 0
         """Pages of chosen values since the last question for them."""
         self.handlers = {
@@ -169,6 +169,15 @@ class Learner(Checksums):
         self.ask_next_peer()
 
     def ask_next_peer(self) -> None:
+        """Those who are no members get no Accepts, and learn everything by asking. In turns they would mostly ask each other,
+        so they begin with the leader again as long as they get on."""
+        if (
+            self.learned > self.learned_when_asked
+            and self.config.collapsed
+            and self.node not in self.machine.members.latest
+        ):
+            self.asked = 0
+        self.learned_when_asked = self.learned
         self.asked += 1
         self.ask_for_values(self.catch_up_peer())
 

@@ -22,7 +22,8 @@ from harness.record.results import Violation
 from harness.record.rows import FaultEvent
 from harness.worlds.simulated.cluster import Options, Recording, Stopped
 from harness.worlds.simulated.faults import RESTART_NS, FaultyCluster
-from nemesis.plan import Plan
+from harness.worlds.simulated.processor import KB
+from nemesis.plan import SECOND, Plan
 
 COLLECT_AFTER = 500_000
 """Objects made before the garbage collector looks for cycles."""
@@ -180,7 +181,16 @@ class SimulatedWorld(FaultyCluster):
         network, disk = self.plan.network, self.plan.disk
         round_trip_ns = 2 * (network.latency_ns + network.jitter_ns) + 2 * (disk.sync_ns + disk.jitter_ns)
         if lacking:
-            self.loop.run_until(self.loop.now_ns + lacking * round_trip_ns)
+            self.loop.run_until(self.loop.now_ns + lacking * round_trip_ns + self._transfer_ns())
+
+    def _transfer_ns(self) -> int:
+        """If size takes time: how long all that an agent has on its disk takes to be sent, decoded and written."""
+        costs = self.plan.costs
+        if costs is None:
+            return 0
+        size = max(sum(len(file.data) for file in process.disk.files.values()) for process in self.processes)
+        link_ns = size * SECOND // costs.link_bytes_per_second if costs.link_bytes_per_second else 0
+        return link_ns + int(size / KB * costs.slower * (costs.state_ns_per_kb + costs.log_ns_per_kb))
 
     def _check_convergence(self) -> None:
         """Liveness: after the heal learners reach the same slot, and clients are served."""
