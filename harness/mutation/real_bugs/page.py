@@ -27,7 +27,9 @@ A *bug* is known in public, or plain from the source. For a *new* one no public 
 
 def document(rows: Sequence[Row], state: State) -> str:
     bugs = [row for row in rows if row.kind != "control"]
-    found = [row for row in bugs if any(trial.found_s is not None for trial in state.trials[row.id])]
+    found = [
+        row for row in bugs if not row.why_not and any(trial.found_s is not None for trial in state.trials[row.id])
+    ]
     tried = [row for row in bugs if row not in found and state.trials[row.id]]
     waiting = [row for row in bugs if not state.trials[row.id]]
     systems = {row.system.split()[0] for row in found}

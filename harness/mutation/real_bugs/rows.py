@@ -52,7 +52,7 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     quick: bool = False
     """One of the few that CI repeats."""
     why_not: str = ""
-    """Why it is not found."""
+    """Why it is not found, or why a run that seems to show it is not believed: the row does not count as found."""
 
     def asked(self, seed: int) -> Asked:
         return Asked(

@@ -191,3 +191,8 @@ def test_a_new_run_is_shrunk_if_the_old_seed_shows_nothing(
     state = State([BUG], [trial(BUG, found_s=1.0)])
     matrix.measure([BUG], state, tmp_path / "state.jsonl", 2, lambda text: None)
     assert "bug" in state.smallest
+
+
+def test_a_finding_that_is_doubted_does_not_count() -> None:
+    rows = [replace(BUG, why_not="a slow machine")]
+    assert "0 of 1 rows are found" in document(rows, State(rows, [trial(BUG, found_s=1.0)]))
