@@ -92,8 +92,10 @@ class ToldBefore:
         """They cover the slots from the first that was asked for up to this one, without it."""
 
     def at(self, ballot: Ballot) -> list[Promise]:
-        """The same pages for the present ballot. The acceptor tells what stands behind them."""
-        return [msgspec.structs.replace(page, ballot=ballot, last=False) for page in self.pages if page.votes]
+        """The same pages for the present ballot. The acceptor tells what stands behind them, and vouches for
+        no page behind a gap."""
+        held = [page for page in self.pages if page.votes and page.start < self.told]
+        return [msgspec.structs.replace(page, ballot=ballot, last=False) for page in held]
 
 
 def told_up_to(pages: list[Promise], first_slot: int) -> int:

@@ -15,7 +15,7 @@ from itertools import filterfalse, islice
 from paxos_impl.agent import Context
 from paxos_impl.messages import CatchUp, FetchPage, SnapshotPage
 from paxos_impl.sessions import StateMachine
-from paxos_impl.snapshots import Snapshots
+from paxos_impl.snapshots import LARGE_BYTES, Snapshots
 from paxos_impl.tally import QuorumTest, Tally
 
 PAGES_ON_THE_WAY = 8
@@ -89,18 +89,24 @@ class SnapshotTransfer(Snapshots):
 
     def is_fetching(self) -> bool:
         """Pages are arriving. Those of another peer are ignored then: pages of two snapshots do not fit together."""
-        return bool(self.pages) and self.context.now_ns - self.page_came_ns < self.config.retransmit_ns
+        return bool(self.pages) and self.context.now_ns - self.page_came_ns < self.page_wait_ns()
 
     def fetch_pages(self) -> None:
-        """Ask for missing pages, for each at most once in a retransmission interval. Otherwise each duplicate would
+        """Ask for missing pages, for each again only when it counts as lost. Otherwise each duplicate would
         cause more duplicates."""
         now_ns = self.context.now_ns
         source, slot = self.pages_of
         for page in self.pages_to_fetch(self.page_count):
-            if page not in self.pages_asked or now_ns - self.pages_asked[page] >= self.config.retransmit_ns:
+            if page not in self.pages_asked or now_ns - self.pages_asked[page] >= self.page_wait_ns():
                 self.pages_asked[page] = now_ns
                 self.send(source, FetchPage(slot, page))
-        self.set_timer("catch_up", self.config.retransmit_ns)
+        self.set_timer("catch_up", self.page_wait_ns())
+
+    def page_wait_ns(self) -> int:
+        """After this a page counts as lost. Those of a large snapshot wait behind each other, and copies would fill the
+        link."""
+        large = self.page_count * self.config.page_bytes > LARGE_BYTES
+        return max(self.config.retransmit_ns, self.config.election_timeout_ns if large else 0)
 
     def on_clock_set_back(self, by_ns: int) -> None:
         self.page_came_ns -= by_ns

@@ -1,6 +1,6 @@
 """Plans with real sizes, lost disks and damaged records that our Paxos did not stand, each with its near miss.
 
-Each was first seen on real processes, and then found in virtual time.
+Most were first seen on real processes, and then found in virtual time.
 """
 
 from __future__ import annotations
@@ -31,6 +31,7 @@ MENDED = {
     "sessions-that-keep-lists": (
         "Each session kept the list that its client read last, and every snapshot held all of them."
     ),
+    "copies-of-pages-fill-the-link": "A learner asked again for pages of a snapshot faster than the link carried them.",
     "a-lagging-replica-leads": (
         "A replica that lacked a whole snapshot won the election, and all clients waited until it had that."
     ),
