@@ -10,7 +10,7 @@ import msgspec
 
 from nemesis.draws import Draw, between, choice, stream, weighted
 from nemesis.faults import Fault, Parameter
-from nemesis.plan import Plan
+from nemesis.plan import Plan, playing
 from nemesis.strategies.endings import last_blow
 from nemesis.strategies.frame import Frame, framed, noise, spread
 from nemesis.strategies.moves import random_length, unit
@@ -161,11 +161,11 @@ def left_behind(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def rotten_disk(plan: Plan, draw: Draw) -> list[Fault]:
-    """Old records of an acceptor are damaged while it is down. It must notice that and stay away for good."""
-    at_ns = spread(draw, plan.duration_ns, 0.2, 0.9)
-    return [
-        Fault("corrupt", "role:acceptor", at_ns=at_ns, duration_ns=random_length(plan, draw, "kill")),
-    ]
+    """Old records of an acceptor are damaged while it is down. It must notice that and stay away for good. A power cut
+    comes first and takes the newest lines of its marker, so that the log alone has to tell."""
+    at_ns, length_ns = spread(draw, plan.duration_ns, 0.2, 0.9), random_length(plan, draw, "kill")
+    whom = choice(stream(f"{plan.seed}/rotten disk"), playing(plan.cluster, "acceptor"))
+    return [Fault(kind, f"agent:{whom}", at_ns=at_ns, duration_ns=length_ns) for kind in ("power", "corrupt")]
 
 
 _MOVES = (
