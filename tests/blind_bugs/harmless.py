@@ -159,6 +159,9 @@ class WaitsForEveryPromise(Proposer):
 )
 class AsksWhoIsThere(Proposer):
     def propose(self, slot: int, value: Value) -> None:
+        if self.config.by_decree:  # the founders may be no members of this slot
+            super().propose(slot, value)
+            return
         everybody, since_ns = self.config.acceptors, self.context.now_ns - self.config.election_timeout_ns
         near = tuple(one for one in everybody if self.heard_ns.get(one, since_ns - 1) >= since_ns)
         self.trace("propose", self.ballot, slot, value)
