@@ -54,6 +54,9 @@ class Marker:
         """Why this node may have forgotten what it promised or voted; empty: it has not."""
         self.name = FIRST_MARKER
         self._lines = 0
+        self._line_end = b""
+        """Ends a torn last line before the next one is written. Otherwise the pieces of several could read as a larger
+        number."""
 
     def open(self) -> None:
         """Read what earlier incarnations noted. The log must not have made any file yet."""
@@ -109,7 +112,7 @@ class Marker:
     def read(self) -> int:
         """The number in the last line that is whole: it is the largest."""
         lines = self.files.read(self.name).split(b"\n")
-        self._lines = len(lines)
+        self._lines, self._line_end = len(lines), b"\n" if lines[-1] else b""
         return next((int(line.split()[0]) for line in reversed(lines) if _LINE.fullmatch(line)), 0)
 
     def note(self, durable: int) -> None:
@@ -122,6 +125,7 @@ class Marker:
                 self.files.truncate(self.name, 0)
                 self._lines = 0
             self._lines += 1
-            self.files.append(self.name, b"%d %d\n" % (durable, durable))
+            self.files.append(self.name, b"%b%d %d\n" % (self._line_end, durable, durable))
+            self._line_end = b""
         except OSError:
-            pass
+            self._line_end = b"\n"

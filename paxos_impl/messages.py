@@ -378,7 +378,7 @@ def page_of_values(values: Mapping[int, Value], slot: int, page_bytes: int) -> t
     size = 0
     while slot in values and size < page_bytes:
         page.append(values[slot])
-        size += value_bytes(values[slot])
+        size += value_bytes(values[slot]) or 2  # no-ops take room too
         slot += 1
     return tuple(page)
 

@@ -62,6 +62,8 @@ WHAT_WENT_WRONG = {
     "a-deaf-learner-tells-what-it-has": "Each phase 1 left out slots that only a learner had which nobody could ask.",
     "spares-ask-each-other": "Four replicas that were no members asked one another in turn for what only the leader had.",
     "old-pages-behind-a-gap": "A candidate took over pages of an earlier ballot about which it had not asked the acceptor.",
+    "torn-lines-of-a-marker-join": "Three torn lines read as one with a larger number: a sound acceptor took no part any more.",
+    "a-page-full-of-no-ops": "No-ops counted as nothing, so a page could hold any number of them.",
     "long-catch-up-in-small-pages": "A checker did not allow a learner the round trips that small pages take.",
     "pages-of-a-promise-come-twice": (
         "A checker joined the first pages of a repeated promise with the last one of another answer, which divided the "
