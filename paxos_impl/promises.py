@@ -9,6 +9,8 @@ Rules (Paxos Made Simple, section 2.2)
 
 from __future__ import annotations
 
+from collections import Counter
+
 import msgspec
 
 from paxos_impl.messages import Ballot, PastVote, Promise
@@ -71,13 +73,15 @@ class PromiseBook:
 class Answers:
     """The pages of one acceptor at the present ballot."""
 
-    __slots__ = ("came", "came_ns", "pages")
+    __slots__ = ("asked", "came", "came_ns", "pages")
 
     def __init__(self) -> None:
         self.pages: list[Promise] = []
         self.came = 0
         """How many have come. The others are from earlier ballots."""
         self.came_ns = 0
+        self.asked: Counter[int] = Counter()
+        """Slot -> how often pages that came made the candidate ask for those from there on."""
 
 
 class ToldBefore:

@@ -52,6 +52,8 @@ FLIGHT_BYTES = 1 << 18
 """No further slot is begun while the values in flight are so long."""
 REPEATED_BYTES = 1 << 16
 """Of values that are repeated in one retransmission interval, about."""
+SAME_QUESTIONS = 2
+"""How often the same pages of a promise are asked for without waiting. Else copies of pages would cause ever more copies."""
 PATIENCE_TIMEOUTS = 2
 """How long a leader waits for values that others have cut, in election timeouts without any progress. Time enough to
 ask every peer."""
@@ -166,8 +168,12 @@ class Proposer(LearnerWatch):
     def ask_for_more(self, source: int) -> None:
         """An acceptor sends a few pages at a time. Phase 1 has an election timeout from each of them on."""
         self.set_timer("election", self.wait_ns)
-        if self.answers[source].came % promise_pages_at_once(self.config) == 0:
-            self.send(source, self.prepare_for(source))
+        answers = self.answers[source]
+        if answers.came % promise_pages_at_once(self.config) == 0:
+            prepare = self.prepare_for(source)
+            answers.asked[prepare.told] += 1
+            if answers.asked[prepare.told] <= SAME_QUESTIONS:
+                self.send(source, prepare)
 
     def counts_promise(self, message: Promise) -> bool:
         """Only promises of the ballot being prepared. Those of an earlier try say nothing about this one."""

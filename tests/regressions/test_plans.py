@@ -64,6 +64,7 @@ WHAT_WENT_WRONG = {
     "old-pages-behind-a-gap": "A candidate took over pages of an earlier ballot about which it had not asked the acceptor.",
     "torn-lines-of-a-marker-join": "Three torn lines read as one with a larger number: a sound acceptor took no part any more.",
     "a-page-full-of-no-ops": "No-ops counted as nothing, so a page could hold any number of them.",
+    "copies-of-promises-multiply": "Copies of pages caused questions, and those more copies: the schedule never ended.",
     "long-catch-up-in-small-pages": "A checker did not allow a learner the round trips that small pages take.",
     "pages-of-a-promise-come-twice": (
         "A checker joined the first pages of a repeated promise with the last one of another answer, which divided the "
