@@ -129,7 +129,8 @@ class _Agent:
         return sum(row.kind == "snapshot" for row in rows)
 
     def stored_bytes(self) -> int:
-        return sum(path.stat().st_size for path in self.data.iterdir() if path.is_file())
+        """Without the zeros that pad the log."""
+        return sum(len(path.read_bytes().rstrip(b"\0")) for path in self.data.iterdir() if path.is_file())
 
 
 @contextmanager

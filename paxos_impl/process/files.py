@@ -5,6 +5,8 @@ Rules
 * A change of names is published before it is made, and what it destroys is kept aside (``.limbo``) until the next finished
   sync of the directory: until then it can be undone.
 * Sizes are kept by inode, since a file keeps its bytes when it is renamed.
+* A busy log is **padded** with zeros, which appends overwrite: a sync that need not write a new size is a third faster. The
+  panel tells where they begin. Only the newest segment has any, so without a panel they are cut off as a torn tail.
 
 Injected on demand (``Word``): no space (an append leaves half of its bytes), a failing sync (what it covered is gone),
 slow syncs.
@@ -13,25 +15,27 @@ On a memory-backed file system the same code runs; its syncs cost nothing.
 
 from __future__ import annotations
 
-import ctypes
 import errno
 import os
 import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import NoReturn
 
 import msgspec
 
+from paxos_impl.log import StorageFault
 from paxos_impl.marker import is_marker
 from paxos_impl.process.panel import Panel, Word
 
 LIMBO = ".limbo"
 LARGE_FILE_BYTES = 1 << 20
-RESERVE_BYTES = 1 << 18
-_KEEP_SIZE = 1
-_fallocate = getattr(ctypes.CDLL(None), "fallocate64", None)
+PADDING_BYTES = 1 << 17
+SHORT_APPEND_BYTES = 1 << 14
+"""Padding is written too, so it does not pay for longer appends."""
+_PAGE = bytes(4096)
 
 
 class NameChange(msgspec.Struct, frozen=True, array_like=True):
@@ -84,11 +88,14 @@ def publish_sync(panel: Panel, record: DiskRecord, inode: int) -> None:
     words[Word.SYNCED_INODE] = inode
 
 
-def reserve_blocks(fd: int, end: int) -> None:
-    """Ask for the blocks behind the end of a growing file, so that no sync has to find one. Its size stays. Where that is not
-    possible, syncs take a tenth longer."""
-    if _fallocate is not None:
-        _fallocate(fd, _KEEP_SIZE, ctypes.c_int64(end), ctypes.c_int64(RESERVE_BYTES))
+def drop_padding(directory: Path, panel: Panel) -> None:
+    """Cut off the zeros that a dead agent left behind the end of its log."""
+    words = panel.words
+    for path in directory.glob("log-*"):
+        status = path.stat()
+        if status.st_ino == words[Word.PADDED_INODE]:
+            os.truncate(path, min(status.st_size, words[Word.PADDED_FROM]))
+    words[Word.PADDED_INODE] = 0
 
 
 def unlink_without_waiting(path: Path) -> None:
@@ -113,6 +120,8 @@ class RealFiles:
         self.limbo = directory / LIMBO
         self.limbo.mkdir(parents=True, exist_ok=True)
         self.record = read_disk_record(panel)
+        drop_padding(directory, panel)
+        self._padded, self._padded_to = "", 0
         self._directory_fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         self._open: dict[str, int] = {}
         self._sizes: dict[str, int] = {}
@@ -125,7 +134,7 @@ class RealFiles:
         return self.directory / name
 
     def _open_file(self, name: str, flags: int = 0) -> None:
-        fd = os.open(self._path(name), os.O_WRONLY | os.O_APPEND | os.O_CLOEXEC | flags, 0o644)
+        fd = os.open(self._path(name), os.O_WRONLY | os.O_CLOEXEC | flags, 0o644)
         status = os.fstat(fd)
         self._open[name] = fd
         self._sizes[name] = status.st_size
@@ -137,7 +146,7 @@ class RealFiles:
         return sorted(path.name for path in self.directory.iterdir() if not path.name.startswith("."))
 
     def read(self, name: str) -> bytes:
-        return self._path(name).read_bytes()
+        return self._path(name).read_bytes()[: self._sizes.get(name)]
 
     def create(self, name: str) -> None:
         self._check_space()
@@ -149,20 +158,23 @@ class RealFiles:
         publish(self.panel, self.record)
 
     def append(self, name: str, data: bytes) -> None:
-        fd = self._open[name]
         if self.panel.words[Word.DISK_FULL]:
-            self._sizes[name] += os.write(fd, data[: len(data) // 2])
+            self._write(name, data[: len(data) // 2])
             self._refuse()
-        written = os.write(fd, data)
-        while written < len(data):
-            written += os.write(fd, data[written:])
-        self._sizes[name] += len(data)
-        if self._sizes[name] % RESERVE_BYTES < len(data):
-            reserve_blocks(fd, self._sizes[name])
+        end = self._write(name, data)
+        if (
+            end > PADDING_BYTES
+            and end >= self._padded_to
+            and len(data) < SHORT_APPEND_BYTES
+            and name.startswith("log-")
+        ):
+            self._pad(name)
         if self.on_append is not None and not is_marker(name):
             self.on_append()
 
     def truncate(self, name: str, size: int) -> None:
+        if name == self._padded:
+            self._end_padding()
         os.ftruncate(self._open[name], size)
         self._sizes[name] = size
         inode = self._inodes[name]
@@ -211,14 +223,54 @@ class RealFiles:
             publish(self.panel, self.record)
 
     def close(self) -> None:
+        drop_padding(self.directory, self.panel)
         for fd in self._open.values():
             os.close(fd)
         os.close(self._directory_fd)
 
     # -- inside -------------------------------------------------------------------------------------------------------
 
+    def _write(self, name: str, data: bytes) -> int:
+        """Behind what was written before; returns the new end."""
+        while data:
+            written = os.pwrite(self._open[name], data, self._sizes[name])
+            self._sizes[name] += written
+            data = data[written:]
+        if name == self._padded:
+            self.panel.words[Word.PADDED_FROM] = self._sizes[name]
+        return self._sizes[name]
+
+    def _pad(self, name: str) -> None:
+        """Page by page: the kernel keeps what is written at once in one large page, and each sync would go through all of
+        it."""
+        if name != self._padded:
+            self._end_padding()
+        end, words = self._sizes[name], self.panel.words
+        words[Word.PADDED_FROM] = end
+        words[Word.PADDED_INODE] = self._inodes[name]
+        self._padded, self._padded_to = name, end + PADDING_BYTES
+        with suppress(OSError):  # no space: the append that needs it will say so
+            for start in range(end, self._padded_to, len(_PAGE)):
+                os.pwrite(self._open[name], _PAGE, start)
+
+    def _end_padding(self) -> None:
+        """Durably: zeros before a later segment would read as damage."""
+        if self._padded:
+            fd = self._open[self._padded]
+            os.ftruncate(fd, self._sizes[self._padded])
+            try:
+                os.fdatasync(fd)
+            except OSError as error:
+                raise StorageFault(
+                    f"sync of {self._padded} failed: {error}; replace the disk, then restart the agent"
+                ) from error
+            self._padded, self._padded_to = "", 0
+            self.panel.words[Word.PADDED_INODE] = 0
+
     def _change(self, what: str, name: str, new: str = "", *, in_the_way: str) -> None:
         """Publish a change of names, then move aside what it destroys. (A link first: the change itself stays atomic.)"""
+        if what == "create" or self._padded in (name, new):
+            self._end_padding()
         aside = ""
         if in_the_way in self._open:
             self._aside += 1

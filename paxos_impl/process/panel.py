@@ -98,6 +98,9 @@ class Word:
     """The latest members that it knows, one bit each; 0: they have never changed."""
     MEMBERS_SINCE = 28
     """Their first slot."""
+    PADDED_INODE = 29
+    """The file that has zeros behind its end, and where they begin; 0: none has."""
+    PADDED_FROM = 30
 
 
 _WORDS_BYTES = 512

@@ -15,7 +15,7 @@ from harness.worlds.newest_record import newest_record
 from nemesis.draws import Draw, below
 from nemesis.port import Evidence
 from paxos_impl.marker import is_marker
-from paxos_impl.process.files import LIMBO, DiskRecord, NameChange, publish, read_disk_record
+from paxos_impl.process.files import LIMBO, DiskRecord, NameChange, drop_padding, publish, read_disk_record
 from paxos_impl.process.panel import Panel
 
 GARBAGE_BYTES_MAX = 64
@@ -26,6 +26,7 @@ SECTOR_BYTES = 512
 
 def cut_power(directory: Path, panel: Panel, unsynced: str, draw: Draw) -> Evidence:
     """Take away what was not synced, as ``unsynced`` says (lost, torn, garbled, scattered, kept). The agent must be dead."""
+    drop_padding(directory, panel)
     record = read_disk_record(panel)
     keep = _kept(unsynced, len(record.pending), draw)
     for change in reversed(record.pending[keep:]):
@@ -62,6 +63,7 @@ def cut_power(directory: Path, panel: Panel, unsynced: str, draw: Draw) -> Evide
 
 def wipe(directory: Path, panel: Panel) -> Evidence:
     """Remove everything, synced or not. The agent must be dead."""
+    drop_padding(directory, panel)
     files = _files(directory)
     evidence = {"wiped_files": len(files), "wiped_bytes": sum(path.stat().st_size for path in files)}
     for path in (*files, *_limbo(directory)):

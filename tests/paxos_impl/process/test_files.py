@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.worlds.real.power import cut_power
 from paxos_impl.log import Log, PromiseRecord
 from paxos_impl.process.files import RealFiles, read_disk_record
 from paxos_impl.process.panel import PANEL_BYTES, Panel, Word
@@ -199,3 +200,38 @@ def test_the_log_works_on_it(files: RealFiles, tmp_path: Path, panel: Panel) -> 
     assert log.durable == log.end > 0
     _, records = Log(RealFiles(tmp_path / "agent", panel)).recover()
     assert records == [PromiseRecord((3, 1))]
+
+
+def long_log(files: RealFiles) -> Log:
+    """5,000 records are synced, and one more is written."""
+    log = Log(files)
+    log.recover()
+    for round_ in range(5001):
+        if round_ in (0, 5000):
+            log.begin_sync()
+            log.end_sync()
+        log.append(PromiseRecord((round_, 0)))
+        log.flush()
+    assert (files.directory / "log-00000000").stat().st_size > log.end == len(files.read("log-00000000"))
+    return log
+
+
+@pytest.mark.parametrize("panel_lost", [False, True])
+def test_a_padded_log_is_recovered_whole(files: RealFiles, panel: Panel, panel_lost: bool) -> None:
+    end = long_log(files).end
+    again = RealFiles(files.directory, Panel(memoryview(bytearray(PANEL_BYTES))) if panel_lost else panel)
+    assert len(Log(again).recover()[1]) == 5001
+    assert (files.directory / "log-00000000").stat().st_size == end
+    again.close()
+
+
+def test_only_the_newest_segment_is_padded(files: RealFiles) -> None:
+    end = long_log(files).end
+    files.create("log-00000001")
+    assert (files.directory / "log-00000000").stat().st_size == end
+
+
+def test_a_power_cut_tears_the_record_and_not_the_padding(files: RealFiles, panel: Panel) -> None:
+    log = long_log(files)
+    assert cut_power(files.directory, panel, "torn", lambda: 0.5)["unsynced_bytes"] == log.end - log.durable
+    assert log.durable < (files.directory / "log-00000000").stat().st_size < log.end
