@@ -19,7 +19,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import islice
 
-from paxos_impl.agent import Config, Context
+from paxos_impl.agent import Config, Context, slots_above
 from paxos_impl.leases import Grants
 from paxos_impl.log import AnyRecord, Checkpoint, ChosenRecord, PromiseRecord, VoteRecord
 from paxos_impl.messages import (
@@ -117,9 +117,7 @@ class Acceptor(Grants):
     def promise_content(self, slot: int) -> list[PastVote]:
         """All votes and chosen values in slots >= ``slot``, in order of slot."""
         content = []
-        for at in sorted({*self.votes, *self.decided}):
-            if at < slot:
-                continue
+        for at in sorted({*slots_above(self.votes, slot - 1), *slots_above(self.decided, slot - 1)}):
             if at in self.decided:
                 content.append(PastVote(at, NO_BALLOT, self.decided[at], True))
             else:
@@ -293,14 +291,13 @@ class Acceptor(Grants):
         if floor <= self.floor:
             return
         self.floor = floor
-        for slot in [slot for slot in self.votes if slot <= floor]:
-            del self.votes[slot]
+        self.context.discard(self.votes, floor)
         self.trace("cut", None, floor)
 
     def checkpoint(self, slot: int, state: bytes, round_: int, chosen: tuple[tuple[int, Value], ...]) -> Checkpoint:
         """The checkpoint contains the promise and the votes that still matter, since it replaces the log that held
         them."""
-        votes = tuple((at, ballot, value) for at, (ballot, value) in sorted(self.votes.items()) if at > slot)
+        votes = tuple((at, *self.votes[at]) for at in slots_above(self.votes, slot))
         return Checkpoint(slot, state, self.promised, round_, self.floor, votes, chosen, self.chosen_in_log(), 0)
 
     # -- recovery -----------------------------------------------------------------------------------------------------

@@ -105,9 +105,20 @@ class Context:
         self.now_ns = 0
         self.timers: dict[str, int] = {}
         self.timer_handlers: dict[str, Callable[[], None]] = {}
+        self.discarded: list[object] = []
+        """Values that were cut. ``Node`` frees a few after each batch of events: a million commands take 200 ms."""
+
+    def discard(self, by_slot: dict[int, Any], floor: int) -> None:
+        """Delete the entries of slots up to ``floor``."""
+        self.discarded.extend(map(by_slot.pop, [slot for slot in by_slot if slot <= floor]))
 
     def next_deadline_ns(self) -> int | None:
         return min(self.timers.values()) if self.timers else None
+
+
+def slots_above(slots: Collection[int], floor: int) -> list[int]:
+    """In order. Of a long log these are few, and only they are sorted."""
+    return sorted([slot for slot in slots if slot > floor])
 
 
 class LocalRoles:

@@ -87,8 +87,8 @@ class Checksums(SnapshotTransfer):
     def begin_checksum(self) -> None:
         """Of the state as it is now, between two slots. That of a large state is computed in pieces, and a decree that comes
         meanwhile is left out."""
-        copied = self.image.entries if self.image is not None and self.image.slot == self.applied else None
-        self.summing = StateSum(self.machine, self.applied, self.outcomes, copied)
+        frozen = self.image.entries if self.image is not None and self.image.slot == self.applied else None
+        self.summing = StateSum(self.machine, self.applied, self.outcomes, frozen)
         self.on_piece_of_sum_due()
 
     def on_piece_of_sum_due(self) -> None:
@@ -99,6 +99,8 @@ class Checksums(SnapshotTransfer):
             self.set_timer("checksum", PIECES_PAUSE_NS * max(1, summing.piece_bytes // PIECE_BYTES))
             return
         self.summing, self.summed_at = None, self.applied
+        if not self.reads_frozen_entries():
+            self.machine.store.thaw()
         self.trace("checksum", None, summing.slot, None, summing.total)
         self.undecided = summing.slot
         self.note_checksum(self.node, summing.slot, summing.total)
@@ -107,6 +109,9 @@ class Checksums(SnapshotTransfer):
                 self.send(learner, StateChecksum(summing.slot, summing.total))
         self.set_timer("compare", self.config.retransmit_ns)
         self.compare(summing.slot)
+
+    def reads_frozen_entries(self) -> bool:
+        return self.summing is not None or super().reads_frozen_entries()
 
     def last_checksum(self) -> int:
         """From here a leader counts the slots to the next decree. The checksum of a large state takes many slots, and learners

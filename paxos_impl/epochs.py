@@ -12,6 +12,7 @@ Rules (Paxos Made Live, section 5.3)
 
 from __future__ import annotations
 
+from collections.abc import MutableMapping
 from typing import Any
 
 import msgspec
@@ -63,7 +64,7 @@ def _tests(command: Command) -> list[tuple[int, Any]]:
 class Epochs:
     """The part of the state machine that knows the epoch. ``entries``: those of the store."""
 
-    def entries(self) -> dict[str, Any]:
+    def entries(self) -> MutableMapping[str, Any]:
         raise NotImplementedError
 
     def epoch(self) -> int:

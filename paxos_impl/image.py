@@ -2,7 +2,7 @@
 
 Rules
 * It holds the state after one slot, however many slots are applied before its last piece is done. A stored value is never
-  changed in place, so a copy of the dictionary is enough.
+  changed in place, so it is enough to freeze the dictionary.
 * A piece takes about a millisecond, so that a leader is heard meanwhile.
 
 Source: Paxos Made Live, section 5.5 (snapshots are taken while the replica goes on).
@@ -44,16 +44,17 @@ class Pieces:
 class ImageInPieces:
     """The content of the snapshot that ``StateMachine.image`` would give now, except for the order of keys."""
 
-    def __init__(self, machine: StateMachine, slot: int, outcomes: int) -> None:
+    def __init__(self, machine: StateMachine, slot: int, outcomes: int, room_bytes: int = 0) -> None:
+        """``room_bytes``: it will hardly be longer. Room that is not used costs nothing; moving to a larger one takes long."""
         self.slot = slot
         self._encode = machine.encode
-        self.entries = dict(machine.store.data)
-        """Of the store, after that slot. Copying a million keys takes 50 ms."""
+        self.entries = machine.store.freeze()
+        """Of the store, after that slot."""
         self._pieces = Pieces(self.entries)
         self._sessions = machine.encode(machine.sessions)
         self._members = machine.encode(machine.members.terms) if machine.members.terms else b""
         fields = b"\x95" if self._members else b"\x94"
-        self._content = BytesIO()
+        self._content = BytesIO(bytes(room_bytes))
         self._content.write(fields + machine.encode(slot) + machine.encode(outcomes))
         self._content.write(b"\xdf" + len(self.entries).to_bytes(4, "big"))
 
@@ -66,6 +67,7 @@ class ImageInPieces:
         """Encode one more piece; returns whether it was the last one."""
         if not self._pieces.left:
             self._content.write(self._sessions + self._members)
+            self._content.truncate()
             return True
         end = self._content.tell() + PIECE_BYTES
         while self._pieces.left and self._content.tell() < end:

@@ -18,7 +18,9 @@ nothing is as unambiguous as reading something.
 from __future__ import annotations
 
 import reprlib
-from typing import Any
+from collections import ChainMap
+from collections.abc import MutableMapping
+from typing import Any, cast
 
 from paxos_impl.messages import Command
 from paxos_impl.multi_op import MultiOps, problem_with_multi
@@ -80,7 +82,7 @@ def length_of(value: Any) -> int:
 
 class KeyValueStore(MultiOps):
     def __init__(self) -> None:
-        self.data: dict[str, Any] = {}
+        self.data: MutableMapping[str, Any] = {}
 
     def execute(self, command: Command) -> Any:
         if command.f not in FUNCTIONS:
@@ -138,6 +140,23 @@ class KeyValueStore(MultiOps):
     def snapshot(self) -> dict[str, Any]:
         """The whole state, in order of key, so that equal states have equal snapshots."""
         return dict(sorted(self.data.items()))
+
+    def freeze(self) -> dict[str, Any]:
+        """The entries as they are now, for somebody who reads them a few at a time. What is written until ``thaw`` is kept
+        apart, since a copy of a million keys would take 80 ms. Only a second reader needs a copy."""
+        if isinstance(self.data, ChainMap):
+            written, before = self.data.maps
+            entries = {**before, **written}
+        else:
+            entries = cast("dict[str, Any]", self.data)
+        self.data = ChainMap({}, entries)
+        return entries
+
+    def thaw(self) -> None:
+        """Nobody reads frozen entries any more."""
+        if isinstance(self.data, ChainMap):
+            written, self.data = self.data.maps
+            self.data.update(written)
 
     def restore(self, snapshot: dict[str, Any]) -> None:
         """Replace the whole state."""

@@ -21,6 +21,7 @@ The command has the guard as ``expected``, ``[[test, key, operand], …]``, and 
 from __future__ import annotations
 
 import reprlib
+from collections.abc import MutableMapping
 from typing import Any
 
 from paxos_impl.messages import Command
@@ -36,7 +37,7 @@ LARGEST_NUMBER = 1 << 31
 class MultiOps:
     """The part of the store that executes them."""
 
-    data: dict[str, Any]
+    data: MutableMapping[str, Any]
 
     def multi(self, guard: list[Any], lists: list[Any]) -> list[Any]:
         """Execute one of two lists, as the guard tells. The guard is looked at once, before anything is changed."""

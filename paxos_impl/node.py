@@ -26,6 +26,7 @@ from paxos_impl.messages import AnyMessage
 from paxos_impl.parts import CORRECT, Parts
 
 T = TypeVar("T")
+FREED_AT_ONCE = 32
 
 
 class Node:
@@ -59,6 +60,12 @@ class Node:
         self.agent.recover(checkpoint, records)
         self.agent.start()
         self.finish()
+
+    def postpone_timers(self, now_ns: int) -> None:
+        """Recovery took until now. The first timers count from here, or all nodes with a large state would stand for election
+        at once."""
+        for name in self.timers:
+            self.timers[name] += max(0, now_ns - self.context.now_ns)
 
     def _recover(self) -> tuple[Checkpoint, list[AnyRecord]]:
         marker = self.marker
@@ -103,7 +110,7 @@ class Node:
     def finish(self) -> None:
         """The end of a batch of events."""
         self.agent.flush()
-        self.agent.rest()
+        self.rest()
         self.settle()
 
     def flush(self) -> None:
@@ -113,6 +120,8 @@ class Node:
     def rest(self) -> None:
         """Do what no other process waits for."""
         self.agent.rest()
+        if discarded := self.context.discarded:
+            del discarded[-max(FREED_AT_ONCE, len(discarded) // 256) :]
 
     def settle(self) -> None:
         """Handle messages to the own node, and hand the log to the operating system."""

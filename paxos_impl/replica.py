@@ -16,7 +16,7 @@ from __future__ import annotations
 from typing import Any
 
 from paxos_impl.acceptor import Acceptor
-from paxos_impl.agent import Agent, Context, LocalRoles
+from paxos_impl.agent import Agent, Context, LocalRoles, slots_above
 from paxos_impl.election import LEADING
 from paxos_impl.learner import Learner
 from paxos_impl.log import AnyRecord, Checkpoint
@@ -186,11 +186,11 @@ class Replica(Agent, LocalRoles):
         snapshot does not cover."""
         learner = self.learner
         slot = learner.snapshot_slot
-        commit, votes = learner.chosen_in_log(), self.acceptor.votes
+        commit, votes, decided = learner.chosen_in_log(), self.acceptor.votes, learner.decided
         chosen = tuple(
-            (at, value)
-            for at, value in sorted(learner.decided.items())
-            if at > slot and not (at <= commit and at in votes and votes[at][1] is value)  # then the vote tells it
+            (at, decided[at])
+            for at in slots_above(decided, slot)
+            if not (at <= commit and at in votes and votes[at][1] is decided[at])  # then the vote tells it
         )
         return self.acceptor.checkpoint(slot, learner.snapshot_data, self.proposer.round, chosen)
 

@@ -15,7 +15,7 @@ Rules (Ongaro's thesis, section 6.3, for a log of commands; The Part-Time Parlia
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterable
+from collections.abc import Iterable, MutableMapping
 from typing import Any
 
 import msgspec
@@ -104,7 +104,7 @@ class StateMachine(Epochs):
             self.begin_epoch(slot)
         return decree.f in (EPOCH, CHECKSUM) or self.members.obey(slot, decree)
 
-    def entries(self) -> dict[str, Any]:
+    def entries(self) -> MutableMapping[str, Any]:
         return self.store.data
 
     def refuse(self, command: Command) -> Outcome:

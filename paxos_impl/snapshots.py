@@ -108,8 +108,9 @@ class Snapshots(Applier):
     def take_snapshot(self) -> None:
         """Taken between two slots. The log is cut only when the checkpoint is durable."""
         if self.is_large():
+            room_bytes = len(self.snapshot_data) + self.grown_bytes()
             self.logged_before = self.logged_bytes()
-            self.image = ImageInPieces(self.machine, self.applied, self.outcomes)
+            self.image = ImageInPieces(self.machine, self.applied, self.outcomes, room_bytes)
             self.set_timer("snapshot", 0)
             return
         self.logged_before = self.logged_bytes()
@@ -131,6 +132,12 @@ class Snapshots(Applier):
             self.on_snapshot_taken(image.slot, image.content, None)
         else:
             self.set_timer("snapshot", PIECES_PAUSE_NS)
+        if not self.reads_frozen_entries():
+            self.machine.store.thaw()
+
+    def reads_frozen_entries(self) -> bool:
+        """The entries of an earlier slot are still needed, so later writes must stay apart from them."""
+        return self.image is not None
 
     def snapshot_content(self) -> bytes:
         """State and sessions after exactly the slots <= ``applied``."""
@@ -172,8 +179,7 @@ class Snapshots(Applier):
         if floor <= self.floor:
             return
         self.floor = floor
-        for slot in [slot for slot in self.decided if slot <= floor]:
-            del self.decided[slot]
+        self.context.discard(self.decided, floor)
         self.tally.forget(floor)
         self.trace("cut", None, floor)
 

@@ -2,7 +2,7 @@
 
 Rules
 * It is that of **exactly one slot**, however many slots are applied before its last piece is done. A stored value is never
-  changed in place, so a copy of the dictionary is enough.
+  changed in place, so it is enough to freeze the dictionary.
 * Every entry is read from memory again each time, so damage shows in one that nobody touches, too.
 
 Source: Paxos Made Live, section 6.2 (checksums of the replicas' databases).
@@ -23,11 +23,11 @@ class StateSum:
     def __init__(
         self, machine: StateMachine, slot: int, outcomes: int, entries: Mapping[str, Any] | None = None
     ) -> None:
-        """``entries``: a copy of those in the store, if somebody has made one already."""
+        """``entries``: those of the store, if somebody has frozen them already."""
         self.slot = slot
         self.total = machine.checksum_of_rest(outcomes)
         self._machine = machine
-        self._pieces = Pieces(dict(machine.store.data) if entries is None else entries)
+        self._pieces = Pieces(machine.store.freeze() if entries is None else entries)
         self.piece_bytes = 0
         """Of the last piece. A long list makes it longer than usual."""
 

@@ -33,7 +33,7 @@ RULE_METHODS: dict[str, tuple[str, ...]] = {
         "answers_clients", "answer", "may_read_locally", "catch_up_peer", "is_cut", "values_to_serve", "wants_snapshot",
         "snapshot_content", "same_snapshot", "pages_to_fetch", "assemble", "may_install", "install", "restore", "cut",
         "cut_slot", "recover_chosen", "is_sound", "begin_checksum", "note_checksum", "agreed_by_majority", "on_comparison_due",
-        "counts_at_once", "discard_state", "forget_checksums",
+        "counts_at_once", "discard_state", "forget_checksums", "reads_frozen_entries",
     ),
     "replica": (
         "knows_all_before", "knows_as_removed", "outcome_of", "progress", "chosen_in_log", "learned", "checkpoint",
@@ -47,7 +47,7 @@ RULE_METHODS: dict[str, tuple[str, ...]] = {
     ),
     "store": (
         "read", "write", "compare_and_set", "delete", "matches", "append", "snapshot", "restore", "multi", "guard_holds",
-        "test_holds", "execute_all", "add",
+        "test_holds", "execute_all", "add", "freeze", "thaw",
     ),
     "log": (
         "frame", "on_failed_append", "begin_sync", "end_of_sync", "end_sync", "on_failed_sync", "checkpoint_order",

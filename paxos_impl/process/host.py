@@ -169,6 +169,7 @@ class Host:
         for word in (Word.LED_NS, Word.APPLIED, Word.CHOSEN):
             self._words[word] = 0
         self.node.start(self.panel.now_ns())
+        self.node.postpone_timers(self.panel.now_ns())
         self._flush_record()
         self.mailbox.report("ready", self.mailbox.incarnation, os.getpid())
 

@@ -13,6 +13,8 @@ from paxos_impl.process.host import Host
 from paxos_impl.process.mailbox import Mailbox, SeqQueue
 from paxos_impl.process.panel import PANEL_BYTES, Panel
 
+_NEVER = 2**31 - 1
+
 
 def panel_of(memory: memoryview, agent: int) -> Panel:
     """Panels lie side by side in the run's shared memory, by agent id."""
@@ -42,7 +44,8 @@ def run_agent(
 ) -> int:
     """Until it is told to stop or fails; returns the exit code. ``directory``: of the run. ``founded``: whoever made the data
     directories left a marker in each, so an empty one was lost."""
-    gc.set_threshold(50_000, 20, 50)  # most of what is allocated are messages, which the collector need not look at
+    # The collector looks at new objects only, a few at a time. State and log have no cycles, and a look at them takes long.
+    gc.set_threshold(5000, _NEVER, _NEVER)
     name = agent_specs(plan)[agent].name
     host = Host(
         make_config(plan, agent, founded=founded),
