@@ -129,7 +129,7 @@ class Acceptor(Grants):
         """The whole content of the promise, in pages that say which slots they cover."""
         votes: list[PastVote] = []
         size, start, since = 0, message.slot, NO_BALLOT
-        if message.told > start and self.holds_since(message.since):
+        if message.told > start and (self.holds_since(message.since) or self.is_same_promise(message)):
             start, since = message.told, message.since
         for vote in self.promise_content(start):
             votes.append(vote)
@@ -143,6 +143,13 @@ class Acceptor(Grants):
         """Slots up to this are chosen, and a promise need not tell their values. For a new member these are all slots of its
         old self: it has no votes there, and keeps their values only until it installs a snapshot."""
         return max(self.floor, self.context.votes_from - 1)
+
+    def is_same_promise(self, message: Prepare) -> bool:
+        """The pages of the ballot that is promised hold until its candidate leads, also if this acceptor has restarted
+        meanwhile. Otherwise it would send the first pages again and again."""
+        return message.since == message.ballot and all(
+            vote[0] != message.ballot for vote in reversed(self.votes.values())
+        )
 
     def holds_since(self, ballot: Ballot) -> bool:
         """What was told with the promise of ``ballot`` still holds if no vote was cast since. Such a vote would have that

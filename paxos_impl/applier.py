@@ -27,7 +27,7 @@ from paxos_impl.messages import (
     client_address,
     is_client,
 )
-from paxos_impl.sessions import APPLIED, Outcome, StateMachine
+from paxos_impl.sessions import APPLIED, DUPLICATE, Outcome, StateMachine
 
 FORGET_EVERY = 64
 """After so many slots the sessions drop old results that are long."""
@@ -90,7 +90,7 @@ class Applier(Agent):
 
     def answer(self, command: Command, outcome: Outcome) -> None:
         """A client is answered only when its command is chosen and applied."""
-        if (outcome.status == EXPIRED and outcome.how != EXPIRED) or command.f in DECREES:
+        if (outcome.status == EXPIRED and outcome.how == DUPLICATE) or command.f in DECREES:
             return
         self.send(
             client_address(command.client),

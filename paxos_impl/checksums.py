@@ -11,6 +11,7 @@ Rules (Paxos Made Live, section 6.2)
 * A snapshot is taken where a checksum is, and **counts only when a majority has confirmed it**. Before that it is neither
   written to the disk nor sent to others. So damage never outlives a restart. The one exception is the snapshot with which a
   node that lost its memory rejoins; damage in that one is noticed at the next decree.
+* So no log is cut without such a majority. A classic cluster that is to lose a learner for long needs three.
 
 Without checksum decrees (``checksum_every`` 0) snapshots count at once, and nothing is compared.
 """
@@ -39,7 +40,6 @@ class Checksums(SnapshotTransfer):
 
     def __init__(self, context: Context, machine: StateMachine, make_tally: Callable[[QuorumTest], Tally]) -> None:
         super().__init__(context, machine, make_tally)
-        self.recovering = False
         self.decree_slot = 0
         """The last checksum decree that was applied."""
         self.summed_at = 0
@@ -195,18 +195,22 @@ class Checksums(SnapshotTransfer):
             return super().wants_snapshot(slot)
         latest = self.snapshot_slot if self.unconfirmed is None else self.unconfirmed[0]
         due = 0 < self.config.snapshot_every <= slot - latest
-        return due and slot == self.decree_slot and self.summing is None and not (self.damaged or self.recovering)
+        return due and self.may_be_confirmed(slot)
+
+    def may_be_confirmed(self, slot: int) -> bool:
+        """A checksum of the state after this slot is about to be computed."""
+        return slot == self.decree_slot and self.summing is None and not (self.damaged or self.recovering)
 
     def is_log_too_long(self) -> bool:
-        """Elsewhere nobody could confirm it."""
-        return not self.config.checksum_every and super().is_log_too_long()
+        return (not self.config.checksum_every or self.may_be_confirmed(self.applied)) and super().is_log_too_long()
 
     def slots_apart(self) -> int:
         return max(super().slots_apart(), self.config.checksum_every + 1)
 
     def take_extra_snapshot(self) -> None:
         """A node that lost its memory cannot wait for a decree. Its state has just come from others."""
-        self.extra_slot = self.applied
+        if self.image is None:
+            self.extra_slot = self.applied
         super().take_extra_snapshot()
 
     def on_snapshot_taken(self, slot: int, data: bytes, digest: int | None) -> None:

@@ -147,7 +147,7 @@ class ClientSession:
             return self._finish("fail", None, source, OUTDATED)
         if reply.status == EXPIRED:
             self.session = 0
-            return self._finish(self.outcome_of_expiry(), None, source, "session expired")
+            return self._finish(self.outcome_of_expiry(), None, source, reply.result or "session expired")
         if reply.status == MALFORMED:
             return self._finish("fail", None, source, reply.result)
         if reply.status in (NOT_LEADER, BUSY):

@@ -18,9 +18,10 @@ from typing import Any
 import msgspec
 
 from paxos_impl.messages import Command
+from paxos_impl.multi_op import number
 
 EPOCH_KEY = "\0epoch"
-"""Of the entry. No client can write it."""
+"""Of the entry. With epochs no client can write it; without them it may hold anything."""
 IN_EPOCH = "epoch"
 """The test of a guard."""
 WHICH_EPOCH = "which-epoch"
@@ -69,7 +70,7 @@ class Epochs:
 
     def epoch(self) -> int:
         """The present one; 0: no leader has begun any."""
-        return int(self.entries().get(EPOCH_KEY, 0))
+        return number(self.entries().get(EPOCH_KEY))
 
     def begin_epoch(self, slot: int) -> None:
         """Each new leader has another one than all before it."""

@@ -54,7 +54,7 @@ def is_readable(value: Any) -> bool:
     if isinstance(value, dict):
         return value.keys() == {"tombstone"} and isinstance(value["tombstone"], str | None)
     if isinstance(value, list | tuple):
-        return all(isinstance(one, str | None) for one in value)
+        return len(value) <= MAX_LIST and all(isinstance(one, str | None) for one in value)
     return isinstance(value, str | int | float | None)
 
 

@@ -91,7 +91,7 @@ class Learner(Checksums):
         """A classic learner with a large state spares the next leader all that it has applied (``learner_watch.py``)."""
         if self.is_large():
             for proposer in self.config.proposers:
-                self.send(proposer, Applied(self.applied))
+                self.send(proposer, Applied(self.applied, self.summing is not None))
             self.set_timer("position", self.config.heartbeat_ns)
 
     def note_commit(self, source: int, ballot: Ballot, commit: int) -> None:
@@ -243,6 +243,7 @@ class Learner(Checksums):
 
     def recover(self, checkpoint: Checkpoint, records: list[AnyRecord]) -> None:
         self.recovering = True
+        self.logged_before = checkpoint.offset
         if checkpoint.slot:
             self.restore(checkpoint.state)
             self.snapshot_data = checkpoint.state

@@ -4,7 +4,7 @@ It matters in the classic deployment, where they have processes of their own and
 
 Rules (Paxos Made Simple, sections 2.3 and 3; Paxos Made Live, section 5.5)
 * Slots are **stable** when a majority of the learners that are there has them in durable snapshots. The leader keeps all later
-  values for learners that miss them.
+  values for learners that miss them. If one learner is left, its disk alone has these slots until another one is back.
 * Snapshots of a large state are rare, and a new leader would fetch and propose again all that was chosen since. So its phase 1
   **leaves out what a learner has applied**, if that learner has just said so.
 * That learner may restart, or be gone. If a learner **asks for such a slot in vain**, the leader begins phase 1 again, for
@@ -32,6 +32,8 @@ class LearnerWatch(OwnDecrees):
         """Learner -> when it was heard last, or when this leadership began. Classic deployment only."""
         self.learner_applied: dict[int, tuple[int, int]] = {}
         """Learner with a large state -> the slot that it has applied, and when it said so."""
+        self.summing: set[int] = set()
+        """Learners that were computing a checksum then."""
         self.missed: dict[int, tuple[int, int]] = {}
         """Learner -> a slot that phase 1 left out, and since when it asks for it."""
         self.decided: dict[int, Value] = {}
@@ -64,8 +66,7 @@ class LearnerWatch(OwnDecrees):
         self.stable = max(self.stable, stable)
         if self.state == LEADING and self.stable > self.commit and self.local.learned() is None:
             self.pass_over(self.stable)
-        for slot in [slot for slot in self.decided if slot <= self.stable]:
-            del self.decided[slot]
+        self.context.discard(self.decided, self.stable)
 
     def stable_slot(self) -> int:
         """The slot up to which a majority of the learners has durable snapshots."""
@@ -92,6 +93,15 @@ class LearnerWatch(OwnDecrees):
 
     def on_applied(self, source: int, message: Applied) -> None:
         self.learner_applied[source] = (message.slot, self.context.now_ns)
+        self.summing = self.summing | {source} if message.summing else self.summing - {source}
+        if source in self.missed and self.missed[source][0] <= message.slot:
+            del self.missed[source]
+
+    def is_checksum_due(self, slot: int) -> bool:
+        """Not while a learner is busy with the last one. It would leave out this decree, and another learner the next."""
+        since_ns = self.context.now_ns - self.config.election_timeout_ns
+        busy = any(one in self.summing and at_ns >= since_ns for one, (_, at_ns) in self.learner_applied.items())
+        return not busy and super().is_checksum_due(slot)
 
     def applied_by_a_learner(self) -> int:
         """The last slot that a learner has which was heard within an election timeout. The others can get it from there."""

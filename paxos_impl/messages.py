@@ -284,9 +284,11 @@ class Learn(Message, frozen=True, tag=15):
 
 
 class Applied(Message, frozen=True, tag=25):
-    """From a classic learner with a large state to all proposers, again and again: it has applied every slot up to this."""
+    """From a classic learner with a large state to all proposers, again and again: it has applied every slot up to this.
+    ``summing``: it is computing a checksum."""
 
     slot: int
+    summing: bool = False
 
 
 class FetchPage(Message, frozen=True, tag=16):

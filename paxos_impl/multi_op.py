@@ -15,7 +15,8 @@ epoch    (no key) if the epoch is another one, not even the else-list is execute
 ======== =============================================================================
 
 The command has the guard as ``expected``, ``[[test, key, operand], …]``, and both lists as ``value``: ``[[[f, key, value], …],
-[…]]``. Its result is ``[guard held, [result, …]]``.
+[…]]``. Its result is ``[guard held, [result, …]]``. If it read lists of more than 16 million characters,
+its client is only told so.
 """
 
 from __future__ import annotations
@@ -32,6 +33,9 @@ MOST_PARTS = 64
 """Tests and operations of one command."""
 LARGEST_NUMBER = 1 << 31
 """What is added at once; so no sum ever outgrows what a snapshot can hold."""
+MOST_READ = 1 << 24
+"""Characters in the lists that one command reads. Every replica encodes each result, and 64 full lists would be 4 GB."""
+READ_TOO_MUCH = f"it was executed, but its result has more than {MOST_READ:,} characters; read fewer keys at once"
 
 
 class MultiOps:
@@ -73,6 +77,11 @@ class MultiOps:
 def number(found: Any) -> int:
     """What a key holds, as a number."""
     return found if type(found) is int else 0
+
+
+def reads_too_much(result: list[Any]) -> bool:
+    """Whether the result of a MultiOp is too long to be told."""
+    return sum(len(text) for found in result[1] if type(found) is list for text in found if text) > MOST_READ
 
 
 def problem_with_multi(command: Command) -> str | None:

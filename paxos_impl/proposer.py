@@ -322,7 +322,7 @@ class Proposer(LearnerWatch):
             slot = self.next_slot
             self.next_slot += 1
             self.propose(slot, self.next_batch())
-        if self.config.by_decree and not self.inherited:
+        if self.config.by_decree and not self.inherited and not self.queue:
             self.fill_up()
 
     def has_room(self) -> bool:
@@ -496,7 +496,7 @@ class Proposer(LearnerWatch):
         self.proposals = {}
         self.inherited = deque()
         self.promises = self.make_book()
-        self.decided = {}
+        self.context.discard(self.decided, BEHIND_ALL)
         for source, answers in self.answers.items():
             told = told_up_to(answers.pages, self.first_slot)
             self.told_before[source] = ToldBefore(self.ballot, answers.pages, told)

@@ -25,6 +25,7 @@ from paxos_impl.epochs import Epochs, epoch_of
 from paxos_impl.kv import LONGEST_TEXT_BYTES, KeyValueStore, length_of
 from paxos_impl.members import Members
 from paxos_impl.messages import EXPIRED, NEW_EPOCH, OK, Command
+from paxos_impl.multi_op import READ_TOO_MUCH, reads_too_much
 
 APPLIED, DUPLICATE, OUTDATED = "applied", "duplicate", "outdated"
 PLACES_IN_VALUE = 1 << 16
@@ -95,6 +96,9 @@ class StateMachine(Epochs):
                 self.remember(session, command, FORGOTTEN)  # or a late copy would be executed if that epoch comes
             return self.refuse(command)
         result = self.store.execute(command)
+        if command.f == "multi" and reads_too_much(result):
+            self.remember(session, command, FORGOTTEN)
+            return Outcome(APPLIED, EXPIRED, READ_TOO_MUCH)
         self.remember(session, command, result)
         return Outcome(APPLIED, OK, result)
 

@@ -54,6 +54,9 @@ class Snapshots(Applier):
         """The snapshot of a large state that is being encoded."""
         self.logged_before = 0
         """``logged_bytes`` when the last snapshot was taken."""
+        self.taken_bytes = 0
+        """Of the last large snapshot, also if that does not count yet."""
+        self.recovering = False
         self.applied_bytes = 0
         """Of values, in the classic deployment."""
         self.on_timer("snapshot", self.on_piece_due)
@@ -61,6 +64,8 @@ class Snapshots(Applier):
     def on_applied(self, slot: int) -> None:
         if not self.config.collapsed:
             self.applied_bytes += value_bytes(self.decided[slot])
+        if self.recovering and self.is_large():
+            return  # its checkpoint would hold the rest of the log that is being read
         due = self.wants_snapshot(slot) and (not self.is_large() or self.is_worth_it(slot))
         if self.image is None and (due or self.is_log_too_long()):
             self.take_snapshot()
@@ -73,9 +78,13 @@ class Snapshots(Applier):
         """How much was chosen since the last snapshot."""
         return self.logged_bytes() - self.logged_before
 
-    def is_large(self) -> bool:
+    def most_state_bytes(self) -> int:
         """The state has grown by no more than the log since the last snapshot."""
-        return len(self.snapshot_data) + self.grown_bytes() > LARGE_BYTES
+        return max(len(self.snapshot_data), self.taken_bytes) + self.grown_bytes()
+
+    def is_large(self) -> bool:
+        """It may be too large to be encoded in one step."""
+        return self.most_state_bytes() > LARGE_BYTES
 
     def is_worth_it(self, slot: int) -> bool:
         """A snapshot of a large state pays when the log has outgrown the last one. Each process has slots of its own for
@@ -108,9 +117,9 @@ class Snapshots(Applier):
     def take_snapshot(self) -> None:
         """Taken between two slots. The log is cut only when the checkpoint is durable."""
         if self.is_large():
-            room_bytes = len(self.snapshot_data) + self.grown_bytes()
+            self.taken_bytes = self.most_state_bytes()
             self.logged_before = self.logged_bytes()
-            self.image = ImageInPieces(self.machine, self.applied, self.outcomes, room_bytes)
+            self.image = ImageInPieces(self.machine, self.applied, self.outcomes, self.taken_bytes)
             self.set_timer("snapshot", 0)
             return
         self.logged_before = self.logged_bytes()
@@ -128,7 +137,7 @@ class Snapshots(Applier):
         if image is None or image.slot <= self.snapshot_slot:
             self.image = None  # a newer one came from a peer
         elif image.go_on():
-            self.image = None
+            self.image, self.taken_bytes = None, len(image.content)
             self.on_snapshot_taken(image.slot, image.content, None)
         else:
             self.set_timer("snapshot", PIECES_PAUSE_NS)

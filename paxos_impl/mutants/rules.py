@@ -9,7 +9,7 @@ RULE_METHODS: dict[str, tuple[str, ...]] = {
         "may_pre_vote", "grant_lease", "lease_end_ns",
         "is_leased_to_others", "must_wait_for_leases",
         "recover_leases", "is_caught_up", "is_deposed", "may_answer", "on_stable", "cut",
-        "floor_to_report", "may_confirm",
+        "floor_to_report", "may_confirm", "is_same_promise",
         "checkpoint", "recover_checkpoint", "recover_promise", "recover_vote", "is_stale",
     ),
     "proposer": (

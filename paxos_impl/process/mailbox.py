@@ -41,7 +41,7 @@ MAX_FRAME_BYTES = 131_072
 MAX_PACKET_BYTES = MAX_FRAME_BYTES + 4096
 """What is longer goes in pieces, also where the socket would take more: every receiver keeps a buffer for two of them."""
 LONGEST_BYTES = 128 << 20
-"""No longer frame can be sent. A full list of the longest values fits; the answer to a MultiOp that reads more is lost."""
+"""No longer frame can be sent. A full list of the longest values fits."""
 WAITING_BYTES_MAX = 64 << 20
 """Of frames that wait in a process until the network has room."""
 PIECE = struct.Struct("<IHH")

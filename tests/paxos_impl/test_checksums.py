@@ -157,7 +157,7 @@ def sum_of(machine: StateMachine) -> int:
 def test_the_sum_sees_every_entry_and_not_their_order() -> None:
     machine = machine_with(3000)
     total = sum_of(machine)
-    machine.store.data = dict(reversed(machine.store.data.items()))
+    machine.store.data = dict(reversed(list(machine.store.data.items())))
     assert sum_of(machine) == total
     machine.store.data["k1500"] = "x" * 99 + "y"
     assert sum_of(machine) != total

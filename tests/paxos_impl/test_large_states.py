@@ -1,0 +1,174 @@
+"""What goes wrong only with long logs, large states or long results."""
+
+import pytest
+
+from nemesis.plan import MILLISECOND, Cluster
+from paxos_impl import snapshots
+from paxos_impl.epochs import EPOCH_KEY
+from paxos_impl.kv import KeyValueStore
+from paxos_impl.messages import Applied, Command, Prepare, PreVote, PreVoteReply
+
+LONG = "x" * 65_536
+
+
+class Served:
+    """A cluster with a leader and one client."""
+
+    def __init__(self, cluster, client):
+        self.cluster, self.client, self.seq = cluster, client, 0
+        cluster.start()
+        cluster.elect(0)
+        self.session = cluster.open(0, client)
+
+    def ask(self, f, key, value=None, expected=None):
+        self.seq += 1
+        self.cluster.request(0, Command(self.client, self.seq, self.session, f, key, value, expected))
+        self.cluster.quiet()
+        return self.cluster.replies[-1]
+
+    def fill(self, keys):
+        for number in range(keys):
+            self.ask("write", f"k{number}", LONG)
+
+    def go_on(self, writes, apart_ms=2):
+        for _ in range(writes):
+            self.ask("write", "a", "b")
+            self.cluster.pass_time(apart_ms * MILLISECOND)
+
+
+@pytest.fixture
+def serve(hand_cluster, client):
+    return lambda *shape, **settings: Served(hand_cluster(*shape, **settings), client)
+
+
+def test_frozen_entries_are_no_copy_and_do_not_change():
+    store = KeyValueStore()
+    store.write("a", "1")
+    live = store.data
+    first = store.freeze()
+    store.write("a", "2")
+    second = store.freeze()
+    store.append("b", "3")
+    assert first is live
+    assert (first, second, store.read("a"), store.read("b")) == ({"a": "1"}, {"a": "2"}, "2", ["3"])
+    store.thaw()
+    assert type(store.data) is dict
+    assert store.data == {"a": "2", "b": ["3"]}
+
+
+def test_values_that_were_cut_are_freed_a_few_at_a_time(serve):
+    served = serve(snapshot_every=400, keep_slots=0)
+    served.go_on(399, apart_ms=0)
+    node = served.cluster.node(0)
+    assert not node.agent.acceptor.votes
+    assert len(node.context.discarded) > 400
+    served.cluster.pass_time(500 * MILLISECOND)
+    assert not node.context.discarded
+
+
+def test_the_first_election_timeout_counts_from_the_end_of_recovery(hand_cluster):
+    cluster = hand_cluster()
+    cluster.start()
+    before_ns = cluster.node(1).deadline_ns()
+    cluster.node(1).postpone_timers(2000 * MILLISECOND)
+    assert cluster.node(1).deadline_ns() == before_ns + 2000 * MILLISECOND
+
+
+def test_a_long_promise_goes_on_after_its_acceptor_restarted(serve):
+    served = serve()
+    cluster = served.cluster
+    cluster.cut = {(0, 1)}
+    served.fill(20)
+    cluster.kill(0)
+    cluster.now_ns += 200 * MILLISECOND
+    cluster.fire(1, "election")
+    for kind in (PreVote, PreVoteReply, Prepare):
+        cluster.deliver(kind=kind)
+    cluster.kill(2)
+    cluster.start(2)
+    cluster.quiet()
+    assert cluster.agent(1).proposer.state == "leading"
+    assert not cluster.violations
+
+
+def test_a_large_state_with_checksums_rejoins_under_load(serve):
+    served = serve(by_decree=True, founded=True, checksum_every=150, snapshot_every=150, keep_slots=10)
+    served.fill(130)
+    served.go_on(900)
+    served.cluster.lose_disk(2)
+    served.cluster.start(2)
+    served.go_on(150, apart_ms=5)
+    assert not served.cluster.node(2).context.forgot
+
+
+def test_a_state_stays_large_while_its_first_snapshot_waits_for_the_others(serve):
+    served = serve(checksum_every=1000)
+    served.fill(8)
+    learner = served.cluster.agent(0).learner
+    learner.take_snapshot()
+    served.go_on(30)
+    assert learner.unconfirmed
+    assert learner.is_large()
+
+
+def test_classic_learners_that_left_out_different_decrees_compare_again(serve):
+    served = serve(Cluster(deployment="classic"), checksum_every=5, snapshot_every=20)
+    cluster = served.cluster
+    first, second = cluster.configs[0].learners
+    served.fill(24)
+    for away in range(3, 12):
+        cluster.cut = {(source, second) for source in range(7)}
+        served.go_on(away)
+        cluster.cut = set()
+        served.go_on(80)
+        assert cluster.agent(first).applied - cluster.agent(first).confirmed[-1] < 60
+
+
+def test_the_log_is_bounded_by_bytes_with_checksums_too(serve, monkeypatch):
+    monkeypatch.setattr(snapshots, "LONGEST_LOG_BYTES", 1 << 20)
+    served = serve(checksum_every=5, snapshot_every=10_000, keep_slots=0)
+    for _ in range(60):
+        served.fill(1)
+        served.go_on(1)
+    assert all(served.cluster.agent(one).acceptor.floor > 50 for one in range(3))
+
+
+def test_a_restart_takes_no_snapshot_for_what_was_cut_long_ago(serve, monkeypatch):
+    monkeypatch.setattr(snapshots, "LONGEST_LOG_BYTES", 1 << 20)
+    served = serve(snapshot_every=50)
+    for _ in range(540):
+        served.ask("write", "k", "x" * 4000)
+    served.cluster.kill(1)
+    served.cluster.start(1)
+    served.go_on(5, apart_ms=10)
+    assert served.cluster.agent(1).learner.snapshot_slot == 500
+
+
+def test_a_learner_that_got_a_slot_and_misses_it_again_has_not_asked_in_vain(serve):
+    cluster = serve(Cluster(deployment="classic")).cluster
+    leader, learner = cluster.agent(0), cluster.configs[0].learners[0]
+    leader.first_slot = 10
+    assert not leader.left_out_too_much(learner, 5)
+    cluster.inject((learner, 1, 0, Applied(9)))
+    cluster.pass_time(200 * MILLISECOND)
+    assert not leader.left_out_too_much(learner, 5)
+
+
+def test_a_multi_op_that_reads_too_much_takes_effect_and_says_why_it_has_no_result(serve):
+    served = serve()
+    for _ in range(5):
+        served.ask("append", "list", LONG)
+    reply = served.ask("multi", "", [[["add", "count", 1], *[["read", "list", None]] * 63], []], [])
+    assert reply.status == "expired"
+    assert "fewer keys" in reply.result
+    assert served.ask("read", "count").result == 1
+
+
+def test_a_request_of_many_empty_texts_is_refused(serve):
+    assert serve().ask("cas", "k", "v", [""] * 300_000).status == "malformed"
+
+
+def test_without_epochs_a_text_under_their_key_harms_nobody(serve):
+    served = serve()
+    served.ask("write", EPOCH_KEY, "x")
+    assert served.ask("multi", "", [[], []], [["epoch", "", 0]]).status == "ok"
