@@ -100,8 +100,9 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
         )
     if plan.cluster.reads != "log" and plan.cluster.deployment != "collapsed":
         yield f'cluster.reads: "{plan.cluster.reads}" needs cluster.deployment "collapsed": no other leader has the state'
-    if not 0 <= plan.workload.bound <= 1:
-        yield f"workload.bound: must be between 0 and 1, not {plan.workload.bound}"
+    for name, share in (("bound", plan.workload.bound), ("malformed", plan.workload.malformed)):
+        if not 0 <= share <= 1:
+            yield f"workload.{name}: must be between 0 and 1, not {share}"
     yield from _costs(plan)
     yield from _mix(plan.workload.mix, list(functions))
     if plan.mutant is not None and not plan.mutant.id:

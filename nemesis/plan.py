@@ -148,6 +148,8 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     their client last heard of one. With more than 0 each new leader begins a new epoch."""
     operations: int = 0
     """Stop after this many operations; 0: at the end of the plan."""
+    malformed: float = 0.0
+    """Share of the operations beside which a request is sent that is malformed or too long. For this project's own Paxos."""
 
 
 class Network(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -445,7 +447,7 @@ def encode_plan(plan: Plan) -> bytes:
         del told["cluster"]["reads"]
     if not told["cluster"]["spares"]:
         del told["cluster"]["spares"]
-    for part, name in (("limits", "checksum_every"), ("workload", "bound")):
+    for part, name in (("limits", "checksum_every"), ("workload", "bound"), ("workload", "malformed")):
         if not told[part][name]:
             del told[part][name]
     return msgspec.json.format(msgspec.json.encode(told), indent=2) + b"\n"

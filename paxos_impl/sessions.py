@@ -6,7 +6,8 @@ Rules (Ongaro's thesis, section 6.3, for a log of commands; The Part-Time Parlia
 * A session remembers its last command and the result. The same seq again is answered from there; a lower seq is not
   executed.
 * A read changes nothing, so its result is not kept: the same read again is read again, at its new place in the log.
-* Long results of other commands are kept for the sessions that were used last, up to ``KEPT_RESULTS_BYTES`` in all.
+* Long results of other commands are kept for the sessions that were used last, up to 1 kB for each session that there may be:
+  4 MB by default.
 * There are at most ``max_sessions``. The one unused for longest is removed, *decided by the log*, never by a clock. A
   command of a removed session is not executed, and its client is told so.
 * Sessions are part of the state: every snapshot has them.
@@ -32,7 +33,7 @@ PLACES_IN_VALUE = 1 << 16
 FORGOTTEN = "forgotten"
 """Stands in a session for a result that is not kept. No command that changes something has a text for its result."""
 
-KEPT_RESULTS_BYTES = 4 << 20
+KEPT_BYTES_A_SESSION = 1024
 SHORT_RESULT_BYTES = 256
 """A result up to this is kept as long as its session."""
 
@@ -166,7 +167,7 @@ class StateMachine(Epochs):
     def forget_long_results(self) -> None:
         """A MultiOp or a compare-and-set may have read much, and its client may never come again. Every replica calls this
         after the same slots."""
-        room = KEPT_RESULTS_BYTES
+        room = self.max_sessions * KEPT_BYTES_A_SESSION
         for session in reversed(self.sessions.values()):
             if type(session.result) is list and (size := len(_encode(session.result))) > SHORT_RESULT_BYTES:
                 room -= size

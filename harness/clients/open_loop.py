@@ -17,6 +17,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any
 
+from harness.clients.malformed import malformed_request
 from harness.record.rows import Operation
 from harness.workloads.mixed import Intent, MixedWorkload
 from nemesis.plan import Workload
@@ -185,6 +186,8 @@ class OpenLoop:
                 "invoke", now_ns, session.client, seq, intent.f, intent.key, _asked(intent), min(intended_ns, now_ns)
             )
         )
+        if self.workload.malformed and self.draw() < self.workload.malformed:
+            self.outbox.append((session.server, malformed_request(self.address, self.started, self.draw)))
         self._after(client, None, now_ns)
 
     def _after(self, client: LogicalClient, finished: Finished | None, now_ns: int) -> None:

@@ -2,12 +2,13 @@
 
 Many rules are used only with an option or a fault that few plans of the portfolio have: leases, a change of members, a lost
 disk. A bug in one of them gets most of its plans from the strategy for that rule. The rule is known from the methods that the
-bug overrides, so this is the same for the bugs of a user's file.
+bug overrides and the names that it uses, so this is the same for the bugs of a user's file.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from inspect import isfunction, unwrap
 
 from paxos_impl.mutants.registry import Mutant
 from paxos_impl.parts import CORRECT
@@ -37,13 +38,24 @@ METHODS = {
     "checksums": ("checksum_of", "checksum_of_rest", "clear", "is_checksum_due", "may_lead", "heed_state", "withdraw_answers"),
     "epochs": ("begin_epoch", "epoch_has_begun", "bind"),
     "second_try": ("holds_since", "still_holds", "go_on_from", "prepare_for"),
-    "sizes": (
+    "long_promise": ("is_same_promise", "go_on_from", "prepare_for", "ask_for_more"),
+    "heavy": (
         "is_large", "is_worth_it", "on_piece_due", "_write_piece", "has_room", "tell_position", "applied_by_a_learner",
-        "left_out_too_much",
+        "left_out_too_much", "stable_without_the_gone", "forget_long_results", "freeze", "thaw", "reads_frozen_entries",
+        "on_snapshot_taken", "fetch_pages", "send_page",
     ),
+    "malformed": ("problem_with",),
     PORTFOLIO: ("promise_quorum", "has_promises"),
 }  # fmt: skip
 """Strategy -> methods that need it, in whatever module they stand."""
+USED = {
+    "heavy": ("FORGOTTEN", "forget_long_results", "size_bytes", "batch_bytes", "is_large", "freeze", "thaw"),
+    "second_try": ("voted", "told_before"),
+    "reads": ("leased_until_ns", "leased_from_ns"),
+    "epochs": ("is_outdated", "epoch"),
+    "forgetful": ("forgot", "votes_from"),
+}
+"""Strategy -> names in the code of a bug that need it, if the methods tell nothing."""
 FAMILIES = {
     "checksums": "checksums",
     "epochs": "epochs",
@@ -58,16 +70,21 @@ def strategy_for(strategy: str, mutants: Sequence[Mutant], seed: int = 0) -> str
     """The strategy that makes the plan of this seed, in a trial of ``strategy``."""
     if strategy != PORTFOLIO or seed % TURN == TURN - 1:
         return strategy
-    return next((needed for mutant in mutants for needed in _needs(mutant)), strategy)
+    needed = next((some for mutant in mutants for some in _needs(mutant) if some), [strategy])
+    return needed[seed // TURN % len(needed)]
 
 
-def _needs(mutant: Mutant) -> Iterator[str]:
+def _needs(mutant: Mutant) -> Iterator[list[str]]:
+    """Strategies that take turns, by one sign after the other. The surest comes first."""
     for place, class_ in mutant.classes:
         bases = getattr(CORRECT, place).__mro__[::-1]
         for name in vars(class_):
             home = next((base.__module__.rpartition(".")[2] for base in bases if callable(vars(base).get(name))), None)
             if home is not None:
-                yield from (strategy for strategy, methods in METHODS.items() if name in methods)
-                yield from (strategy for strategy, modules in MODULES.items() if home in modules)
+                yield [strategy for strategy, methods in METHODS.items() if name in methods]
+                yield [strategy for strategy, modules in MODULES.items() if home in modules]
     if mutant.family in FAMILIES:
-        yield FAMILIES[mutant.family]
+        yield [FAMILIES[mutant.family]]
+    functions = [unwrap(one) for _, class_ in mutant.classes for one in vars(class_).values() if isfunction(one)]
+    names = {name for function in functions for name in function.__code__.co_names}
+    yield [strategy for strategy, used in USED.items() if names.intersection(used)]

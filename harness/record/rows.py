@@ -37,6 +37,8 @@ from nemesis.evidence import BEGUN_AGAIN
 from nemesis.evidence import NOT_LANDED as NOT_LANDED
 from nemesis.evidence import landed as landed
 
+MALFORMED_SERIAL = (1 << 32) - 1
+"""Of the client id under which requests are sent that must be refused."""
 CLIENT_SERIAL_BITS = 32
 FIRST_CLIENT_ADDRESS = 1000
 OperationType = Literal["invoke", "ok", "fail", "info"]

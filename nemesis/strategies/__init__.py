@@ -85,6 +85,9 @@ STRATEGIES: dict[str, Strategy] = {
         ("multi_ops", "a plan of the portfolio with transactions, transfers, and guards and lists of any shape", 0.0),
         ("together", "a plan of the portfolio with several of: members, lost disks, leases, checksums, epochs", 0.0),
         ("second_try", "a candidate goes on with the pages of a failed phase 1, though another has led since", 0.0),
+        ("long_promise", "a candidate needs many pages from a bare quorum, and is interrupted between them", 0.0),
+        ("heavy", "a few values so long that every bound in bytes is reached, with faults between the pieces", 0.0),
+        ("malformed", "a plan of the portfolio whose clients also send requests that must be refused", 0.0),
         ("jepsen", "for comparison: one kind at a time, a fault every five election timeouts or slower", 0.0),
         (
             "jepsen_fixed",

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import msgspec
 
-from nemesis.draws import Draw, between, choice, sample, stream
+from nemesis.draws import Draw, choice, sample, stream
 from nemesis.faults import Fault, Parameter
 from nemesis.plan import Plan, playing
 from nemesis.strategies import generate as generate_by_name
@@ -63,7 +63,8 @@ def with_lost_memory(plan: Plan) -> Plan:
         draw() < 0.25 and len(playing(plan.cluster, "proposer")) > 1,
     )
     who, moment = ("proposer", choice(draw, _MOMENTS_OF_LEADERS)) if leads else ("acceptor", choice(draw, _MOMENTS))
-    trigger = f"{ordinal(between(draw, 1, 60))} {who} {moment}"
+    # Mostly early: there are few promises and leaders, and a log of one record is a case of its own.
+    trigger = f"{ordinal(1 + int(60 * draw() ** 3))} {who} {moment}"
     if arranged:
         faults = _while_others_are_away(plan, draw, Fault(kind, "it", at_ns=0, duration_ns=length_ns, params=params))
     else:

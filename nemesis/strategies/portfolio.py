@@ -6,7 +6,8 @@ Every plan also cuts the power of an agent whenever its disk would lack somethin
 flight, and this is the earliest such moment. A few plans have real sizes (``sizes.py``), an agent that loses its memory
 (``forgetful.py``), leaders that answer reads from their state (``reads.py``), members that change (``members.py``), replicas
 that compare their states (``checksums.py``), MultiOps (``multi_ops.py``), operations that are bound to an epoch
-(``epochs.py``), or several of these (``together.py``).
+(``epochs.py``), or several of these (``together.py``). Others have the longest values (``heavy.py``), or requests that must be
+refused (``malformed.py``).
 """
 
 from __future__ import annotations
@@ -22,6 +23,9 @@ from nemesis.strategies.checksums import draws_checksums, with_checksums
 from nemesis.strategies.epochs import draws_epochs, with_epochs
 from nemesis.strategies.forgetful import EXPOSED, draws_lost_memory, with_lost_memory
 from nemesis.strategies.frame import Frame, spread
+from nemesis.strategies.heavy import draws_heavy
+from nemesis.strategies.long_promise import draws_long_promise
+from nemesis.strategies.malformed import draws_malformed, with_malformed
 from nemesis.strategies.members import draws_changes, with_changes
 from nemesis.strategies.moves import ahead, encore, unit
 from nemesis.strategies.multi_ops import draws_multi_ops, with_multi_ops
@@ -34,13 +38,16 @@ from nemesis.triggers import ordinal
 
 OPENED = 0.7
 """Share of the plans that get an opening."""
-_PLAIN = ("calm", "power_sweep", "gaps", "heir", "second_try")
+_PLAIN = ("calm", "power_sweep", "gaps", "heir", "second_try", "long_promise")
 """Strategies without an opening: it would disturb what they do with the first leader, or they are about having few
 faults."""
 _KINDS = ("kill", "pause", "partition", "power", "clock_jump", "clock_jump", "encore", "schism", "schism")
 
 
 def generate(seed: int, frame: Frame) -> Plan:
+    if draws_heavy(seed, frame):
+        plan = generate_by_name("heavy", seed, frame)
+        return msgspec.structs.replace(plan, faults=(*plan.faults, exposure(plan)))
     plan = plain(seed, frame)
     if draws_several(plan):
         return with_several(plan, frame)
@@ -57,6 +64,8 @@ def generate(seed: int, frame: Frame) -> Plan:
         plan = with_epochs(plan)
     elif draws_multi_ops(plan, frame):
         plan = with_multi_ops(plan)
+    if draws_malformed(plan, frame):
+        plan = with_malformed(plan)
     return with_checksums(plan) if draws_checksums(plan, frame) else plan
 
 
@@ -66,6 +75,8 @@ def plain(seed: int, frame: Frame) -> Plan:
     plan = generate_by_name(weighted(stream(f"{seed}/portfolio"), weights), seed, frame)
     if draws_second_try(plan):
         plan = generate_by_name("second_try", seed, frame)
+    elif draws_long_promise(seed):
+        plan = generate_by_name("long_promise", seed, frame)
     plan = msgspec.structs.replace(plan, faults=(*plan.faults, exposure(plan)))
     draw = stream(f"{seed}/opening")
     if plan.strategy in _PLAIN or draw() >= OPENED:

@@ -19,6 +19,8 @@ SHARE = 0.06
 """Of the plans of the portfolio in the classic deployment."""
 _TIMEOUTS = 16
 """The length of the whole story."""
+_RESTS, _FEW = 0.25, 12
+"""In this share the load ends after so many operations: later leaders replace votes, and begin no new slot."""
 
 
 def draws_second_try(plan: Plan) -> bool:
@@ -55,6 +57,8 @@ def generate(seed: int, frame: Frame) -> Plan:
         Fault("kill", f"agent:{back}", trigger=tries, after_ns=deaf_ns, duration_ns=unit(plan)),
         Fault("pause", f"agent:{leader}", trigger=tries, after_ns=deaf_ns + 2 * unit(plan), duration_ns=-1),
     ]
+    if frame.workload is None and draw() < _RESTS:
+        plan = replace(plan, workload=replace(plan.workload, operations=_FEW))
     return replace(plan, faults=tuple(faults))
 
 

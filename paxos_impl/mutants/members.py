@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from paxos_impl.acceptor import Acceptor
 from paxos_impl.members import Members, Membership
+from paxos_impl.messages import Heartbeat
 from paxos_impl.mutants.registry import mutant
 from paxos_impl.proposer import Proposer
 from paxos_impl.replica import Replica
@@ -153,3 +154,31 @@ class AnyDecreeWillDo(Members):
 class TakesPartBeforeTheSync(Replica):
     def knows_all_before(self, slot: int) -> bool:
         return self.learner.applied >= slot - 1
+
+
+@mutant(
+    "M47",
+    "a new member confirms a leader that is in the slots of its old self",
+    rule="promises of the old self count for nobody",
+    paper="Paxos Made Live, 5.1",
+    breaks="L",
+    oracle="leader",
+    deployments="collapsed",
+)
+class NewMemberConfirmsAnybody(Acceptor):
+    def may_confirm(self, message: Heartbeat) -> bool:
+        return True
+
+
+@mutant(
+    "M48",
+    "a new member reports all that it has learned as cut",
+    rule="a floor is covered by a snapshot",
+    paper="Paxos Made Live, 5.5",
+    breaks="P",
+    oracle="promise",
+    deployments="collapsed",
+)
+class FloorOfTheLearned(Acceptor):
+    def floor_to_report(self) -> int:
+        return (self.context.votes_from and self.local.learned()) or super().floor_to_report()

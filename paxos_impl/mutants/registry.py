@@ -54,6 +54,7 @@ FAMILIES = (
     "reads",
     "checksums",
     "epochs",
+    "large",
 )
 
 

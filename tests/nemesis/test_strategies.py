@@ -15,6 +15,7 @@ from harness.systems.multi_paxos import may_forget
 from harness.worlds.simulated.world import simulate
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import (
+    HIGHEST_MESSAGE_BYTES,
     MILLISECOND,
     SECOND,
     Cluster,
@@ -101,7 +102,11 @@ def test_plans_at_the_margin_have_sizes_that_others_do_not_have() -> None:
 
 def test_the_portfolio_is_made_of_all_with_a_weight() -> None:
     names = {generate("portfolio", seed).strategy for seed in range(400)}
-    assert names == {name for name, strategy in STRATEGIES.items() if strategy.weight > 0} | {"second_try"}
+    assert names == {name for name, strategy in STRATEGIES.items() if strategy.weight > 0} | {
+        "second_try",
+        "long_promise",
+        "heavy",
+    }
 
 
 def test_a_part_of_the_portfolio_has_real_sizes_and_the_rest_is_as_without_them() -> None:
@@ -504,7 +509,7 @@ def test_a_page_holds_some_values(strategy: str) -> None:
     """With one value a page, a learner that misses forty slots needs forty round trips, and clients give up
     meanwhile."""
     plans = [generate(strategy, seed) for seed in range(60)]
-    assert all(plan.limits.page_bytes >= 4 * plan.workload.value_bytes for plan in plans)
+    assert all(plan.limits.page_bytes >= min(4 * plan.workload.value_bytes, HIGHEST_MESSAGE_BYTES) for plan in plans)
 
 
 def test_most_plans_of_the_portfolio_open_with_a_blow_at_the_first_leader() -> None:

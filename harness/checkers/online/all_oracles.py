@@ -47,6 +47,9 @@ Rules, by the file that checks them
 * ``checksums.py``: checksum/false-alarm, checksum/leads; checksum/unnoticed, checksum/overdue, checksum/serves, if it is
   seen what leaves an agent
 * ``confirmed_snapshots.py``, online, if there are checksums: checksum/unconfirmed
+* ``confirmations.py``, online, if it is seen what leaves an agent: leader/confirmed-deposed, leader/confirmed-by-new
+* ``floors.py``, online, if it is seen what leaves an agent: promise/floor
+* ``malformed.py``, online, if clients send such requests: proposal/malformed
 
 The cost is small, since values are compared by identity first (``python -m benchmarks checkers``). Memory grows with
 the number of slots.
@@ -62,6 +65,7 @@ from harness.checkers.online.answers import Answers
 from harness.checkers.online.ballots import Ballots
 from harness.checkers.online.catch_ups import CatchUps
 from harness.checkers.online.checksums import Checksums
+from harness.checkers.online.confirmations import Confirmations
 from harness.checkers.online.confirmed_snapshots import ConfirmedSnapshots
 from harness.checkers.online.counted_promises import CountedPromises
 from harness.checkers.online.counted_votes import CountedVotes
@@ -71,10 +75,12 @@ from harness.checkers.online.durable_votes import DurableVotes
 from harness.checkers.online.elections import Elections
 from harness.checkers.online.electorate import Electorate
 from harness.checkers.online.epochs import Epochs
+from harness.checkers.online.floors import Floors
 from harness.checkers.online.heartbeats import Heartbeats
 from harness.checkers.online.leaderships import Leaderships, Snapshots
 from harness.checkers.online.leases import Leases
 from harness.checkers.online.lost_memory import LostMemory
+from harness.checkers.online.malformed import Malformed
 from harness.checkers.online.member_changes import MemberChanges
 from harness.checkers.online.memberships import Memberships
 from harness.checkers.online.open_slots import OpenSlots
@@ -110,6 +116,7 @@ class OnlineOracles:
         changes_members: bool = False,
         checksums: tuple[int, int] = (0, 0),
         epochs: bool = False,
+        malformed: bool = False,
     ) -> None:
         """``voters``: ids of the acceptors; ``quorum``: votes that choose a value; ``names``: agent id -> name, for
         sentences; ``first``: as for ``Decisions``; ``window``: as for ``OpenSlots``, 0: not checked; ``learners``: ids
@@ -118,7 +125,8 @@ class OnlineOracles:
         ``lag_slots``: as for ``Elections``; ``reads``: which way they go, as ``plan.cluster`` has it;
         ``lease_ns``: as for ``Leases``. ``spares``: agents that may become voters; ``decree_slots``: how many slots behind
         it a decree is in force, if that is known (else ``window``); ``changes_members``: voters may be added and removed.
-        ``checksums``: (every, window) as for ``Checksums``; ``epochs``: each leader begins one."""
+        ``checksums``: (every, window) as for ``Checksums``; ``epochs``: each leader begins one; ``malformed``: clients send
+        requests that must be refused."""
         sink = Sink(names)
         self.electorate = Electorate(voters, quorum, decree_slots or window)
         """Who votes in which slot."""
@@ -158,7 +166,14 @@ class OnlineOracles:
             repeats = Retransmissions(sink, counted_votes, decisions, retransmit_ns, blocked_ns, self.wanted)
             for later in (leaderships, heartbeats, elections, answers, durable_promises):
                 self.add(later.handlers)
-            for last in (counted_promises, counted_votes, catch_ups, repeats):
+            for last in (
+                counted_promises,
+                counted_votes,
+                catch_ups,
+                repeats,
+                Confirmations(sink, memory),
+                Floors(sink),
+            ):
                 self.add(last.handlers)
             if reads != "log":
                 self.add(Reads(sink, decisions, answers, members).handlers)
@@ -176,6 +191,8 @@ class OnlineOracles:
         self.add(Checksums(sink, *checksums, election_timeout_ns).handlers)
         if checksums[0] and learners:
             self.add(ConfirmedSnapshots(sink, self.electorate, learners).handlers)
+        if malformed:
+            self.add(Malformed(sink).handlers)
         if window:
             self.add(OpenSlots(sink, window, decisions).handlers)
 

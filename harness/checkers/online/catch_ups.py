@@ -4,8 +4,8 @@ Rules
 -----
 * catch-up/unanswered: a learner that is asked twice for the values from a slot on, and has that slot's value, sends it,
   or pages of a snapshot that covers the slot (Paxos Made Live 4.2, 5.5).
-* catch-up/one-peer: a learner that misses a value and gets no answer does not go on asking the same peer alone, which
-  may be gone for good.
+* catch-up/one-peer: a learner that misses a value or a page of a snapshot and gets no answer does not go on asking the same
+  peer alone, which may be gone for good.
 
 Assumptions about the events
 ----------------------------
@@ -20,6 +20,7 @@ Assumptions about the events
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
@@ -49,7 +50,11 @@ class CatchUps:
         self.in_a_row: dict[int, tuple[tuple[int, int, int], int, int]] = {}
         """Learner -> ((slot, peer, changes of the reporting peer), how often it asked only that peer about that slot,
         since when)."""
+        self.fetched: dict[int, Counter[tuple[int, int]]] = {}
+        """Learner -> (peer, page) -> how often it asked for it since any page came, and since it asked for anything else."""
         self.handlers: dict[str, Handler] = {
+            "told_fetch": self.on_told_fetch,
+            "heard_page": self.on_heard_page,
             "told_catch_up": self.on_told_catch_up,
             "heard_catch_up": self.on_heard_catch_up,
             "told_learn": self.on_told_learn,
@@ -90,6 +95,7 @@ class CatchUps:
     def on_told_catch_up(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
+        self.fetched.pop(agent, None)
         peer, tellers = extra
         question = (slot, peer, tellers)
         before, times, since_ns = self.in_a_row.get(agent, (question, 0, time_ns))
@@ -106,6 +112,17 @@ class CatchUps:
                 (agent, peer),
                 slot,
             )
+
+    def on_heard_page(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.fetched.pop(agent, None)
+
+    def on_told_fetch(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        """``extra``: (who is asked, for which page), or None if it may have waited for a sync while pages came."""
+        asked = self.fetched.setdefault(agent, Counter())
+        asked[extra] += 1
+        if extra is not None and asked[extra] == MOST_IN_A_ROW:
+            what = f"has asked {self.sink.name(extra[0])} {MOST_IN_A_ROW} times for page {extra[1]}, and nobody else"
+            self.sink.add("catch-up/one-peer", f"{self.sink.name(agent)} {what}", time_ns, (agent, extra[0]), slot)
 
     def on_heard_catch_up(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any

@@ -4,7 +4,7 @@ Rules (Paxos Made Live 5.3)
 ---------------------------
 * epoch/not-begun: the first own value of a leader begins a new epoch.
 * epoch/executed: no command is executed that is bound to another epoch than that of its place in the log.
-* epoch/refused: none is refused that is bound to the epoch of its place.
+* epoch/refused: none is refused that is bound to the epoch of its place, or that was executed before.
 * epoch/bound-anew: all attempts of an operation are bound to the same epoch. Otherwise one that waited through a change of
   masters is executed all the same.
 
@@ -32,6 +32,7 @@ class Epochs:
         self.epoch = 0
         self.first_own: dict[int, int] = {}
         """Agent -> the first own slot of its present leadership, until it has proposed there."""
+        self.executed: set[tuple[int, int]] = set()
         self.bound: dict[tuple[int, int], int] = {}
         """(client, seq) -> the epoch that its first attempt named."""
         self.handlers: dict[str, Handler] = {"leader": self.on_leader, "propose": self.on_propose}
@@ -69,6 +70,12 @@ class Epochs:
                 continue
             if why is None and epoch != self.epoch:
                 self._add("executed", f"{self.sink.name(agent)} executes {what}", agent, time_ns, slot)
+            elif why is None:
+                self.executed.add((command.client, command.seq))
+            elif why == "outdated" and (command.client, command.seq) in self.executed:
+                self._add(
+                    "refused", f"{self.sink.name(agent)} refuses {what} and was executed there", agent, time_ns, slot
+                )
             elif why == "outdated" and epoch == self.epoch:
                 self._add("refused", f"{self.sink.name(agent)} refuses {what}", agent, time_ns, slot)
 

@@ -133,6 +133,7 @@ def _make_oracles(
         **known,
         checksums=(plan.limits.checksum_every, plan.limits.window),
         epochs=plan.workload.bound > 0,
+        malformed=plan.workload.malformed > 0,
     )
 
 

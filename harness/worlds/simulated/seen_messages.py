@@ -21,11 +21,13 @@ from harness.worlds.simulated.process import SimulatedProcess
 from nemesis.plan import Plan
 from paxos_impl.messages import (
     NO_BALLOT,
+    NO_BEAT,
     Accept,
     Accepted,
     AnyMessage,
     Applied,
     CatchUp,
+    FetchPage,
     Heartbeat,
     HeartbeatReply,
     Learn,
@@ -96,6 +98,7 @@ class SeenMessages:
         self._on_promise, self._on_vote = observed("told_promise"), observed("told_vote")
         self._on_snapshot = observed("told_snapshot")
         self._on_heard_vote: Handler = handlers.get("heard_vote", ignore)
+        self._on_confirmation: Handler = handlers.get("told_confirmation", ignore)
         self.leaves: dict[type, Said] = {}
         self._arrives: dict[type, Heard] = {}
         if judges or records:
@@ -116,6 +119,7 @@ class SeenMessages:
                 Learn: self._report_learn,
                 SnapshotPage: self._report_page,
                 CatchUp: self._report_catch_up,
+                FetchPage: self._report_fetch,
             }
             self._arrives |= {
                 Accept: self._hear_leader,
@@ -128,6 +132,7 @@ class SeenMessages:
                 CatchUp: self._hear_catch_up,
                 Truncated: self._hear_cut,
                 Applied: self._hear_applied,
+                SnapshotPage: self._hear_page,
             }
 
     def _tell(
@@ -153,6 +158,7 @@ class SeenMessages:
         """From now on the agent must not forget this promise."""
         if self._judges:
             self._must_fit(process, target, message)
+            self._tell("told_floor", process, message.ballot, message.floor)
         told = [(vote.slot, vote.ballot, vote.chosen) for vote in message.votes]
         extra = [message.last, told] if message.since == NO_BALLOT else [message.last, told, message.since]
         now_ns = self.loop.now_ns
@@ -165,6 +171,8 @@ class SeenMessages:
     def _report_snapshot(self, process: SimulatedProcess, target: int, message: HeartbeatReply) -> None:
         now_ns = self.loop.now_ns
         self._on_snapshot(process.id, process.incarnation, now_ns, message.ballot, message.durable, None, None)
+        if message.beat != NO_BEAT:
+            self._on_confirmation(process.id, process.incarnation, now_ns, message.ballot, 0, message.beat, None)
 
     def _report_heartbeat(self, process: SimulatedProcess, target: int, message: Heartbeat) -> None:
         if message is process.said:
@@ -174,7 +182,7 @@ class SeenMessages:
         if self._means_it_now(process):
             since_ns = self.loop.now_ns - self.recent_ns
             heard = [source for source, at_ns in process.heard_ns.items() if at_ns >= since_ns]
-        self._tell("told_heartbeat", process, message.ballot, message.commit, None, [message.stable, heard])
+        self._tell("told_heartbeat", process, message.ballot, message.commit, message.beat, [message.stable, heard])
         self._report_what_is_wanted()
 
     def _report_what_is_wanted(self) -> None:
@@ -201,6 +209,10 @@ class SeenMessages:
 
     def _report_catch_up(self, process: SimulatedProcess, target: int, message: CatchUp) -> None:
         self._tell("told_catch_up", process, slot=message.slot, extra=(target, process.tellers))
+
+    def _report_fetch(self, process: SimulatedProcess, target: int, message: FetchPage) -> None:
+        question = (target, message.page) if self._means_it_now(process) else None
+        self._tell("told_fetch", process, slot=message.slot, extra=question)
 
     def _report_learn(self, process: SimulatedProcess, target: int, message: Learn) -> None:
         self._must_fit(process, target, message)
@@ -267,6 +279,9 @@ class SeenMessages:
 
     def _hear_applied(self, process: SimulatedProcess, sender: Sender, message: Applied) -> None:
         self._tell("heard_applied", process, slot=message.slot)
+
+    def _hear_page(self, process: SimulatedProcess, sender: Sender, message: SnapshotPage) -> None:
+        self._tell("heard_page", process, slot=message.slot)
 
     def _hear_cut(self, process: SimulatedProcess, sender: Sender, message: Truncated) -> None:
         if self._is_of_this_life(sender):

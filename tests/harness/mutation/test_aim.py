@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.mutation.aim import FAMILIES, METHODS, MODULES, strategy_for
+from harness.mutation.aim import FAMILIES, METHODS, MODULES, USED, strategy_for
+from harness.mutation.override_calls import counting
 from nemesis.strategies import STRATEGIES
 from paxos_impl.mutants.registry import find
 from paxos_impl.parts import CORRECT
@@ -25,6 +26,12 @@ def test_the_overridden_method_tells_the_strategy(bug: str, strategy: str) -> No
 
 
 def test_all_that_is_named_exists() -> None:
-    assert {*METHODS, *MODULES, *FAMILIES.values()} <= STRATEGIES.keys()
+    assert {*METHODS, *MODULES, *USED, *FAMILIES.values()} <= STRATEGIES.keys()
     known = {name for class_ in vars(CORRECT).values() for name in dir(class_)}
     assert {name for names in METHODS.values() for name in names} <= known
+
+
+def test_a_name_in_its_code_tells_the_strategy_also_while_calls_are_counted() -> None:
+    mutants = find(f"{OWN_FILE}:Z37")
+    with counting(mutants):
+        assert strategy_for("portfolio", mutants) == "second_try"

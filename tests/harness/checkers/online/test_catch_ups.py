@@ -142,3 +142,13 @@ def test_it_restarts_in_between() -> None:
         ask_in_turn(trace, 1, 1, 1)
         trace(0, "started", None, 0, None, {"role": "replica", "commit": 2})
     assert trace.rules == []
+
+
+@pytest.mark.parametrize("between", ["", "heard_page", "told_catch_up"])
+def test_a_peer_that_sends_no_page_is_given_up(between: str) -> None:
+    trace = Trace(learners=(0, 1, 2))
+    for count in range(6):
+        trace(0, "told_fetch", slot=9, extra=(1, 4))
+        if between and count == 3:
+            trace(0, between, slot=1, extra=(2, 0))
+    assert trace.rules == ([] if between else ["catch-up/one-peer"])

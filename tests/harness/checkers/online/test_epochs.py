@@ -74,3 +74,10 @@ def test_a_retry_in_another_epoch(log: Log) -> None:
     log.lead(5)
     log.choose(5, EPOCH, bound(5))
     assert log.rules == ["epoch/bound-anew"]
+
+
+def test_a_retry_of_an_executed_operation_that_is_refused(log: Log) -> None:
+    log.choose(4, bound(3))
+    log.lead(5)
+    log.choose(5, EPOCH, bound(3), skipped=[[1, "outdated"]])
+    assert log.rules == ["epoch/refused"]

@@ -1,0 +1,31 @@
+"""Malformed: a plan of the portfolio whose clients also send requests that must be refused.
+
+The portfolio draws this for a part of its plans.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from nemesis.draws import stream
+from nemesis.plan import Plan
+from nemesis.strategies import generate as generate_by_name
+from nemesis.strategies.frame import Frame
+
+SHARE = 0.04
+"""Of the plans of the portfolio."""
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    plan = generate_by_name("portfolio", seed, frame)
+    return replace(with_malformed(plan) if frame.workload is None else plan, strategy="malformed")
+
+
+def draws_malformed(plan: Plan, frame: Frame) -> bool:
+    """Whether the portfolio's plan of this seed has them. Never if its load is given."""
+    return frame.workload is None and stream(f"{plan.seed}/malformed")() < SHARE
+
+
+def with_malformed(plan: Plan) -> Plan:
+    """Few where size takes time: some of them are long."""
+    return replace(plan, workload=replace(plan.workload, malformed=0.5 if plan.costs is None else 0.02))

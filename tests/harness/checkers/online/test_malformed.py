@@ -1,0 +1,21 @@
+"""Requests that must be refused."""
+
+import pytest
+
+from harness.clients.malformed import REQUESTS
+from harness.worlds.simulated.world import simulate
+from nemesis.plan import SECOND, Plan, Workload
+from paxos_impl.kv import problem_with
+from paxos_impl.messages import Command
+from paxos_impl.mutants.registry import find, plant
+
+
+def test_each_of_them_has_a_problem():
+    assert all(problem_with(Command(1, 1, 1, *request)) for request in REQUESTS)
+
+
+@pytest.mark.parametrize(("bug", "rules"), [("", []), ("D09", ["proposal/malformed"])])
+def test_none_takes_a_slot(bug, rules):
+    plan = Plan(duration_ns=SECOND, workload=Workload(malformed=1.0))
+    run = simulate(plan, parts=plant(find(bug) if bug else []), stop_at_first=True)
+    assert [one.rule for one in run.violations[:1]] == rules
