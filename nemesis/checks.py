@@ -103,6 +103,8 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
     for name, share in (("bound", plan.workload.bound), ("malformed", plan.workload.malformed)):
         if not 0 <= share <= 1:
             yield f"workload.{name}: must be between 0 and 1, not {share}"
+    if plan.workload.malformed and plan.system is not None:
+        yield "workload.malformed: only clients of our Paxos send such requests; leave it out"
     yield from _costs(plan)
     yield from _mix(plan.workload.mix, list(functions))
     if plan.mutant is not None and not plan.mutant.id:

@@ -31,6 +31,8 @@ from paxos_impl.snapshots import PIECES_PAUSE_NS
 from paxos_impl.state_sum import StateSum
 from paxos_impl.tally import QuorumTest, Tally
 
+TIMES_SLOWER = 3
+"""A leader waits for a majority's checksums so many times as long as its own took."""
 SLOTS_KEPT = 8
 """Of so many slots a learner remembers what it was told: some of the others may be slower."""
 
@@ -115,7 +117,9 @@ class Checksums(SnapshotTransfer):
 
     def last_checksum(self) -> int:
         """From here a leader counts the slots to the next decree. The checksum of a large state takes many slots, and learners
-        that each left out other decrees would have nothing to compare."""
+        that each left out other decrees would have nothing to compare. So it also waits a while for slower ones."""
+        if self.summing is None and self.undecided:
+            return max(self.decree_slot, self.summed_at + TIMES_SLOWER * (self.summed_at - self.undecided))
         return self.applied if self.summing is not None else max(self.decree_slot, self.summed_at)
 
     # -- comparing ----------------------------------------------------------------------------------------------------
@@ -184,7 +188,7 @@ class Checksums(SnapshotTransfer):
             self.trace("state_trusted", None, slot)
         if self.unconfirmed is not None and self.unconfirmed[0] <= slot:
             snapshot, self.unconfirmed = self.unconfirmed, None
-            if snapshot[0] == slot:
+            if snapshot[0] == slot and slot >= self.snapshot_slot:  # the one for a rejoin may have overtaken it
                 super().on_snapshot_taken(*snapshot)
 
     # -- snapshots ----------------------------------------------------------------------------------------------------

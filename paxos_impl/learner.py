@@ -208,6 +208,10 @@ class Learner(Checksums):
                 break
             self.send(source, Learn(slot, values, self.learned))
             slot += len(values)
+        if slot <= self.learned:
+            self.catching_up[source] = message.slot - 1
+        else:
+            self.catching_up.pop(source, None)
 
     def is_cut(self, slot: int) -> bool:
         """Values of slots up to ``floor`` are not kept any more."""

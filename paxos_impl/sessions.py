@@ -170,9 +170,9 @@ class StateMachine(Epochs):
         room = self.max_sessions * KEPT_BYTES_A_SESSION
         for session in reversed(self.sessions.values()):
             if type(session.result) is list and (size := len(_encode(session.result))) > SHORT_RESULT_BYTES:
-                room -= size
-                if room < 0:
+                if room <= 0:
                     session.result = FORGOTTEN
+                room -= size
 
     def session_to_evict(self) -> int:
         """The client whose session was unused for longest, in the order of the log."""

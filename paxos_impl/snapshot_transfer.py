@@ -3,6 +3,8 @@
 Rules
 * Pages of different snapshots do not fit together: one snapshot of one peer is fetched at a time.
 * A peer gets the snapshot that it began to fetch to the end, even if newer ones are taken meanwhile.
+* The values behind a large one stay in memory for that peer over one more snapshot. Otherwise a peer that is only a little
+  faster than the clients would fetch one snapshot after the other.
 
 Source: Paxos Made Live, section 5.5.
 """
@@ -45,6 +47,19 @@ class SnapshotTransfer(Snapshots):
         self.served: dict[int, tuple[int, bytes]] = {}
         """Peer -> (slot, content) of the snapshot that it is fetching. It gets that one to the end, even if newer ones
         are taken meanwhile."""
+        self.catching_up: dict[int, int] = {}
+        """Peer that has asked since the last cut, and needs more -> the slot up to which it has everything."""
+        self.kept_above: int | None = None
+
+    def on_checkpoint_durable(self, slot: int) -> None:
+        waits = self.catching_up and len(self.snapshot_data) > LARGE_BYTES
+        self.kept_above = max(self.durable_slot, min(self.catching_up.values())) if waits else None
+        self.catching_up = {}
+        super().on_checkpoint_durable(slot)
+
+    def cut_slot(self) -> int:
+        """What a peer that catches up with a large state will ask for is kept, back to the snapshot before this one."""
+        return super().cut_slot() if self.kept_above is None else min(self.kept_above, super().cut_slot())
 
     def begin_transfer(self, target: int) -> None:
         if self.snapshot_data:
@@ -56,6 +71,7 @@ class SnapshotTransfer(Snapshots):
         data = self.served[target][1]
         pages = (len(data) + size - 1) // size
         if page < pages:
+            self.catching_up[target] = slot
             self.send(target, SnapshotPage(slot, page, pages, data[page * size : (page + 1) * size]))
 
     def on_fetch_page(self, source: int, message: FetchPage) -> None:

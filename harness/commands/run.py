@@ -176,7 +176,7 @@ def _plan(plan_file: Path | None, options: dict[str, Any]) -> Plan:
     from msgspec.structs import replace
 
     from nemesis.plan import Cluster, Plan, load_plan, validate
-    from nemesis.strategies import generate
+    from nemesis.strategies import WITH_OWN_LOAD, generate
     from nemesis.strategies.frame import Frame
 
     if plan_file is not None:
@@ -206,12 +206,13 @@ def _plan(plan_file: Path | None, options: dict[str, Any]) -> Plan:
     base = replace(
         base, workload=workload, disk=disk, cluster=Cluster(deployment=deployment, nodes=nodes, acceptors=nodes)
     )
+    asks_for_load = asked_for("rate", "clients", "keys", "value_bytes", "workload", "mix")
     frame = Frame(
         base=base,
         deployment=deployment,
         nodes=nodes,
         duration_ns=options["duration"],
-        workload=workload,
+        workload=None if options["strategy"] in WITH_OWN_LOAD and not asks_for_load else workload,
         reads=options["reads"],
     )
     seeds = range(seed, seed + (SEEDS_TRIED if options["seed"] is None else 1))

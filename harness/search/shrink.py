@@ -420,6 +420,8 @@ class Shrinker:
         for clients in (1, 2):
             if clients < workload.clients:
                 yield f"clients {clients}", replace(plan, workload=replace(workload, clients=clients))
+        if workload.malformed:
+            yield "malformed", replace(plan, workload=replace(workload, malformed=0.0))
         if workload.keys > 1:
             yield "keys", replace(plan, workload=replace(workload, keys=1))
         for f in ("write", "read", "append"):

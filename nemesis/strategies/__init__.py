@@ -110,6 +110,8 @@ STRATEGIES: dict[str, Strategy] = {
         ),
     )
 }
+WITH_OWN_LOAD = frozenset({"sizes", "heavy", "malformed", "epochs", "multi_ops"})
+"""Strategies that are about what clients ask for, so no default load may take the place of theirs."""
 
 
 class UnknownStrategy(ValueError):

@@ -6,7 +6,7 @@ from nemesis.plan import MILLISECOND, Cluster
 from paxos_impl import snapshots
 from paxos_impl.epochs import EPOCH_KEY
 from paxos_impl.kv import KeyValueStore
-from paxos_impl.messages import Applied, Command, Prepare, PreVote, PreVoteReply
+from paxos_impl.messages import Applied, CatchUp, Command, Join, Prepare, PreVote, PreVoteReply, StateChecksum
 
 LONG = "x" * 65_536
 
@@ -172,3 +172,51 @@ def test_without_epochs_a_text_under_their_key_harms_nobody(serve):
     served = serve()
     served.ask("write", EPOCH_KEY, "x")
     assert served.ask("multi", "", [[], []], [["epoch", "", 0]]).status == "ok"
+
+
+def test_a_late_confirmation_does_not_replace_the_snapshot_of_a_rejoin(serve):
+    served = serve(by_decree=True, founded=True, checksum_every=50, snapshot_every=20, keep_slots=2)
+    cluster, lost, inject = served.cluster, [StateChecksum, Join], served.cluster.inject
+    served.go_on(60)
+    cluster.lose_disk(2)
+    cluster.start(2)
+    cluster.inject = lambda packet, **how: (
+        (2 in (packet.source, packet.target) and type(packet.message) in lost) or inject(packet, **how)
+    )
+    served.go_on(100, apart_ms=10)
+    assert cluster.agent(2).learner.unconfirmed
+    while lost:
+        lost.pop()
+        cluster.pass_time(300 * MILLISECOND)
+    assert cluster.node(2).log.checkpoint.slot >= cluster.node(2).context.votes_from - 1 > 0
+
+
+def test_a_leader_waits_for_the_checksums_of_slower_replicas(serve):
+    served = serve(Cluster(nodes=5), checksum_every=5)
+    served.cluster.kill(3, 4)
+    for one in (1, 2):
+        learner = served.cluster.agent(one).learner
+        learner.set_timer = lambda name, delay_ns, set_timer=learner.set_timer: set_timer(name, 2 * delay_ns)
+    served.fill(30)
+    served.go_on(400, apart_ms=1)
+    leader = served.cluster.agent(0).learner
+    assert set(sorted(leader.told)[-4:-1]) <= set(leader.confirmed)
+
+
+def test_values_behind_a_large_snapshot_wait_for_its_peer_over_one_more_snapshot(serve):
+    served = serve(snapshot_every=5, keep_slots=0)
+    served.cluster.kill(2)
+    learner = served.cluster.agent(0).learner
+
+    def next_snapshot():
+        before = learner.durable_slot
+        while learner.durable_slot == before:
+            served.fill(8)
+            served.go_on(1, apart_ms=50)
+        return learner.durable_slot
+
+    next_snapshot()
+    fetched = next_snapshot()
+    served.cluster.inject((2, 1, 0, CatchUp(1)))
+    assert next_snapshot() > learner.floor == fetched
+    assert next_snapshot() == learner.floor
