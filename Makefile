@@ -75,12 +75,13 @@ test-newest: set-up ## the tests with the newest versions of all packages
 	@VENV=.venv-newest CONSTRAINTS=build/newest.txt PYTHON="$(PYTHON)" .ci/set-up
 	@.venv-newest/bin/python -m pytest -q -n $(WORKERS) --dist worksteal -m "$(USUAL)" $(WARNED) --hypothesis-profile explore
 
-nightly: test-oldest test-newest ## oldest and newest packages, every recorded planted bug again, 115,000 clean schedules (hours)
+nightly: test-oldest test-newest ## oldest and newest packages, every recorded planted bug again, 116,000 clean schedules (hours)
 	@$(BIN)/pytest -q -m nightly
 	@$(BIN)/torture matrix --gate --deep --jobs $(JOBS)
 	@$(BIN)/torture simulate --runs 10000 --jobs $(JOBS) --seed "$$(date +%s)"
 	@$(BIN)/torture simulate --runs 2000 --jobs $(JOBS) --seed "$$(date +%s)" --strategy sizes
 	@$(BIN)/torture simulate --runs 3000 --jobs $(JOBS) --seed "$$(date +%s)" --strategy together
+	@$(BIN)/torture simulate --runs 1000 --jobs $(JOBS) --seed "$$(date +%s)" --strategy heavy
 	@$(BIN)/torture simulate --runs 100000 --jobs $(JOBS) --seed "$$(date +%s)" $(SHORT)
 
 power: set-up ## events to a kill: the portfolio against a Jepsen-style nemesis, two ways (about two hours)

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from nemesis.draws import Draw, between, choice, stream
 from nemesis.faults import Fault, Parameter
 from nemesis.plan import Limits, Plan, Workload, playing
+from nemesis.strategies.checksums import can_compare
 from nemesis.strategies.frame import Frame, framed, settle_share, spread
 from nemesis.strategies.moves import hop, unit
 from nemesis.triggers import ordinal
@@ -39,7 +40,7 @@ def generate(seed: int, frame: Frame) -> Plan:
         snapshot_every=choice(draw, (2, 5, 10)),
         keep_slots=choice(draw, (0, 10)),
         max_sessions=32,
-        checksum_every=choice(draw, (0, 0, 3)),
+        checksum_every=choice(draw, (0, 3)) if can_compare(plan) else 0,
     )
     plan = replace(
         plan,

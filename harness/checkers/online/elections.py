@@ -76,6 +76,7 @@ class Elections:
             "leader": self.on_leader,
             "step_down": self.on_step_down,
             "state_trusted": self.on_act,
+            "members": self.on_act,
         }
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
@@ -94,7 +95,7 @@ class Elections:
             self.led_until_ns[agent] = time_ns
 
     def on_act(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        """Its state was damaged, so it could not lead before (``checksums.py``)."""
+        """It could not lead before: its state was damaged (``checksums.py``), or it may have been no member."""
         self.acted_ns[agent] = time_ns
 
     def on_told_pre_vote(

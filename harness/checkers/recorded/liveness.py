@@ -44,6 +44,8 @@ SETTLED_TIMEOUTS = 10
 """Election timeouts after the heal within which the leadership must have settled."""
 TIMED_OUT = "timeout"
 """What a history says of an operation without an answer."""
+NOT_TAKEN = "no leader took it"
+"""What it says if every attempt was refused until the client gave up."""
 EXPIRED = "session expired"
 """What it says if the cluster answered, but did not know the session any more."""
 SLOTS_ON_THE_WAY = 100
@@ -211,7 +213,8 @@ def _given_up_early(case: Case, timeouts: list[Operation], healed: int, bound: i
     settled = healed + min(SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns, bound // 2)
     if not case.deterministic:
         return set()
-    return {(row.process, row.seq) for row in timeouts if row.time_ns < settled}
+    refused = [row for row in case.operations if row.type == "fail" and row.error == NOT_TAKEN]
+    return {(row.process, row.seq) for row in (*timeouts, *refused) if row.time_ns < settled}
 
 
 def _expired(case: Case) -> set[tuple[int, int]]:
