@@ -11,7 +11,8 @@ Rules
 Assumptions about the events
 ----------------------------
 * ``request`` tells of each command that reaches an agent, ``read`` of each read that a leader answers from its state. A read
-  that is asked for again while it waits is judged by its first copy.
+  that is asked for again while it waits is judged by its first copy. Messages are reported before any of their batch is
+  handled, so a copy that comes in the instant of the answer may be the one that is answered next.
 * ``told_snapshot`` tells of each answer to a heartbeat that leaves an agent. What the leader tells itself is not seen.
 """
 
@@ -38,6 +39,8 @@ class Reads:
         """Somebody has applied every slot up to this."""
         self.came: dict[int, dict[Key, tuple[int, int]]] = {}
         """Agent -> command that reached it since it leads -> (``applied`` at that time, the time)."""
+        self.latest: dict[tuple[int, Key], tuple[int, int]] = {}
+        """The same for the latest copy."""
         self.first_own: dict[int, int] = {}
         self.followed: dict[Ballot, dict[tuple[int, int], int]] = {}
         """Ballot -> (acceptor, the first slot in which it was that member) -> when it last told that it follows."""
@@ -63,6 +66,7 @@ class Reads:
         """``extra``: (client, seq)."""
         self.applied = max(self.applied, *(one.slot for one in self.decisions.standings.values()))
         self.came.setdefault(agent, {}).setdefault(extra, (self.applied, time_ns))
+        self.latest[agent, extra] = (self.applied, time_ns)
 
     def on_read(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         """``slot``: the last one that the state contains; ``extra``: [client, seq, how the leader knew that it leads, the slot
@@ -70,6 +74,9 @@ class Reads:
         client, seq, proof, index = extra
         self.answers.executed.add((client, seq))
         applied, came_ns = self.came.get(agent, {}).pop((client, seq), (0, 0))
+        latest = self.latest.pop((agent, (client, seq)), None)
+        if latest is not None and came_ns < latest[1] == time_ns:
+            self.came[agent][client, seq] = latest
         last_open = self.first_own.get(agent, 1) - 1
         if slot < applied:
             rule, why = "read/old", f"when the read came, slot {applied} had been applied"
