@@ -209,7 +209,7 @@ class Learner(Checksums):
             self.send(source, Learn(slot, values, self.learned))
             slot += len(values)
         if slot <= self.learned:
-            self.catching_up[source] = message.slot - 1
+            self.keep_for(source, message.slot - 1)
         else:
             self.catching_up.pop(source, None)
 

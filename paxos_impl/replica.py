@@ -58,6 +58,7 @@ class Replica(Agent, LocalRoles):
         if self.config.by_decree:
             self.handlers[PreVote] = self.on_pre_vote
         self.on_timer("join", self.on_join_due)
+        self.on_timer("kept", self.on_peers_silent)
 
     def start(self) -> None:
         self.proposer.start()
@@ -198,6 +199,11 @@ class Replica(Agent, LocalRoles):
         """The learner cuts its log after its durable snapshot, and the acceptor does the same."""
         self.learner.on_checkpoint_durable(slot)
         self.acceptor.cut(self.learner.floor)
+
+    def on_peers_silent(self) -> None:
+        """The acceptor has kept the same values as the learner."""
+        self.learner.on_peers_silent()
+        self.acceptor.cut(min(self.learner.floor, self.learner.durable_slot))
 
     def on_clock_set_back(self, by_ns: int) -> None:
         for role in (self.acceptor, self.proposer, self.learner):

@@ -3,8 +3,8 @@
 Rules
 * Pages of different snapshots do not fit together: one snapshot of one peer is fetched at a time.
 * A peer gets the snapshot that it began to fetch to the end, even if newer ones are taken meanwhile.
-* The values behind a large one stay in memory for that peer over one more snapshot. Otherwise a peer that is only a little
-  faster than the clients would fetch one snapshot after the other.
+* The values behind a large one stay in memory while that peer asks, over one more snapshot. Otherwise a peer that is only
+  a little faster than the clients would fetch one snapshot after the other.
 
 Source: Paxos Made Live, section 5.5.
 """
@@ -22,6 +22,10 @@ from paxos_impl.tally import QuorumTest, Tally
 
 PAGES_ON_THE_WAY = 8
 """How many pages of a snapshot are asked for before the first of them has arrived."""
+
+SILENT_TIMEOUTS = 2
+READING_NS_PER_BYTE = 20
+"""Values are kept for a peer that is silent for so many election timeouts, and so long for each byte of a snapshot."""
 
 FETCH_TRIES = 3
 """How often a peer that sends no further page of its snapshot is asked again, before the next peer is tried."""
@@ -50,10 +54,23 @@ class SnapshotTransfer(Snapshots):
         self.catching_up: dict[int, int] = {}
         """Peer that has asked since the last cut, and needs more -> the slot up to which it has everything."""
         self.kept_above: int | None = None
+        self.on_timer("kept", self.on_peers_silent)
+
+    def keep_for(self, peer: int, slot: int) -> None:
+        """The peer will ask for the values behind this slot soon, or after it has read a snapshot."""
+        size = len(self.snapshot_data)
+        if size > LARGE_BYTES:
+            self.catching_up[peer] = slot
+            self.set_timer("kept", SILENT_TIMEOUTS * self.config.election_timeout_ns + size * READING_NS_PER_BYTE)
+
+    def on_peers_silent(self) -> None:
+        """They have caught up or are gone: cut what was kept for them."""
+        self.catching_up = {}
+        if self.kept_above is not None:
+            self.on_checkpoint_durable(self.durable_slot)
 
     def on_checkpoint_durable(self, slot: int) -> None:
-        waits = self.catching_up and len(self.snapshot_data) > LARGE_BYTES
-        self.kept_above = max(self.durable_slot, min(self.catching_up.values())) if waits else None
+        self.kept_above = max(self.durable_slot, min(self.catching_up.values())) if self.catching_up else None
         self.catching_up = {}
         super().on_checkpoint_durable(slot)
 
@@ -71,7 +88,7 @@ class SnapshotTransfer(Snapshots):
         data = self.served[target][1]
         pages = (len(data) + size - 1) // size
         if page < pages:
-            self.catching_up[target] = slot
+            self.keep_for(target, slot)
             self.send(target, SnapshotPage(slot, page, pages, data[page * size : (page + 1) * size]))
 
     def on_fetch_page(self, source: int, message: FetchPage) -> None:

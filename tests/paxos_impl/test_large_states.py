@@ -203,7 +203,7 @@ def test_a_leader_waits_for_the_checksums_of_slower_replicas(serve):
     assert set(sorted(leader.told)[-4:-1]) <= set(leader.confirmed)
 
 
-def test_values_behind_a_large_snapshot_wait_for_its_peer_over_one_more_snapshot(serve):
+def test_values_behind_a_large_snapshot_are_kept_until_its_peer_is_silent(serve):
     served = serve(snapshot_every=5, keep_slots=0)
     served.cluster.kill(2)
     learner = served.cluster.agent(0).learner
@@ -219,4 +219,5 @@ def test_values_behind_a_large_snapshot_wait_for_its_peer_over_one_more_snapshot
     fetched = next_snapshot()
     served.cluster.inject((2, 1, 0, CatchUp(1)))
     assert next_snapshot() > learner.floor == fetched
-    assert next_snapshot() == learner.floor
+    served.cluster.pass_time(300 * MILLISECOND)
+    assert served.cluster.agent(0).acceptor.floor == learner.floor == learner.durable_slot
