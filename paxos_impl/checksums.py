@@ -55,6 +55,8 @@ class Checksums(SnapshotTransfer):
         """The last slots after which the state was that of a majority."""
         self.unconfirmed: tuple[int, bytes, int | None] | None = None
         """A snapshot that does not count yet: (slot, content, digest)."""
+        self.turns_waited = 0
+        """Decrees at which a large snapshot was due, and it was the turn of another process."""
         self.extra_slot = 0
         """Slot of the last snapshot for which somebody could not wait."""
         self.damaged = 0
@@ -204,6 +206,16 @@ class Checksums(SnapshotTransfer):
     def may_be_confirmed(self, slot: int) -> bool:
         """A checksum of the state after this slot is about to be computed."""
         return slot == self.decree_slot and self.summing is None and not (self.damaged or self.recovering)
+
+    def is_worth_it(self, slot: int) -> bool:
+        """Decrees are not evenly spaced, and may miss the slots of this process each time. So it waits one round at most."""
+        outgrown = self.config.checksum_every and self.grown_bytes() >= len(self.snapshot_data)
+        self.turns_waited = self.turns_waited + 1 if outgrown else 0
+        return super().is_worth_it(slot) or self.turns_waited >= len(self.config.learners)
+
+    def take_snapshot(self) -> None:
+        self.turns_waited = 0
+        super().take_snapshot()
 
     def is_log_too_long(self) -> bool:
         return (not self.config.checksum_every or self.may_be_confirmed(self.applied)) and super().is_log_too_long()

@@ -67,6 +67,7 @@ WHAT_WENT_WRONG = {
     "a-spare-learns-late-that-it-is-a-member": "A checker counted the time in which it could not stand for election as idle.",
     "a-read-comes-again-as-it-is-answered": "A checker forgot that copy, and judged the second answer by a third one.",
     "values-kept-for-a-peer-that-asks-no-more": "They stayed in memory until the next snapshot, however late that was.",
+    "no-checksum-in-a-replicas-turn": "The decrees kept missing the slots at which one replica could take a large snapshot.",
     "a-page-full-of-no-ops": "No-ops counted as nothing, so a page could hold any number of them.",
     "copies-of-promises-multiply": "Copies of pages caused questions, and those more copies: the schedule never ended.",
     "long-catch-up-in-small-pages": "A checker did not allow a learner the round trips that small pages take.",
