@@ -13,9 +13,9 @@ import pytest
 
 from harness.systems.multi_paxos import may_forget
 from harness.worlds.simulated.world import simulate
+from nemesis.checks import HIGHEST_MESSAGE_BYTES
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import (
-    HIGHEST_MESSAGE_BYTES,
     MILLISECOND,
     SECOND,
     Cluster,
