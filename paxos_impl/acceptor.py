@@ -131,7 +131,10 @@ class Acceptor(Grants):
         size, start, since = 0, message.slot, NO_BALLOT
         if message.told > start and (self.holds_since(message.since) or self.is_same_promise(message)):
             start, since = message.told, message.since
-        for vote in self.promise_content(start):
+        first = start
+        for vote in self.promise_content(first):
+            if vote.slot < first:
+                continue  # what nobody asked for could fill all pages of each answer
             votes.append(vote)
             size += 32 + value_bytes(vote.value)
             if size >= self.config.page_bytes:

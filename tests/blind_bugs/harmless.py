@@ -45,9 +45,7 @@ from paxos_impl.sessions import APPLIED, Outcome, StateMachine
     "a promise also tells the votes and chosen values of the twenty slots below those asked for",
     rule="a promise tells every vote in the slots asked for",
     breaks="",
-    equivalent="Nothing asked for is left out, and what is told besides is as true as the rest. The candidate closes slots"
-    " above its commit index only, so it passes over the lower ones; they cannot raise the top slot above what is open, nor"
-    " make a page seem to cover more. At most twenty entries more. Acts in nearly every promise once slots are chosen.",
+    equivalent="Nothing asked for is left out, and the lower slots get into no page.",
 )
 class TellsLowerSlotsToo(Acceptor):
     def promise_content(self, slot: int) -> list[PastVote]:
