@@ -370,16 +370,20 @@ class _Run:
         """Listen for a moment; show progress; leave the phase if the user asked to."""
         asked_ns = time.monotonic_ns()
         self.world.listen(max(0.0, min(longest_ns / 1e9, STEP_S)))
-        waited_ns = time.monotonic_ns() - asked_ns
-        if waited_ns > STOPPED_NS:  # by Ctrl-Z, for instance: what is planned comes so much later
-            self.world.started_ns += waited_ns
-            self._note("stopped", (), {"harness_ms": waited_ns // MILLISECOND})
+        self._discount_stop(asked_ns)
         if self.interrupts.asked > self._interrupts_obeyed:
             raise _Interrupted
         now_ns = time.monotonic_ns()
         if self.progress is not None and now_ns >= self._progress_ns:
             self._progress_ns = now_ns + PROGRESS_NS
             self.progress(self._status())
+            self._discount_stop(now_ns)
+
+    def _discount_stop(self, since_ns: int) -> None:
+        waited_ns = time.monotonic_ns() - since_ns
+        if waited_ns > STOPPED_NS:  # by Ctrl-Z, for instance: what is planned comes so much later
+            self.world.started_ns += waited_ns
+            self._note("stopped", (), {"harness_ms": waited_ns // MILLISECOND})
 
     def _status(self) -> Status:
         views = self.world.agents()
