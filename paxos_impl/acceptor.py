@@ -180,8 +180,10 @@ class Acceptor(Grants):
         if not self.has_voted(ballot, slot, message.value):
             self.cast_vote(ballot, slot, message.value)
         self.send(source, Accepted(ballot, slot))
-        for learner in self.vote_listeners:
-            self.send(learner, Vote(ballot, slot, message.value))
+        if self.vote_listeners:
+            vote = Vote(ballot, slot, message.value)
+            for learner in self.vote_listeners:
+                self.send(learner, vote)
 
     def may_accept(self, ballot: Ballot, slot: int) -> bool:
         """Accept unless a higher ballot was promised."""

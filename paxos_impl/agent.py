@@ -200,6 +200,13 @@ class Agent:
 
     role = "agent"
 
+    # Python is slower with objects that have 30 attributes or more outside ``__slots__``. So the largest classes name theirs,
+    # only for speed: any other attribute may be set too.
+    __slots__ = (
+        "__dict__", "__weakref__", "config", "context", "handlers", "incarnations", "local", "node", "quorum_size", "send",
+        "trace",
+    )  # fmt: skip
+
     def __init__(self, context: Context) -> None:
         self.context = context
         self.config = context.config
@@ -231,7 +238,7 @@ class Agent:
         """Run every timer that is due, in order of name."""
         now_ns = self.context.now_ns
         timers = self.context.timers
-        for name in sorted(name for name, at_ns in timers.items() if at_ns <= now_ns):
+        for name in sorted([name for name, at_ns in timers.items() if at_ns <= now_ns]):
             if timers.get(name, now_ns + 1) <= now_ns:
                 del timers[name]
                 self.context.timer_handlers[name]()
@@ -293,8 +300,6 @@ class Agent:
         """A message that its sender sent before a restart does not count: the sender may have forgotten what it said
         there."""
         known = self.incarnations.get(source, 0)
-        if incarnation < known:
-            return True
         if incarnation > known:
             self.incarnations[source] = incarnation
-        return False
+        return incarnation < known

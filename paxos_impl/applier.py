@@ -37,6 +37,10 @@ _encode = msgspec.msgpack.Encoder().encode
 class Applier(Agent):
     """The part of a learner that holds the state."""
 
+    __slots__ = (
+        "applied", "decided", "machine", "outcomes",
+    )  # fmt: skip
+
     def __init__(self, context: Context, machine: StateMachine) -> None:
         super().__init__(context)
         self.machine = machine

@@ -152,9 +152,8 @@ class Changes(Leases):
             while self.commits[0][0] < now_ns - self.config.election_timeout_ns:
                 self.commits.popleft()
 
-    def on_heartbeat_reply(self, source: int, message: HeartbeatReply) -> None:
-        super().on_heartbeat_reply(source, message)
-        if self.config.by_decree and message.ballot == self.ballot:
+    def note_position(self, source: int, message: HeartbeatReply) -> None:
+        if message.ballot == self.ballot:
             self.applied_by[source] = (message.applied, self.context.now_ns)
 
     def on_stepped_down(self) -> None:

@@ -72,7 +72,7 @@ class Checksums(SnapshotTransfer):
         return not self.damaged and not self.doubted
 
     def answers_clients(self) -> bool:
-        return self.is_sound() and super().answers_clients()
+        return self.local.answers_clients() and self.is_sound()
 
     def may_read_locally(self, at_least: int) -> bool:
         return self.is_sound() and super().may_read_locally(at_least)
@@ -80,13 +80,14 @@ class Checksums(SnapshotTransfer):
     # -- computing ----------------------------------------------------------------------------------------------------
 
     def on_applied(self, slot: int) -> None:
-        asked = bool(self.config.checksum_every) and any(command.f == CHECKSUM for command in self.decided[slot])
+        asked = self.config.checksum_every and any(command.f == CHECKSUM for command in self.decided[slot])
         if asked:
             self.decree_slot = slot
-        super().on_applied(slot)
+        self.take_snapshot_if_due(slot)
         if asked and self.summing is None and not self.recovering:
             self.begin_checksum()
-        self.note_repair()
+        if self.damaged:
+            self.note_repair()
 
     def begin_checksum(self) -> None:
         """Of the state as it is now, between two slots. That of a large state is computed in pieces, and a decree that comes
@@ -198,7 +199,7 @@ class Checksums(SnapshotTransfer):
     def wants_snapshot(self, slot: int) -> bool:
         """Where a checksum is, so that the others can confirm it."""
         if not self.config.checksum_every:
-            return super().wants_snapshot(slot)
+            return self.is_snapshot_slot(slot)
         latest = self.snapshot_slot if self.unconfirmed is None else self.unconfirmed[0]
         due = 0 < self.config.snapshot_every <= slot - latest
         return due and self.may_be_confirmed(slot)
@@ -281,7 +282,7 @@ class Checksums(SnapshotTransfer):
         self.note_repair()
 
     def may_apply(self, slot: int) -> bool:
-        return super().may_apply(slot) and not (self.damaged and "rebuild" in self.context.timers)
+        return slot in self.decided and not (self.damaged and "rebuild" in self.context.timers)
 
     def on_rebuild_due(self) -> None:
         """Begin anew with the chosen values that are known here. What is missing comes as for any learner that is behind."""

@@ -39,6 +39,11 @@ ROUNDS_APART = 1000
 class Election(Agent):
     """Timers, pre-vote, backoff, check-quorum. ``Proposer`` adds what a candidate and a leader do."""
 
+    __slots__ = (
+        "ballot", "beat", "failures", "heard_ns", "leader", "leader_ballot", "must_hear", "polled", "pre_votes", "round",
+        "state", "wait_ns",
+    )  # fmt: skip
+
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self.state = FOLLOWING

@@ -50,6 +50,10 @@ SCAN_SLOTS = 256
 class Learner(Checksums):
     role = "learner"
 
+    __slots__ = (
+        "asked", "commit_source", "learned_when_asked", "pages_came", "votes",
+    )  # fmt: skip
+
     def __init__(self, context: Context, machine: StateMachine, make_tally: Callable[[QuorumTest], Tally]) -> None:
         super().__init__(context, machine, make_tally)
         self.votes: dict[int, tuple[Ballot, Value]] = {}
@@ -101,7 +105,8 @@ class Learner(Checksums):
             self.commit_source = source
         if commit <= self.learned:
             return
-        for slot in range(self.learned + 1, min(commit, self.learned + SCAN_SLOTS) + 1):
+        furthest = self.learned + SCAN_SLOTS
+        for slot in range(self.learned + 1, (commit if commit < furthest else furthest) + 1):
             vote = self.votes.get(slot)
             if vote is not None and self.is_chosen_vote(vote, ballot):
                 self.learn(slot, ballot, vote[1])

@@ -18,6 +18,7 @@ from paxos_impl.election import LEADING
 from paxos_impl.messages import Applied, CatchUp, HeartbeatReply, Learn, Value, page_of_values
 from paxos_impl.own_decrees import OwnDecrees
 from paxos_impl.promises import PromiseBook
+from paxos_impl.reads import IN_LOG
 
 GONE_TIMEOUTS = 10
 """A learner that was not heard for so many election timeouts counts as gone."""
@@ -56,6 +57,10 @@ class LearnerWatch(OwnDecrees):
 
     def on_heartbeat_reply(self, source: int, message: HeartbeatReply) -> None:
         super().on_heartbeat_reply(source, message)
+        if self.config.reads != IN_LOG:
+            self.confirm_reads(source, message)
+        if self.config.by_decree:
+            self.note_position(source, message)
         self.learner_heard_ns[source] = self.context.now_ns
         if source in self.config.learners and message.durable > self.learner_durable.get(source, 0):
             self.learner_durable[source] = message.durable
@@ -79,12 +84,13 @@ class LearnerWatch(OwnDecrees):
         not enough."""
         since_ns = self.context.now_ns - GONE_TIMEOUTS * self.config.election_timeout_ns
         there = [one for one in self.config.learners if self.learner_heard_ns.get(one, since_ns) > since_ns]
-        durable = sorted((self.learner_durable.get(one, 0) for one in there), reverse=True)
+        durable = sorted([self.learner_durable.get(one, 0) for one in there], reverse=True)
         return durable[len(there) // 2] if there else 0
 
     def note_stable(self, stable: int) -> None:
         """Another leader has counted durable snapshots. What they cover stays covered."""
-        self.stable = max(self.stable, stable)
+        if stable > self.stable:
+            self.stable = stable
 
     def pass_over(self, floor: int) -> None:
         raise AssertionError("the proposer says how")

@@ -181,7 +181,9 @@ class Log:
 
     @property
     def wants_sync(self) -> bool:
-        return self._covered is None and bool(self._unsynced or self._directory_unsynced or self.checkpoint_steps)
+        if self._unsynced or self._directory_unsynced or self.checkpoint_steps:
+            return self._covered is None
+        return False
 
     def sync_names(self) -> None:
         """A file beside the log got its name: the next sync covers that too."""
@@ -199,7 +201,8 @@ class Log:
                 self.files.sync(name)
             if self._directory_unsynced:
                 self.files.sync_directory()
-            self._begin_checkpoint_step()
+            if self.checkpoint_steps or self._started_step:
+                self._begin_checkpoint_step()
         except OSError as error:
             self.on_failed_sync(error)
         self._unsynced.clear()
@@ -207,7 +210,7 @@ class Log:
 
     def end_of_sync(self) -> int:
         """A sync covers what was handed over before it began, not what was appended meanwhile."""
-        return self.end - sum(map(len, self.pending))
+        return self.end - sum(map(len, self.pending)) if self.pending else self.end
 
     def end_sync(self) -> int | None:
         """The flush has finished. Returns the slot of a checkpoint that has just become durable, else None."""
@@ -216,7 +219,7 @@ class Log:
             self.durable = self._covered
         self._covered = None
         self._cut_unsynced = False
-        return self._end_checkpoint_step()
+        return None if self._started_step is None else self._end_checkpoint_step()
 
     def on_failed_sync(self, error: OSError) -> None:
         """What the sync covered is lost. The kernel may have dropped the pages, so a second sync could succeed without
@@ -306,8 +309,6 @@ class Log:
             self.files.sync_directory()
 
     def _end_checkpoint_step(self) -> int | None:
-        if self._started_step is None:
-            return None
         self._started_step = None
         del self.checkpoint_steps[0]
         return self._run_checkpoint_steps()

@@ -359,13 +359,16 @@ class Envelope(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 def value_bytes(value: Value) -> int:
     """About how many bytes a value takes on the wire, at least. Only used for limits."""
-    return sum(map(command_bytes, value))
+    return command_bytes(value[0]) if len(value) == 1 else sum(map(command_bytes, value))
 
 
 def command_bytes(command: Command) -> int:
     key, value = command.key, command.value
-    if command.expected is None and type(value) is type(key) is str and value.isascii() and key.isascii():
-        return 48 + len(key) + len(value)
+    if command.expected is None and type(key) is str and key.isascii():
+        if value is None:
+            return 48 + len(key)
+        if type(value) is str and value.isascii():
+            return 48 + len(key) + len(value)
     return 48 + _text_bytes(key) + _text_bytes(value) + _text_bytes(command.expected)
 
 

@@ -17,7 +17,6 @@ Any of them may raise ``StorageFault`` or ``ProtocolViolation``: the agent is fi
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import TypeVar
 
 from paxos_impl.agent import Config, Trace
 from paxos_impl.files import Files
@@ -25,7 +24,6 @@ from paxos_impl.log import AnyRecord, Checkpoint, StorageFault
 from paxos_impl.messages import AnyMessage
 from paxos_impl.parts import CORRECT, Parts
 
-T = TypeVar("T")
 FREED_AT_ONCE = 32
 
 
@@ -55,7 +53,10 @@ class Node:
     def start(self, now_ns: int) -> None:
         """Recover from the log. No message leaves before what was recovered has been synced."""
         self.context.now_ns = now_ns
-        checkpoint, records = self._guarded(self._recover)
+        try:
+            checkpoint, records = self._recover()
+        except OSError as error:
+            raise _storage_fault(error) from error
         self.context.trace("started", None, 0, None, {"role": self.agent.role, "commit": checkpoint.slot})
         self.agent.recover(checkpoint, records)
         self.agent.start()
@@ -92,10 +93,9 @@ class Node:
         if now_ns < self.context.now_ns:
             self._clock_set_back(now_ns)
         self.context.now_ns = now_ns
-        receive, gate = self.agent.receive, self.gate
         for (source, incarnation), message in batch:
-            receive(source, incarnation, message)
-            if gate.loopback:
+            self.agent.receive(source, incarnation, message)
+            if self.gate.loopback:
                 self._loop_back()
         self.finish()
 
@@ -108,10 +108,13 @@ class Node:
             self._loop_back()
 
     def finish(self) -> None:
-        """The end of a batch of events."""
+        """The end of a batch of events. After most there is nothing to free or to settle."""
         self.agent.flush()
-        self.rest()
-        self.settle()
+        self.agent.rest()
+        if self.context.discarded:
+            self._free_some()
+        if self.gate.loopback or self.log.pending:
+            self.settle()
 
     def flush(self) -> None:
         """All events at hand are handled: send what is better sent once for all of them, above all a leader's Accepts."""
@@ -120,15 +123,22 @@ class Node:
     def rest(self) -> None:
         """Do what no other process waits for."""
         self.agent.rest()
-        if discarded := self.context.discarded:
-            del discarded[-max(FREED_AT_ONCE, len(discarded) // 256) :]
+        if self.context.discarded:
+            self._free_some()
+
+    def _free_some(self) -> None:
+        discarded = self.context.discarded
+        del discarded[-max(FREED_AT_ONCE, len(discarded) // 256) :]
 
     def settle(self) -> None:
         """Handle messages to the own node, and hand the log to the operating system."""
         if self.gate.loopback:
             self._loop_back()
         if self.log.pending:
-            self._guarded(self.log.flush)
+            try:
+                self.log.flush()
+            except OSError as error:
+                raise _storage_fault(error) from error
 
     def take_outbox(self) -> list[tuple[int, AnyMessage]]:
         """(target, message) pairs that may leave now, in order."""
@@ -142,14 +152,20 @@ class Node:
         return self.log.wants_sync
 
     def begin_sync(self) -> None:
-        self._guarded(self.log.begin_sync)
+        try:
+            self.log.begin_sync()
+        except OSError as error:
+            raise _storage_fault(error) from error
 
     def end_sync(self, now_ns: int) -> None:
         """The sync has finished: messages that waited for it may leave."""
         if now_ns < self.context.now_ns:
             self._clock_set_back(now_ns)
         self.context.now_ns = now_ns
-        slot = self._guarded(self.log.end_sync)
+        try:
+            slot = self.log.end_sync()
+        except OSError as error:
+            raise _storage_fault(error) from error
         if self.marker is not None:
             self.marker.note(self.log.durable)
         if slot is not None:
@@ -189,8 +205,6 @@ class Node:
             self.timers[name] -= by_ns
         self.agent.on_clock_set_back(by_ns)
 
-    def _guarded(self, action: Callable[[], T]) -> T:
-        try:
-            return action()
-        except OSError as error:
-            raise StorageFault(f"{error}; repair the disk, then restart the agent") from error
+
+def _storage_fault(error: OSError) -> StorageFault:
+    return StorageFault(f"{error}; repair the disk, then restart the agent")

@@ -77,6 +77,10 @@ class Proposal:
 class Proposer(LearnerWatch):
     role = "proposer"
 
+    __slots__ = (
+        "chosen_above", "inherited", "make_book", "next_slot", "proposals", "rounds_logged",
+    )  # fmt: skip
+
     def __init__(self, context: Context, make_book: Callable[[], PromiseBook] = PromiseBook) -> None:
         super().__init__(context, make_book())
         self.make_book = make_book
@@ -293,10 +297,11 @@ class Proposer(LearnerWatch):
     # -- phase 2 ------------------------------------------------------------------------------------------------------
 
     def flush(self) -> None:
-        if self.config.by_decree and self.state == LEADING:
-            self.heed_members()
         if self.state == LEADING and (self.queue or self.inherited or self.config.by_decree):
-            self.pump()
+            if self.config.by_decree:
+                self.heed_members()  # it may step down
+            if self.state == LEADING:
+                self.pump()
         if self.reads:
             super().flush()
         if self.is_log_long() and not self.context.log.checkpointing:
@@ -327,8 +332,10 @@ class Proposer(LearnerWatch):
 
     def has_room(self) -> bool:
         """Few bytes are in flight. With more the acceptors would be busy for so long that the leader takes them for dead."""
-        proposals = self.proposals
-        return not proposals or sum([proposal.size_bytes for proposal in proposals.values()]) < FLIGHT_BYTES
+        size = 0
+        for proposal in self.proposals.values():
+            size += proposal.size_bytes
+        return size < FLIGHT_BYTES
 
     def fill_up(self) -> None:
         """No-ops up to the first slot of the new members, or these would wait until clients ask for enough."""
@@ -485,7 +492,7 @@ class Proposer(LearnerWatch):
         return self.commit
 
     def on_heartbeat(self, source: int, message: Heartbeat) -> None:
-        super().on_heartbeat(source, message)
+        self.follow(message.ballot)
         self.told_before = {}
         self.note_stable(message.stable)
 

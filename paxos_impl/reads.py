@@ -99,9 +99,8 @@ class Reads(Requests):
         self.last_open = self.next_slot - 1
         self.beat_answered, self.slot_voted = {}, {}
 
-    def on_heartbeat_reply(self, source: int, message: HeartbeatReply) -> None:
-        super().on_heartbeat_reply(source, message)
-        if self.config.reads != IN_LOG and self.is_sign_of_life(source, message):
+    def confirm_reads(self, source: int, message: HeartbeatReply) -> None:
+        if self.is_sign_of_life(source, message):
             self.note_beat(source, message.beat)
             self.answer_reads()
 

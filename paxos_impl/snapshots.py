@@ -34,6 +34,11 @@ PIECES_PAUSE_NS = 4_000_000
 class Snapshots(Applier):
     """The part of a learner that takes and installs snapshots."""
 
+    __slots__ = (
+        "applied_bytes", "checkpoint_wanted", "durable_slot", "floor", "image", "installed_over", "installed_slot",
+        "learned", "logged_before", "recovering", "snapshot_data", "snapshot_slot", "taken_bytes", "tally",
+    )  # fmt: skip
+
     def __init__(self, context: Context, machine: StateMachine, make_tally: Callable[[QuorumTest], Tally]) -> None:
         super().__init__(context, machine)
         self.tally = make_tally(self.is_quorum)
@@ -62,12 +67,15 @@ class Snapshots(Applier):
         self.on_timer("snapshot", self.on_piece_due)
 
     def on_applied(self, slot: int) -> None:
+        self.take_snapshot_if_due(slot)
+
+    def take_snapshot_if_due(self, slot: int) -> None:
         if not self.config.collapsed:
             self.applied_bytes += value_bytes(self.decided[slot])
         if self.recovering and self.is_large():
             return  # its checkpoint would hold the rest of the log that is being read
         due = self.wants_snapshot(slot) and (not self.is_large() or self.is_worth_it(slot))
-        if self.image is None and (due or self.is_log_too_long()):
+        if self.image is None and (due or (self.logged_bytes() >= LONGEST_LOG_BYTES and self.is_log_too_long())):
             self.take_snapshot()
 
     def logged_bytes(self) -> int:
@@ -107,6 +115,9 @@ class Snapshots(Applier):
 
     def wants_snapshot(self, slot: int) -> bool:
         """Snapshots are taken at the same slots in every process, so that their checksums can be compared."""
+        return self.is_snapshot_slot(slot)
+
+    def is_snapshot_slot(self, slot: int) -> bool:
         return self.config.snapshot_every > 0 and slot % self.config.snapshot_every == 0
 
     def take_extra_snapshot(self) -> None:

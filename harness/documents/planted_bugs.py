@@ -52,7 +52,8 @@ files are not looked at. After a change of the project's own code, kills and ful
 One trial each tells what dies; `--trials 20` gives figures.
 
 Few plans of the portfolio have leases, changes of members, lost disks, checksums, epochs, MultiOps or a large state. If a bug
-overrides a method of such a rule, three of its four plans come from the strategy for that rule (`harness/mutation/aim.py`).
+overrides a method of such a rule, or uses one of its attributes, three of its four plans come from the strategy for that rule
+(`harness/mutation/aim.py`).
 `--strategy together` has several of these rules in each plan.
 
 ## When a bug survives

@@ -16,7 +16,7 @@ class Drop(OnMessages):
         self.draw = stream(key)
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
-        if self.spent() or self.draw() >= self.probability:
+        if (self.limit and self.spent()) or self.draw() >= self.probability:
             return copies
         self.touch()
         return []

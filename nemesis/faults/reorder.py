@@ -17,7 +17,7 @@ class Reorder(OnMessages):
         self.draw = stream(key)
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
-        if self.spent() or self.draw() >= self.probability:
+        if (self.limit and self.spent()) or self.draw() >= self.probability:
             return copies
         self.touch()
         return [extra + 1 + int(self.draw() * self.jitter_ns) for extra in copies]

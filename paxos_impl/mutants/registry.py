@@ -24,6 +24,7 @@ import functools
 import hashlib
 import importlib
 import importlib.util
+import inspect
 import linecache
 import sys
 import traceback
@@ -152,9 +153,10 @@ def _must_override(class_: type, place: str) -> None:
     """A class that overrides nothing is the correct code under another name: a misspelt rule, most likely."""
     base = getattr(CORRECT, place)
     own = [name for one in class_.__mro__[: class_.__mro__.index(base)] for name in vars(one) if name[:2] != "__"]
-    if "__init__" in vars(class_) or any(hasattr(base, name) for name in own):
+    known = [name for name in dir(base) if not inspect.ismemberdescriptor(getattr(base, name))]
+    if "__init__" in vars(class_) or any(name in known for name in own):
         return
-    close = [near for name in own for near in difflib.get_close_matches(name, dir(base), 1)]
+    close = [near for name in own for near in difflib.get_close_matches(name, known, 1)]
     hint = f"; did you mean {close[0]}?" if close else "; docs/mutants.md lists the rule methods"
     raise MutantError(
         f"{class_.__name__} overrides no method of {base.__name__} ({', '.join(own) or 'it is empty'}){hint}"

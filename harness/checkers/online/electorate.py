@@ -13,12 +13,14 @@ Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6)
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Any, NamedTuple
+from typing import Any
+
+import msgspec
 
 from paxos_impl.decrees import CHANGE, MEMBER
 
 
-class Term(NamedTuple):
+class Term(msgspec.Struct, frozen=True):
     """The members from a slot on."""
 
     first: int

@@ -173,7 +173,7 @@ class Heartbeats:
         members = self.votes.electorate.at(open_slot)
         if members.first and not members.has(agent):
             return  # it was removed and steps down: members/goes-on
-        signs = {one for one in (*heard, agent) if members.has(one)}
+        signs = {one for one in (*heard, agent) if members.bits >> one & 1}
         if len(signs) < members.quorum:
             self.sink.add(
                 "leader/deaf",

@@ -46,7 +46,7 @@ class Snapshots:
         """Slots up to this are in durable snapshots of a majority of these learners (of all, if none is named), according to
         their reports."""
         among = learners or self.learners
-        return sorted((self._reported.get(one, 0) for one in among), reverse=True)[len(among) // 2]
+        return sorted([self._reported.get(one, 0) for one in among], reverse=True)[len(among) // 2]
 
     def stable(self) -> int:
         """Slots up to this need not be kept by anybody else."""

@@ -64,13 +64,16 @@ def ignore(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: An
 
 def in_turn(handlers: Sequence[Handler]) -> Handler:
     """Several handlers behind one call, in their order."""
-    first, *others = handlers
-    if not others:
-        return first
-    then = in_turn(others)
+    if len(handlers) == 1:
+        return handlers[0]
+    first, then, *_ = all_ = tuple(handlers)
 
     def both(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         first(agent, inc, time_ns, ballot, slot, value, extra)
         then(agent, inc, time_ns, ballot, slot, value, extra)
 
-    return both
+    def each(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        for handler in all_:
+            handler(agent, inc, time_ns, ballot, slot, value, extra)
+
+    return both if len(all_) == 2 else each

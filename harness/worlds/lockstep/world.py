@@ -115,11 +115,11 @@ class RemoteNode:
     def __init__(self, process: LockstepProcess, incarnation: int) -> None:
         self.process = process
         self.trace = process.make_trace(process, incarnation)
-        self.agent = self
+        self.agent = self.log = self.gate = self
         self.timers: dict[str, int] = {}
         self.wants_sync = False
         self._applied = 0
-        self._outbox: list[tuple[int, AnyMessage]] = []
+        self.outbox: list[tuple[int, AnyMessage]] = []
 
     def start(self, now_ns: int) -> None:
         self._order(Order("start", now_ns))
@@ -134,7 +134,7 @@ class RemoteNode:
         """The order that was carried out has finished its batch."""
 
     def take_outbox(self) -> list[tuple[int, AnyMessage]]:
-        outbox, self._outbox = self._outbox, []
+        outbox, self.outbox = self.outbox, []
         return outbox
 
     def begin_sync(self) -> None:
@@ -167,7 +167,7 @@ class RemoteNode:
         self.timers = {} if answer.deadline_ns is None else {"next": answer.deadline_ns}
         self.wants_sync = answer.wants_sync
         self._applied = answer.applied
-        self._outbox.extend(answer.outbox)
+        self.outbox.extend(answer.outbox)
         if answer.error is not None:
             raise _as_raised(*answer.error)
 

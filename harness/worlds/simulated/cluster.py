@@ -10,6 +10,8 @@ from __future__ import annotations
 import contextlib
 import hashlib
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from math import floor
 from random import Random
 from typing import Any, TypedDict
 
@@ -140,6 +142,14 @@ def _make_oracles(
 class SimulatedCluster:
     """One cluster and its clients. Subclasses add the nemesis."""
 
+    # Only for speed, as in ``paxos_impl.agent.Agent``.
+    __slots__ = (
+        "__dict__", "__weakref__", "_block", "_client_wake_ns", "_clients_up", "_digest", "_disk_faults", "_encode",
+        "_handlers", "_judges", "_on_disk_damaged", "_on_power_lost", "_on_sync_begun", "_on_sync_ended", "_watched",
+        "clients", "commands", "crashes", "history", "last_leader", "ledger", "loop", "members", "network", "notes",
+        "oracles", "plan", "processes", "recording", "rehearsals", "seen_messages", "steps", "stop_at_first",
+    )  # fmt: skip
+
     def __init__(
         self,
         plan: Plan,
@@ -226,8 +236,9 @@ class SimulatedCluster:
         self._disk_faults: dict[int, set[int]] = {}
         self._watched: frozenset[str] = frozenset()
         """Kinds of events that a trigger waits for."""
-        for process in self.processes:
-            process.disk.on_append = self._append_hook(process)
+        if any(fault.trigger is not None and "appended" in fault.trigger for fault in plan.faults):
+            for process in self.processes:
+                process.disk.on_append = self._append_hook(process)
 
     def make_process(self, spec: AgentSpec, config: Config, parts: Parts) -> SimulatedProcess:
         """The process of one agent. Another world overrides this."""
@@ -254,8 +265,22 @@ class SimulatedCluster:
         assert node is not None
         try:
             event(what, now_ns if process.clock_is_true else process.clock.read_ns(now_ns))
-            if process.node is node:
-                self._carry_out(process, node)
+            if process.node is not node or process.paused:
+                return
+            processor = process.processor
+            if processor is not None:
+                processor.work(node, now_ns)
+            if node.gate.outbox:
+                self._send(process, node.take_outbox())
+            if node.log.wants_sync:
+                self._begin_sync(process, node)
+            if processor is not None:
+                self._stay_busy(process, processor)
+            wake_ns = process.wake_ns if process.clock_is_true else None
+            for deadline_ns in node.timers.values():
+                if wake_ns is None or deadline_ns < wake_ns:
+                    self._plan_wake(process, min(node.timers.values()))
+                    break
         except Died:
             pass
         except (Exception, SystemExit) as error:
@@ -270,47 +295,29 @@ class SimulatedCluster:
         else:
             self._step(process, *step)
 
-    def _carry_out(self, process: SimulatedProcess, node: Node) -> None:
-        if process.paused:
-            return
-        processor = process.processor
-        if processor is not None:
-            processor.work(node, self.loop.now_ns)
-        outbox = node.take_outbox()
-        if outbox:
-            self._send(process, outbox)
-        if node.wants_sync:
-            self._begin_sync(process, node)
-        if processor is not None:
-            self._stay_busy(process, processor)
-        timers = node.timers
-        if timers:
-            deadline_ns = min(timers.values())
-            at_ns = deadline_ns if process.clock_is_true else process.clock.when_ns(deadline_ns)
-            if process.wake_ns is None or at_ns < process.wake_ns:
-                at_ns = max(at_ns, self.loop.now_ns)
-                process.wake_ns = at_ns
-                self.loop.at(at_ns, self._wake, process, process.incarnation, at_ns)
+    def _plan_wake(self, process: SimulatedProcess, deadline_ns: int) -> None:
+        """Wake the agent when its clock shows ``deadline_ns``, unless it is woken earlier anyway."""
+        at_ns = process.clock.when_ns(deadline_ns)
+        if process.wake_ns is None or at_ns < process.wake_ns:
+            process.wake_ns = at_ns = max(at_ns, self.loop.now_ns)
+            self.loop.at(at_ns, self._wake, process, process.incarnation, at_ns)
 
     def _send(self, process: SimulatedProcess, outbox: list[tuple[int, AnyMessage]]) -> None:
-        send, sender = self.network.send, process.sender
         leaves = self.seen_messages.leaves
-        watched = self._watched
         for target, message in outbox:
-            if watched:
+            if self._watched:
                 kind = SENT_KINDS.get(type(message))
-                if kind is not None and kind in watched:
+                if kind is not None and kind in self._watched:
                     self._trigger(process, kind, getattr(message, "slot", 0))
-                    watched = self._watched
             tell = leaves.get(type(message))
             if tell is not None:
                 tell(process, target, message)
-            send(sender, target, message)
+            self.network.send(process.sender, target, message)
 
     def _begin_sync(self, process: SimulatedProcess, node: Node) -> None:
         node.begin_sync()
         disk = self.plan.disk
-        latency_ns = disk.sync_ns + int(process.disk_draw() * disk.jitter_ns)
+        latency_ns = disk.sync_ns + floor(process.disk_draw() * disk.jitter_ns)
         if process.sync_extras_ns:
             latency_ns += sum(process.sync_extras_ns.values())
         process.blocked = disk.sync_blocks
@@ -371,7 +378,7 @@ class SimulatedCluster:
             return
         process.wake_ns = None
         if process.paused:
-            process.defer(lambda: self._on_wake(process))
+            process.defer(partial(self._on_wake, process))
             return
         self._on_wake(process)
 
@@ -399,7 +406,7 @@ class SimulatedCluster:
         if process.incarnation != incarnation or not process.up:
             return
         if process.paused:
-            process.defer(lambda: self._end_sync(process, incarnation, None))
+            process.defer(partial(self._end_sync, process, incarnation, None))
             return
         processor = process.processor
         if processor is not None:
@@ -479,10 +486,11 @@ class SimulatedCluster:
             self._misaddressed(target, sender[0], message)
             return
         process = self.processes[target]
-        if not process.up:
+        node = process.node
+        if node is None:
             return
         if process.paused:
-            process.defer(lambda: self._deliver(target, sender, message))
+            process.defer(partial(self._deliver, target, sender, message))
             return
         if process.step_costs_ns and process.processor is None:
             if process.free_ns > now_ns:
@@ -496,9 +504,8 @@ class SimulatedCluster:
         if process.blocked:
             process.inbox.append((sender, message))
         else:
-            assert process.node is not None
             self.seen_messages.arrived(process, sender, message)
-            self._step(process, process.node.handle, ((sender, message),))
+            self._step(process, node.handle, ((sender, message),))
 
     def _ended_by(self, process: SimulatedProcess, error: BaseException) -> None:
         """An agent's code raised an exception: its disk failed, it saw that safety is broken, or it has a bug.

@@ -137,11 +137,11 @@ class SimulatedDisk:
             raise OSError(errno.EIO, "input/output error (injected)")
         for file, size in syncing:
             file.cut = None
-            durable = min(size, len(file.data))
+            durable = size if size <= len(file.data) else len(file.data)
             if durable > file.durable:
                 file.earlier.append(file.durable)
                 file.durable = durable
-                file.writes = [end for end in file.writes if end > durable]
+                file.writes = [] if file.writes == [durable] else _beyond(durable, file.writes)
         if changes:
             for change in self._directory_changes[:changes]:
                 _apply(self._durable_names, change)
@@ -286,3 +286,7 @@ def _apply(names: dict[str, _File], change: tuple[str, str, _File | None]) -> No
         old, _, name = name.partition("\0")
         names.pop(old, None)
     names[name] = file
+
+
+def _beyond(size: int, ends: list[int]) -> list[int]:
+    return [end for end in ends if end > size]

@@ -12,15 +12,18 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from heapq import heappush
+from math import floor
 from random import Random
 
 from harness.worlds.simulated.loop import Act, EventLoop
-from nemesis.links import CLIENTS, Links
+from nemesis.links import CLIENTS, UNTOUCHED, Link, Links
 from nemesis.plan import Plan
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, AnyMessage
 
 Sender = tuple[int, int]
 """An address and the incarnation there."""
+Route = tuple[Callable[[], float], Link]
+"""The random stream of a link, and the name by which faults know it."""
 
 
 class SimulatedNetwork:
@@ -39,8 +42,8 @@ class SimulatedNetwork:
         self._latency_ns = plan.network.latency_ns
         self._jitter_ns = plan.network.jitter_ns
         self._seed = plan.seed
-        self._draws: dict[int, dict[int, Callable[[], float]]] = {}
-        """Source -> target -> the stream of that link."""
+        self._routes: dict[int, dict[int, Route]] = {}
+        """By source and target."""
 
     def quiet_at_ns(self) -> int:
         """When the last message that is on its way now arrives. A heal is complete only then, since messages that a
@@ -49,49 +52,40 @@ class SimulatedNetwork:
 
     def send(self, sender: Sender, target: int, message: AnyMessage) -> None:
         self.decisions += 1
-        source = sender[0]
         try:
-            draw = self._draws[source][target]
+            draw, link = self._routes[sender[0]][target]
         except KeyError:
-            draw = self._new_stream(source, target)
+            draw, link = self._new_route(sender[0], target)
         loop = self.loop
-        arrives_ns = loop.now_ns + self._latency_ns + int(draw() * self._jitter_ns)
-        if self._rules_of:
-            fate = self.fate(source, target)
-            if fate is not None:
-                self._arrive([arrives_ns + extra_ns for extra_ns in fate], sender, target, message)
-                return
-        if self.on_message is None:
+        arrives_ns = loop.now_ns + self._latency_ns + floor(draw() * self._jitter_ns)
+        fate = (
+            self.links.fate(link[0], link[1], loop.now_ns) if self._rules_of and link in self._rules_of else UNTOUCHED
+        )
+        for extra_ns in fate:
             # The same as ``loop.at``, without the call: most events of a run are messages.
-            heappush(loop.queue, (arrives_ns, next(loop.sequence), self.deliver, target, sender, message))
-        else:
-            self._arrive([arrives_ns], sender, target, message)
+            heappush(loop.queue, (arrives_ns + extra_ns, next(loop.sequence), self.deliver, target, sender, message))
+        if self.on_message is not None:
+            self.on_message(sender[0], target, message, arrivals(arrives_ns, fate))
 
-    def fate(self, source: int, target: int) -> tuple[int, ...] | None:
-        """By how much faults delay each copy of a message that is sent now; None: no fault touches this link."""
+    def travel_ns(self, source: int, target: int) -> list[int]:
+        """How long each copy of a message that is sent now is on its way; none: it is lost."""
+        try:
+            draw, link = self._routes[source][target]
+        except KeyError:
+            draw, link = self._new_route(source, target)
+        return arrivals(self._latency_ns + floor(draw() * self._jitter_ns), self.links.fate(*link, self.loop.now_ns))
+
+    def _new_route(self, source: int, target: int) -> Route:
         link = (source, target)
         if source >= FIRST_CLIENT_ADDRESS:
             link = (CLIENTS, target)
         elif target >= FIRST_CLIENT_ADDRESS:
             link = (source, CLIENTS)
-        return self.links.fate(link[0], link[1], self.loop.now_ns) if link in self._rules_of else None
+        route = Random(f"{self._seed}/latency/{source}>{target}").random, link
+        self._routes.setdefault(source, {})[target] = route
+        return route
 
-    def latency_ns(self, source: int, target: int) -> int:
-        """Drawn anew for each message, from the stream of its link."""
-        try:
-            draw = self._draws[source][target]
-        except KeyError:
-            draw = self._new_stream(source, target)
-        return self._latency_ns + int(draw() * self._jitter_ns)
 
-    def _new_stream(self, source: int, target: int) -> Callable[[], float]:
-        draw = Random(f"{self._seed}/latency/{source}>{target}").random
-        self._draws.setdefault(source, {})[target] = draw
-        return draw
-
-    def _arrive(self, arrivals: list[int], sender: Sender, target: int, message: AnyMessage) -> None:
-        """One copy at each of these times."""
-        for at_ns in arrivals:
-            self.loop.at(at_ns, self.deliver, target, sender, message)
-        if self.on_message is not None:
-            self.on_message(sender[0], target, message, arrivals)
+def arrivals(first_ns: int, delays_ns: Sequence[int]) -> list[int]:
+    """When the copies of a message arrive that have these delays."""
+    return [first_ns + delay_ns for delay_ns in delays_ns]

@@ -38,6 +38,14 @@ MakeTrace = Callable[["SimulatedProcess", int], Trace]
 class SimulatedProcess:
     """One agent over all its incarnations. Disk and clock stay; the node is new after each restart."""
 
+    # Only for speed, as in ``paxos_impl.agent.Agent``.
+    __slots__ = (
+        "__dict__", "__weakref__", "blocked", "clock", "clock_is_true", "config", "crashed", "disk", "disk_draw",
+        "disk_was_damaged", "drifts", "free_ns", "heard_ns", "held_until_ns", "id", "in_a_step", "inbox", "incarnation",
+        "led_by", "led_ns", "make_trace", "name", "node", "overslept", "parts", "paused", "processor", "rotted", "said",
+        "seed", "sender", "spec", "step_costs_ns", "sync_extras_ns", "teller", "tellers", "up", "waiting", "wake_ns",
+    )  # fmt: skip
+
     def __init__(self, spec: AgentSpec, config: Config, parts: Parts, seed: int, make_trace: MakeTrace) -> None:
         self.spec = spec
         self.id = spec.id
@@ -74,7 +82,7 @@ class SimulatedProcess:
         self.tellers = 0
         """How often that agent has changed."""
         self.said: AnyMessage | None = None
-        """The last heartbeat that it sent."""
+        """The last heartbeat, or vote for learners, that it sent."""
         self.held_until_ns = 0
         """Messages that it sent before this time may be old: it was stopped, its disk was slow, or its clock was set."""
         self.inbox: list[tuple[Sender, AnyMessage]] = []

@@ -105,7 +105,7 @@ class SeenMessages:
             self.leaves |= {
                 Promise: self._report_promise,
                 Accepted: self._report_vote,
-                Vote: self._report_vote,
+                Vote: self._report_vote if records else self._report_vote_once,
                 HeartbeatReply: self._report_snapshot,
             }
         if judges:
@@ -168,6 +168,12 @@ class SeenMessages:
         now_ns = self.loop.now_ns
         self._on_vote(process.id, process.incarnation, now_ns, message.ballot, message.slot, None, None)
 
+    def _report_vote_once(self, process: SimulatedProcess, target: int, message: Vote) -> None:
+        """The checks learn nothing from the same vote to one more learner."""
+        if message is not process.said:
+            process.said = message
+            self._report_vote(process, target, message)
+
     def _report_snapshot(self, process: SimulatedProcess, target: int, message: HeartbeatReply) -> None:
         now_ns = self.loop.now_ns
         self._on_snapshot(process.id, process.incarnation, now_ns, message.ballot, message.durable, None, None)
@@ -178,12 +184,13 @@ class SeenMessages:
         if message is process.said:
             return  # the same, to somebody else
         process.said = message
-        heard: list[int] | None = None
-        if self._means_it_now(process):
-            since_ns = self.loop.now_ns - self.recent_ns
-            heard = [source for source, at_ns in process.heard_ns.items() if at_ns >= since_ns]
+        heard = self._heard_lately(process) if self._means_it_now(process) else None
         self._tell("told_heartbeat", process, message.ballot, message.commit, message.beat, [message.stable, heard])
         self._report_what_is_wanted()
+
+    def _heard_lately(self, process: SimulatedProcess) -> list[int]:
+        since_ns = self.loop.now_ns - self.recent_ns
+        return [source for source, at_ns in process.heard_ns.items() if at_ns >= since_ns]
 
     def _report_what_is_wanted(self) -> None:
         """Accepts are sent most often. They are reported only while a check needs them."""
@@ -238,9 +245,10 @@ class SeenMessages:
 
     def arrived(self, process: SimulatedProcess, sender: Sender, message: AnyMessage) -> None:
         """The agent is about to handle the message."""
-        if type(message) not in _UNASKED:
+        kind = type(message)
+        if kind not in _UNASKED:
             process.heard_ns[sender[0]] = self.loop.now_ns
-        hear = self._arrives.get(type(message))
+        hear = self._arrives.get(kind)
         if hear is not None:
             hear(process, sender, message)
 
@@ -250,8 +258,9 @@ class SeenMessages:
 
     def _hear_leader(self, process: SimulatedProcess, sender: Sender, message: Accept | Heartbeat) -> None:
         process.led_ns = self.loop.now_ns
-        self._note_teller(process, sender, message)
-        if self._is_of_this_life(sender):
+        if sender[0] != process.teller:
+            self._note_teller(process, sender, message)
+        if sender == self.processes[sender[0]].sender:
             process.led_by = (message.ballot, process.led_ns)
 
     def _note_teller(self, process: SimulatedProcess, sender: Sender, message: Accept | Heartbeat | Learn) -> None:

@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 from harness.worlds.simulated.loop import EventLoop
-from harness.worlds.simulated.network import Sender, SimulatedNetwork
+from harness.worlds.simulated.network import Sender, SimulatedNetwork, arrivals
 from harness.worlds.simulated.processor import Processor
 from nemesis.plan import Costs, Plan
 from paxos_impl.messages import AnyMessage
@@ -52,9 +52,8 @@ class SizedNetwork(SimulatedNetwork):
         leaves_ns = now_ns if processor is None else processor.send(size if is_new else 0, now_ns)
         gone_ns = max(leaves_ns, self._free_ns.get(link, 0)) + int(size * self._ns_per_byte)
         self._free_ns[link] = gone_ns
-        arrives_ns, fate = gone_ns + self.latency_ns(source, target), self.fate(source, target)
-        arrivals = [arrives_ns] if fate is None else [arrives_ns + extra_ns for extra_ns in fate]
-        for at_ns in arrivals:
+        times_ns = arrivals(gone_ns, self.travel_ns(source, target))
+        for at_ns in times_ns:
             self.loop.at(at_ns, self.deliver, target, (sender, size), message)
         if self.on_message is not None:
-            self.on_message(source, target, message, arrivals)
+            self.on_message(source, target, message, times_ns)

@@ -265,4 +265,5 @@ def _rare_collections() -> Iterator[None]:
 
 def simulate(plan: Plan, **options: Unpack[Options]) -> SimulatedRun:
     """Run a plan in the simulated world."""
-    return SimulatedWorld(plan, **options).run()
+    with _rare_collections():  # until the world is garbage, so that one collection frees it
+        return SimulatedWorld(plan, **options).run()
