@@ -189,3 +189,10 @@ def test_the_test_that_is_left_fails_as_long_as_the_bug_is_there(tmp_path: Path)
 def test_the_test_that_is_left_is_python_whatever_a_sentence_says() -> None:
     result = ShrinkResult(Plan(), "rule", 'a """quoted""" \\ sentence', 1, 1, 1, 0.0, True, ('kill """r0"""',))
     compile(regression_test(result, "shrunk.json"), "test_shrunk.py", "exec")
+
+
+@pytest.mark.parametrize(("bug", "share_left"), [("A02", 0.0), ("D09", 1.0)])
+def test_malformed_requests_stay_only_if_the_bug_needs_them(bug: str, share_left: float) -> None:
+    result = shrink(plan_of(mutant=bug, workload=Workload(malformed=1.0)))
+    assert result.rule
+    assert result.plan.workload.malformed == share_left
