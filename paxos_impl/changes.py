@@ -6,6 +6,7 @@ Rules (The Part-Time Parliament, section 3.3.6; Ongaro's thesis, section 4.2)
 * A new leader changes nothing until it has applied every slot that it took over: one of them may hold a change.
 * The leader does one change after the other, and answers ``ok`` when it is in force. Until then the operator asks again
   (``operator.py``).
+* The last answer is like a **read** of the members: a quorum must confirm the leader after the operator first asked.
 * A node that has lost its memory asks to be a new member by itself (``marker.py``).
 """
 
@@ -33,6 +34,8 @@ from paxos_impl.messages import (
 )
 from paxos_impl.promises import PromiseBook
 
+WISHES_KEPT = 1024
+
 
 class Changes(Leases):
     def __init__(self, context: Context, promises: PromiseBook) -> None:
@@ -45,6 +48,8 @@ class Changes(Leases):
         """Agent -> the slot that it has applied, and when it said so. Only of agents that hear this leader."""
         self.commits: deque[tuple[int, int]] = deque()
         """(when, the commit index then) of the heartbeats of the last election timeout."""
+        self.asked_after: dict[tuple[int, int], int] = {}
+        """(operator, number of its wish) -> the last heartbeat before this leader heard of that."""
         if self.config.by_decree:
             self.handlers[Join] = self.on_join
             self.handlers[ChangeMembers] = self.on_change_members
@@ -70,20 +75,32 @@ class Changes(Leases):
     def on_change_members(self, source: int, message: ChangeMembers) -> None:
         if not is_client(message.client):
             return
+        if self.state == LEADING:
+            self.asked_after.setdefault((message.client, message.seq), self.beat)
+            if len(self.asked_after) > WISHES_KEPT:
+                del self.asked_after[next(iter(self.asked_after))]
         status, why = self.change_members(message)
+        if status in (OK, MALFORMED) and not self.has_led_since_asked(message):
+            status, why = BUSY, why or "no quorum has confirmed this leader yet"
         leader = self.leader if status == NOT_LEADER and self.leader != self.node else -1
         of = self.local.members().last_change if status != NOT_LEADER else -1
         self.send(client_address(message.client), MembersReply(message.client, message.seq, status, of, why, leader))
+
+    def has_led_since_asked(self, message: ChangeMembers) -> bool:
+        """A quorum has answered a heartbeat since the operator first asked. Otherwise another leader may have changed the
+        members (Ongaro's thesis, section 6.4)."""
+        before = self.asked_after.get((message.client, message.seq), self.beat)
+        return self.is_quorum_of(self.commit + 1, [one for one, beat in self.beat_answered.items() if beat > before])
 
     def change_members(self, message: ChangeMembers) -> tuple[str, str]:
         """Begin the change, or say why not: (status, reason)."""
         if self.state != LEADING:
             return NOT_LEADER, ""
+        if not self.knows_latest_members():
+            return BUSY, "this leader has not applied yet what it took over"
         problem = self.problem_with_change(message)
         if problem:
             return MALFORMED, problem
-        if not self.knows_latest_members():
-            return BUSY, "this leader has not applied yet what it took over"
         members = self.local.members()
         if self.is_done(message, members.latest):
             in_force = self.commit >= members.last_change - 1
@@ -159,7 +176,7 @@ class Changes(Leases):
     def on_stepped_down(self) -> None:
         super().on_stepped_down()
         self.proposed = None
-        self.applied_by = {}
+        self.applied_by, self.asked_after = {}, {}
         self.commits.clear()
 
     def on_clock_set_back(self, by_ns: int) -> None:

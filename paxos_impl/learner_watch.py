@@ -57,7 +57,7 @@ class LearnerWatch(OwnDecrees):
 
     def on_heartbeat_reply(self, source: int, message: HeartbeatReply) -> None:
         super().on_heartbeat_reply(source, message)
-        if self.config.reads != IN_LOG:
+        if self.config.reads != IN_LOG or self.config.by_decree:
             self.confirm_reads(source, message)
         if self.config.by_decree:
             self.note_position(source, message)

@@ -162,6 +162,21 @@ def _alone_with_spares(plan: Plan, draw: Draw) -> list[Fault]:
     ]
 
 
+def _taken_back(plan: Plan, draw: Draw) -> list[Fault]:
+    """A leader sleeps through a change, and its clock hardly moves. When it wakes, an operator asks it to take that back."""
+    spare, at_ns = f"agent:r{plan.cluster.nodes}", spread(draw, unit(plan), 1.0, 2.0)
+    away_ns = spread(draw, unit(plan), 5.0, 8.0)
+    longer_ns = away_ns + unit(plan)
+    return [
+        stands_first(plan, "r0"),  # operators ask this one first
+        Fault("clock_drift", "agent:r0", at_ns=at_ns, duration_ns=longer_ns, params={"rate": 0.1}),
+        Fault("partition", "agent:r0", at_ns=at_ns, duration_ns=longer_ns),
+        Fault("pause", "agent:r0", at_ns=at_ns, duration_ns=away_ns),
+        Fault("members", spare, at_ns=at_ns, duration_ns=away_ns - hop(plan), params={"change": "add"}),
+        Fault("members", spare, at_ns=at_ns + away_ns, duration_ns=4 * unit(plan), params={"change": "remove"}),
+    ]
+
+
 def _all_power_fails(plan: Plan, draw: Draw) -> list[Fault]:
     """Who comes back must still know who is a member."""
     trigger, after_ns = f"{ordinal(between(draw, 1, 6))} members", spread(draw, unit(plan), 0.0, 2.0)
@@ -192,5 +207,6 @@ _MOMENTS = (
     _at_its_proposal,
     _second_comes_soon,
     _alone_with_spares,
+    _taken_back,
     _all_power_fails,
 )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from paxos_impl.members import Change, Members, Membership
+from paxos_impl.messages import ChangeMembers
 from paxos_impl.mutants.registry import mutant
 from paxos_impl.proposer import Proposal, Proposer
 from paxos_impl.replica import Replica
@@ -283,3 +284,18 @@ class PreVotesOfTheFounders(Proposer):
 class HearsAnybody(Proposer):
     def voters(self) -> Collection[int]:
         return range(len(self.config.names))
+
+
+@mutant(
+    "M49",
+    "a leader, perhaps deposed, tells an operator from its own state that a change is done",
+    rule="the last answer to an operator is confirmed like a read",
+    paper="Ongaro's thesis, 6.4",
+    breaks="L",
+    oracle="members",
+    seen_in="worlds where members change",
+    deployments="collapsed",
+)
+class TellsOperatorsUnconfirmed(Proposer):
+    def has_led_since_asked(self, message: ChangeMembers) -> bool:
+        return True

@@ -18,6 +18,9 @@ from paxos_impl.parts import CORRECT
 from paxos_impl.proposer import Proposer
 
 WHAT_WENT_WRONG = {
+    "old-leader-tells-an-operator-ok": (
+        "A leader that had slept through the addition of a member told an operator that this member was removed."
+    ),
     "client-never-asks-the-leader": (
         "A single attempt without an answer made a client ignore every hint, so with one server down for good it "
         "never reached the leader."

@@ -30,6 +30,7 @@ Rules, by the file that checks them
 * ``member_changes.py``, if members may be added and removed: members/not-as-decreed, members/no-member; members/lagging,
   members/no-quorum-left, members/goes-on, members/disturbs, members/not-known, members/not-filled,
   if it is seen what leaves an agent
+* ``operator_answers.py``, online, if members may be added and removed: members/wrong-answer
 * ``open_slots.py``, online, if leaders are learners too: proposal/window
 * ``leaderships.py``, online: phase-1/uncovered, proposal/gap
 * ``heartbeats.py``, online, if it is seen what leaves a leader: commit/not-chosen, stable/not-durable, cut/not-stable,
@@ -84,6 +85,7 @@ from harness.checkers.online.malformed import Malformed
 from harness.checkers.online.member_changes import MemberChanges
 from harness.checkers.online.memberships import Memberships
 from harness.checkers.online.open_slots import OpenSlots
+from harness.checkers.online.operator_answers import OperatorAnswers
 from harness.checkers.online.oracle import Handler, Sink, in_turn
 from harness.checkers.online.promises import Promises
 from harness.checkers.online.reads import Reads
@@ -182,8 +184,12 @@ class OnlineOracles:
         if changes_members:
             changes = MemberChanges(sink, votes, decisions, elections, election_timeout_ns)
             members.decreed = changes.decreed
-            decisions.first_applied = in_turn((changes.on_first_applied, decisions.first_applied))
+            operators = OperatorAnswers(sink, self.electorate)
+            decisions.first_applied = in_turn(
+                (changes.on_first_applied, operators.on_first_applied, decisions.first_applied)
+            )
             self.add(changes.handlers)
+            self.add(operators.handlers)
         if epochs:
             epoch = Epochs(sink)
             decisions.first_applied = in_turn((epoch.on_first_applied, decisions.first_applied))

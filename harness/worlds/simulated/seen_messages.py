@@ -27,11 +27,13 @@ from paxos_impl.messages import (
     AnyMessage,
     Applied,
     CatchUp,
+    ChangeMembers,
     FetchPage,
     Heartbeat,
     HeartbeatReply,
     Learn,
     LocalValue,
+    MembersReply,
     Prepare,
     PreVote,
     PreVoteReply,
@@ -120,6 +122,7 @@ class SeenMessages:
                 SnapshotPage: self._report_page,
                 CatchUp: self._report_catch_up,
                 FetchPage: self._report_fetch,
+                MembersReply: self._report_change,
             }
             self._arrives |= {
                 Accept: self._hear_leader,
@@ -133,6 +136,7 @@ class SeenMessages:
                 Truncated: self._hear_cut,
                 Applied: self._hear_applied,
                 SnapshotPage: self._hear_page,
+                ChangeMembers: self._hear_change,
             }
 
     def _tell(
@@ -235,6 +239,9 @@ class SeenMessages:
     def _report_local_value(self, process: SimulatedProcess, target: int, message: LocalValue) -> None:
         self._tell("told_local_value", process, value="ok")
 
+    def _report_change(self, process: SimulatedProcess, target: int, message: MembersReply) -> None:
+        self._tell("told_change", process, value=message.status, extra=(message.client, message.seq))
+
     def _must_fit(self, process: SimulatedProcess, target: int, message: PAGED) -> None:
         bytes_over = excess(message, self.page_bytes)
         if bytes_over:
@@ -271,6 +278,9 @@ class SeenMessages:
 
     def _hear_request(self, process: SimulatedProcess, sender: Sender, message: Request) -> None:
         self._tell("request", process, extra=(message.command.client, message.command.seq))
+
+    def _hear_change(self, process: SimulatedProcess, sender: Sender, message: ChangeMembers) -> None:
+        self._tell("heard_change", process, value=(message.add, message.remove), extra=(message.client, message.seq))
 
     def _hear_promise(self, process: SimulatedProcess, sender: Sender, message: Promise) -> None:
         behind = None if message.last or not message.votes else message.votes[-1].slot + 1
