@@ -37,7 +37,7 @@ def _damage(learner: Learner, part: str, seed: str) -> Evidence:
         if not keys:
             return NOTHING
         key = draw.choice(keys)
-        machine.store.data[key] = changed(machine.store.data[key])
+        machine.store.data[key] = changed_anywhere(machine.store.data[key], draw)
         return {"after": learner.applied, "key": key, "value": machine.store.data[key]}
     clients = sorted(client for client, session in machine.sessions.items() if session.result != FORGOTTEN)
     if not clients:
@@ -45,6 +45,14 @@ def _damage(learner: Learner, part: str, seed: str) -> Evidence:
     session = machine.sessions[client := draw.choice(clients)]
     session.result = changed(session.result)
     return {"after": learner.applied, "client": client, "seq": session.seq, "answer": session.result}
+
+
+def changed_anywhere(value: Any, draw: Random) -> Any:
+    """Any item of a list, or any character of a text."""
+    if not isinstance(value, list | str) or not value:
+        return changed(value)
+    end = draw.randint(1, len(value))
+    return changed(value[:end]) + value[end:]
 
 
 def changed(value: Any) -> Any:
@@ -72,6 +80,9 @@ def is_there(node: Node, found: Evidence) -> bool:
     if learner is None:
         return False
     if "key" in found:
-        return bool(learner.machine.store.data.get(found["key"]) == found["value"])
+        now, left = learner.machine.store.data.get(found["key"]), found["value"]
+        if isinstance(now, list) and isinstance(left, list):
+            now = now[: len(left)]  # an append mends nothing
+        return bool(now == left)
     session = learner.machine.sessions.get(found["client"])
     return session is not None and session.seq == found["seq"] and bool(session.result == found["answer"])

@@ -13,13 +13,19 @@ from nemesis.draws import Draw, between, choice, stream
 from nemesis.faults import Fault, Parameter
 from nemesis.plan import Heal, Plan, playing
 from nemesis.strategies import generate as generate_by_name
-from nemesis.strategies.frame import Frame
+from nemesis.strategies.frame import Frame, spread
+from nemesis.strategies.members import can_change, with_changes
+from nemesis.strategies.moves import unit
 from nemesis.triggers import ordinal
 
 SHARE = 0.04
 """Of the plans of the portfolio."""
 _DAMAGED = 0.8
 """Share of these plans in which memory is damaged."""
+_DOUBTED = 0.4
+"""Share of those in which a minority is away just then, so that nobody may know whose state is right."""
+_CHANGES = 0.2
+"""Share of the plans of this strategy in which the members change instead."""
 _MOMENTS = ("applied", "applied", "chosen", "snapshot", "checksum")
 
 
@@ -28,7 +34,9 @@ def generate(seed: int, frame: Frame) -> Plan:
     if not can_compare(plan) and frame.deployment is None:
         plan = generate_by_name("portfolio", seed, msgspec.structs.replace(frame, deployment="collapsed"))
     if not plan.limits.checksum_every and frame.limits is None and can_compare(plan):
-        plan = with_checksums(plan)
+        if can_change(plan) and stream(f"{seed}/other judges")() < _CHANGES:
+            plan = with_changes(plan, frame)
+        plan = with_checksums(plan, damages=can_compare(plan))
     return msgspec.structs.replace(plan, strategy="checksums")
 
 
@@ -50,6 +58,10 @@ def with_checksums(plan: Plan, *, damages: bool = True) -> Plan:
     dear = plan.costs is not None or plan.limits.batch_commands == 1
     limits = msgspec.structs.replace(plan.limits, checksum_every=seldom if dear else often)
     faults = [damage(plan, draw)] if draw() < _DAMAGED and damages else []
+    if faults and draw() < _DOUBTED:
+        away_ns = spread(draw, unit(plan), 1.0, 4.0)
+        kind = choice(draw, ("pause", "kill"))
+        faults.append(msgspec.structs.replace(faults[0], kind=kind, target="minority", duration_ns=away_ns, params={}))
     heal: Heal = "all" if faults else plan.heal
     return msgspec.structs.replace(
         plan, limits=limits, heal=heal, faults=(*plan.faults[:-1], *faults, *plan.faults[-1:])

@@ -22,7 +22,10 @@ SHARE = 0.04
 """Of the plans of the portfolio."""
 _TIMEOUTS = 18
 """The length of a story: a learner counts as gone after ten."""
-_MIX = {"read": 0.2, "write": 0.4, "cas": 0.4}
+_MIXES = (
+    {"read": 0.2, "write": 0.4, "cas": 0.4},
+    {"read": 0.1, "write": 0.3, "cas": 0.1, "delete": 0.1, "append": 0.3, "counter": 0.1},
+)
 
 
 def draws_heavy(seed: int, frame: Frame) -> bool:
@@ -34,7 +37,8 @@ def generate(seed: int, frame: Frame) -> Plan:
     draw, plan = stream(f"{seed}/heavy"), framed(seed, "heavy", frame)
     rate, (keys, value_bytes) = choice(draw, (60.0, 120.0)), choice(draw, ((8, 65_536), (20, 30_000), (40, 30_000)))
     later = choice(draw, (settle_share(rate), settle_share(rate), 1.0))
-    workload = Workload(clients=8, rate=rate, settle_rate=later, keys=keys, mix=_MIX, value_bytes=value_bytes)
+    mix = choice(stream(f"{seed}/heavy mix"), _MIXES)
+    workload = Workload(clients=8, rate=rate, settle_rate=later, keys=keys, mix=mix, value_bytes=value_bytes)
     limits = Limits(
         window=choice(draw, (1, 2, 16)),
         snapshot_every=choice(draw, (2, 5, 10)),
@@ -51,7 +55,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     )
     stories = [_full_flight, _crashes_between_pieces, _sender_goes, _answers_lost]
     if plan.cluster.deployment == "classic":
-        stories += [_learners_go, _learners_forget, _learners_forget]
+        stories += [_learners_go, _learners_go, _learners_forget, _learners_forget]
     faults = choice(draw, stories)(plan, draw)
     return replace(plan, faults=tuple(fault for fault in faults if (fault.at_ns or 0) < plan.duration_ns))
 
@@ -109,8 +113,10 @@ def _answers_lost(plan: Plan, draw: Draw) -> list[Fault]:
 
 def _learners_go(plan: Plan, draw: Draw) -> list[Fault]:
     """For so long that the leader cuts the log without them."""
-    gone = choice(draw, (_all_learners(plan), "role:learner"))
-    return [Fault(choice(draw, ("kill", "partition")), gone, at_ns=spread(draw, unit(plan), 3, 6), duration_ns=-1)]
+    one = f"agent:{choice(draw, playing(plan.cluster, 'learner'))}"
+    early_ns, late_ns = spread(draw, unit(plan), 2, 3), spread(draw, unit(plan), 3, 6)
+    gone, at_ns = choice(draw, ((_all_learners(plan), late_ns), (one, early_ns), (one, 0)))
+    return [Fault(choice(draw, ("kill", "partition")), gone, at_ns=at_ns, duration_ns=-1)]
 
 
 def _learners_forget(plan: Plan, draw: Draw) -> list[Fault]:

@@ -20,6 +20,7 @@ from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame, settle_share, spread
 from nemesis.strategies.moves import ahead, hop, patient, perhaps_short_logs, unit
 from nemesis.strategies.ways_of_reads import with_reads
+from nemesis.triggers import ordinal
 
 SHARE = 0.06
 """Of the plans of the portfolio."""
@@ -31,6 +32,8 @@ _FAST = 0.6
 """Share with a fast network. The last reads by a lease are then close to its end."""
 _DRIFTING = 0.7
 """Share of the plans with leases in which clocks drift."""
+_RESTARTED = 0.3
+"""Share of the plans with leases in which acceptors restart just before a Prepare reaches them."""
 _IMPATIENT = 0.4
 """Share of the blows at leases that are about those who granted them."""
 _HEARD_LATE = 0.4
@@ -62,6 +65,8 @@ def with_old_leaders(plan: Plan, way: Reads, frame: Frame) -> Plan:
         at_ns += spread(draw, unit(plan), 2.0, 5.0)
     if way == "lease" and draw() < _DRIFTING:
         faults.append(Fault("clock_drift", "all", at_ns=0, duration_ns=-1))  # ``with_reads`` draws the rates
+    if way == "lease" and draw() < _RESTARTED:
+        faults += [Fault("kill", "minority", trigger=f"{ordinal(count)} prepare") for count in range(2, 8)]
     plan = perhaps_short_logs(_busy(plan, draw, frame), draw, frame)
     return with_reads(msgspec.structs.replace(plan, faults=(*kept[:-1], *faults, *kept[-1:])), way)
 

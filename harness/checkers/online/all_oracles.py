@@ -43,10 +43,12 @@ Rules, by the file that checks them
   election/lagging, election/idle
 * ``answers.py``, online, if requests and answers are seen: answer/not-executed, answer/refused, proposal/twice
 * ``reads.py``, online, if reads need not take a slot: read/old, read/inherited, read/not-confirmed
-* ``leases.py``, online, if leaders hold leases: lease/broken, lease/not-granted
+* ``leases.py``, online, if leaders hold leases: lease/broken, lease/after-restart, lease/not-granted
 * ``epochs.py``, online, if leaders begin epochs: epoch/not-begun, epoch/executed, epoch/refused, epoch/bound-anew
 * ``checksums.py``: checksum/false-alarm, checksum/leads; checksum/unnoticed, checksum/overdue, checksum/serves, if it is
   seen what leaves an agent
+* ``gone_learners.py``, online, in the classic deployment: stable/held-up
+* ``comparisons.py``, online, if states are compared: checksum/not-heard, checksum/still-doubts
 * ``confirmed_snapshots.py``, online, if there are checksums: checksum/unconfirmed
 * ``confirmations.py``, online, if it is seen what leaves an agent: leader/confirmed-deposed, leader/confirmed-by-new
 * ``floors.py``, online, if it is seen what leaves an agent: promise/floor
@@ -66,6 +68,7 @@ from harness.checkers.online.answers import Answers
 from harness.checkers.online.ballots import Ballots
 from harness.checkers.online.catch_ups import CatchUps
 from harness.checkers.online.checksums import Checksums
+from harness.checkers.online.comparisons import Comparisons
 from harness.checkers.online.confirmations import Confirmations
 from harness.checkers.online.confirmed_snapshots import ConfirmedSnapshots
 from harness.checkers.online.counted_promises import CountedPromises
@@ -77,6 +80,7 @@ from harness.checkers.online.elections import Elections
 from harness.checkers.online.electorate import Electorate
 from harness.checkers.online.epochs import Epochs
 from harness.checkers.online.floors import Floors
+from harness.checkers.online.gone_learners import GoneLearners
 from harness.checkers.online.heartbeats import Heartbeats
 from harness.checkers.online.leaderships import Leaderships, Snapshots
 from harness.checkers.online.leases import Leases
@@ -177,6 +181,8 @@ class OnlineOracles:
                 Floors(sink),
             ):
                 self.add(last.handlers)
+            if voters.isdisjoint(learners) and election_timeout_ns:
+                self.add(GoneLearners(sink, learners, election_timeout_ns).handlers)
             if reads != "log":
                 self.add(Reads(sink, decisions, answers, members).handlers)
             if reads == "lease":
@@ -197,6 +203,7 @@ class OnlineOracles:
         self.add(Checksums(sink, *checksums, election_timeout_ns).handlers)
         if checksums[0] and learners:
             self.add(ConfirmedSnapshots(sink, self.electorate, learners).handlers)
+            self.add(Comparisons(sink, self.electorate, learners).handlers)
         if malformed:
             self.add(Malformed(sink).handlers)
         if window:

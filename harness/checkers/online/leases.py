@@ -4,12 +4,14 @@ Rules
 -----
 * lease/broken: an acceptor that has granted a lease promises no ballot of another node until the lease must have ended
   (Paxos Made Live 5.2), also if it has restarted since.
+* lease/after-restart: leases are not logged, so a restarted acceptor does not know who holds one. For the time of a lease it
+  promises nothing new to anybody.
 * lease/not-granted: a leader answers a read by lease only while the leases of a quorum last.
 
 Assumptions about the events
 ----------------------------
 * ``leased`` tells that an acceptor grants one, when it handles the heartbeat. On a clock as fast as any may be it lasts
-  for ``lease_ns``. If a clock jumps or drifts more than that, both rules are broken by correct agents too: then it is the
+  for ``lease_ns``. If a clock jumps or drifts more than that, these rules are broken by correct agents too: then it is the
   clock's fault.
 """
 
@@ -35,11 +37,18 @@ class Leases:
         self.lease_ns = lease_ns
         self.granted: dict[int, dict[int, tuple[Ballot, int]]] = {}
         """Acceptor -> node -> (ballot, when it granted the latest lease)."""
+        self.restarted_ns: dict[int, int] = {}
+        """Acceptor that had granted a lease before -> when it started last."""
         self.handlers: dict[str, Handler] = {
+            "started": self.on_started,
             "leased": self.on_leased,
             "promised": self.on_promised,
             "read": self.on_read,
         }
+
+    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        if agent in self.granted:
+            self.restarted_ns[agent] = time_ns
 
     def on_leased(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.granted.setdefault(agent, {})[ballot[1]] = (ballot, time_ns)
@@ -57,6 +66,11 @@ class Leases:
                     (agent, node),
                     ballot=ballot,
                 )
+                return
+        up_ns = time_ns - self.restarted_ns.get(agent, time_ns - self.lease_ns)
+        if up_ns < self.lease_ns - ROUNDING_NS:
+            what = f"promises {show(ballot)} {up_ns / 1e6:.1f} ms after its restart, when another node may still hold its lease"
+            self.sink.add("lease/after-restart", f"{self.sink.name(agent)} {what}", time_ns, (agent,), ballot=ballot)
 
     def on_read(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         """``extra``: [client, seq, how the leader knew that it leads, the slot that the state had to contain]."""

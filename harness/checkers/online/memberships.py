@@ -13,7 +13,8 @@ Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6; Paxos Made Live 5.1)
 Assumptions about the events
 ----------------------------
 * ``rejoined`` comes before anything that the agent does as a new member, and ``recovered`` follows: it says what the agent
-  still knows. All that its old self had promised, voted or tried is forgotten here too.
+  still knows. All that its old self had promised, voted or tried is forgotten here too. If it comes back by the same
+  decree once more, it is the same member and must know the votes that it has sent.
 * A decree in slot n is in force from slot n + ``window`` on. If the window is not known (0), that is not checked.
 * A decree is known when its slot was applied for the first time. The agent neither promises nor votes between its loss and
   that.
@@ -65,6 +66,8 @@ class Memberships:
         """The first slot in which the last new self is a member. Proposals in earlier slots are not checked."""
         self.votes_from: dict[int, int] = {}
         """New member -> the first slot in which it votes."""
+        self.came_back_as: dict[int, int] = {}
+        """New member -> the incarnation that its decree names."""
         self.handlers: dict[str, Handler] = {
             "rejoined": self.on_rejoined,
             "memory_lost": self.on_memory_lost,
@@ -110,8 +113,11 @@ class Memberships:
         self.votes_from[agent] = slot
         self._must_know(agent, time_ns, self.decisions.learned_by(agent, inc))
         self.lost.lost.discard(agent)
+        if self.came_back_as.get(agent) != extra:
+            self.came_back_as[agent] = extra
+            self.memory.votes.pop(agent, None)
         for of_agent in (
-            self.promises.promise, self.ballots.highest_shown, self.memory.promises, self.memory.votes,
+            self.promises.promise, self.ballots.highest_shown, self.memory.promises,
             self.memory.pages, self.memory.speaks, self.memory.snapshots,
         ):  # fmt: skip
             of_agent.pop(agent, None)

@@ -41,6 +41,7 @@ from paxos_impl.messages import (
     Reply,
     Request,
     SnapshotPage,
+    StateChecksum,
     Truncated,
     Vote,
 )
@@ -137,7 +138,10 @@ class SeenMessages:
                 Applied: self._hear_applied,
                 SnapshotPage: self._hear_page,
                 ChangeMembers: self._hear_change,
+                StateChecksum: self._hear_checksum,
             }
+            if "heard_snapshot" in handlers:
+                self._arrives[HeartbeatReply] = self._hear_snapshot
 
     def _tell(
         self,
@@ -281,6 +285,14 @@ class SeenMessages:
 
     def _hear_change(self, process: SimulatedProcess, sender: Sender, message: ChangeMembers) -> None:
         self._tell("heard_change", process, value=(message.add, message.remove), extra=(message.client, message.seq))
+
+    def _hear_checksum(self, process: SimulatedProcess, sender: Sender, message: StateChecksum) -> None:
+        told = (sender[0], message.checksum)
+        self._tell("heard_checksum", process, slot=message.slot, value=self._is_of_this_life(sender), extra=told)
+
+    def _hear_snapshot(self, process: SimulatedProcess, sender: Sender, message: HeartbeatReply) -> None:
+        if message.durable and self._is_of_this_life(sender):
+            self._tell("heard_snapshot", process, slot=message.durable, extra=sender[0])
 
     def _hear_promise(self, process: SimulatedProcess, sender: Sender, message: Promise) -> None:
         behind = None if message.last or not message.votes else message.votes[-1].slot + 1

@@ -69,3 +69,14 @@ def test_what_a_new_member_promised_counts_until_the_next_one_takes_its_place(de
     assert decreed.rules == []
     decreed.propose((2, 0), 4, X)
     assert decreed.rules[0] == "members/not-promised"
+
+
+@pytest.mark.parametrize("has_voted", [False, True])
+def test_back_by_the_same_decree_again_it_owes_its_votes(decreed: Trace, has_voted: bool) -> None:
+    rejoin(decreed, 3)
+    if has_voted:
+        decreed(1, "accepted", (1, 0), 3, X)
+        decreed(1, "told_vote", (1, 0), 3)
+    decreed(1, "memory_lost", extra="its log is short")
+    rejoin(decreed, 3)
+    assert decreed.rules == ["promise/forgotten", "vote/forgotten"] * has_voted
