@@ -268,6 +268,8 @@ class Acceptor(Grants):
         self.leader_heard_ns = self.context.now_ns
         self.grant_lease(message.ballot)
         applied, durable = self.local.progress()
+        if self.config.by_decree:
+            applied = min(applied, self.chosen_in_log())  # a peer's snapshot counts when it is durable
         beat = message.beat if self.may_confirm(message) else NO_BEAT
         self.send(source, HeartbeatReply(message.ballot, beat, applied, durable))
         if message.stable > self.stable:

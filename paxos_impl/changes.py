@@ -4,8 +4,8 @@ Rules (The Part-Time Parliament, section 3.3.6; Ongaro's thesis, section 4.2)
 * An agent is added only when it has **caught up**: it is a learner until then. Otherwise slots would wait for its vote.
 * No change that leaves the new members **without a quorum** that is there and has caught up.
 * A new leader changes nothing until it has applied every slot that it took over: one of them may hold a change.
-* The leader does one change after the other, and answers ``ok`` when it is in force. Until then the operator asks again
-  (``operator.py``).
+* The leader does one change after the other, and answers ``ok`` when it is in force and a quorum of the new members has that on
+  its disks. Only then may a removed agent be switched off. Until then the operator asks again (``operator.py``).
 * The last answer is like a **read** of the members: a quorum must confirm the leader after the operator first asked.
 * A node that has lost its memory asks to be a new member by itself (``marker.py``).
 """
@@ -22,6 +22,7 @@ from paxos_impl.members import Change, Membership
 from paxos_impl.messages import (
     BUSY,
     MALFORMED,
+    NO_BEAT,
     NOT_LEADER,
     OK,
     ChangeMembers,
@@ -46,6 +47,8 @@ class Changes(Leases):
         """Agent that is no member -> the incarnation since which it remembers everything."""
         self.applied_by: dict[int, tuple[int, int]] = {}
         """Agent -> the slot that it has applied, and when it said so. Only of agents that hear this leader."""
+        self.beat_of: dict[int, int] = {}
+        """Each of them -> the heartbeat that it answered last; ``NO_BEAT``: it takes no part."""
         self.commits: deque[tuple[int, int]] = deque()
         """(when, the commit index then) of the heartbeats of the last election timeout."""
         self.asked_after: dict[tuple[int, int], int] = {}
@@ -86,15 +89,18 @@ class Changes(Leases):
         of = self.local.members().last_change if status != NOT_LEADER else -1
         self.send(client_address(message.client), MembersReply(message.client, message.seq, status, of, why, leader))
 
+    def beat_before(self, message: ChangeMembers) -> int:
+        return self.asked_after.get((message.client, message.seq), self.beat)
+
     def has_led_since_asked(self, message: ChangeMembers) -> bool:
         """A quorum has answered a heartbeat since the operator first asked. Otherwise another leader may have changed the
         members (Ongaro's thesis, section 6.4)."""
-        before = self.asked_after.get((message.client, message.seq), self.beat)
+        before = self.beat_before(message)
         return self.is_quorum_of(self.commit + 1, [one for one, beat in self.beat_answered.items() if beat > before])
 
     def change_members(self, message: ChangeMembers) -> tuple[str, str]:
         """Begin the change, or say why not: (status, reason)."""
-        if self.state != LEADING:
+        if self.state != LEADING or not self.local.is_sound():
             return NOT_LEADER, ""
         if not self.knows_latest_members():
             return BUSY, "this leader has not applied yet what it took over"
@@ -103,8 +109,9 @@ class Changes(Leases):
             return MALFORMED, problem
         members = self.local.members()
         if self.is_done(message, members.latest):
-            in_force = self.commit >= members.last_change - 1
-            return (OK, "") if in_force else (BUSY, f"in force from slot {members.last_change} on")
+            if self.commit < members.last_change - 1:
+                return BUSY, f"in force from slot {members.last_change} on"
+            return (OK, "") if self.can_do_without_the_old() else (BUSY, "too few of the new members know of it yet")
         change = Change(message.add, self.newcomers.get(message.add, 0), message.remove, message.of)
         if not members.is_current(change):
             return BUSY, f"the latest members are those since slot {members.last_change}"
@@ -113,6 +120,8 @@ class Changes(Leases):
         why = self.why_not(change, members.after(change))
         if why:
             return BUSY, why
+        if NO_BEAT < self.beat_of.get(change.add, NO_BEAT) <= self.beat_before(message):  # it may have a new disk since
+            return BUSY, f"{self.config.names[change.add]} has not answered since this was asked for"
         self.proposed = change.decree(message.client, message.seq)
         self.queue.append(self.proposed)
         return BUSY, "proposed"
@@ -132,6 +141,17 @@ class Changes(Leases):
         """An operator wants a result, whoever asked for it first."""
         return (message.add < 0 or message.add in members) and message.remove not in members
 
+    def can_do_without_the_old(self) -> bool:
+        """A quorum of the latest members knows that all slots before theirs are chosen. So any quorum of them can elect a
+        leader."""
+        members = self.local.members()
+        know = [one for one, (applied, _) in self.applied_by.items() if applied >= members.last_change - 1]
+        return self.is_quorum_among(members.latest, [one for one in know if self.can_vote(one, members.latest)])
+
+    def can_vote(self, node: int, members: Membership) -> bool:
+        """One that has lost its memory votes only when its decree is in force, which takes a quorum without it."""
+        return node in members and self.beat_of.get(node) != NO_BEAT
+
     def knows_latest_members(self) -> bool:
         """Every slot that this leader took over is applied. One of them may hold a change that an earlier leader proposed
         (the bug of Raft's single-server changes, 2015)."""
@@ -143,12 +163,16 @@ class Changes(Leases):
         if change.add >= 0 and not self.has_caught_up(change.add):
             return f"{self.config.names[change.add]} has not caught up"
         if not self.would_serve(members):
-            return "too few of the new members are there"
+            lost = "".join(
+                f"; {self.config.names[one]} has lost its memory" for one in members if not self.can_vote(one, members)
+            )
+            return f"too few of the new members are there{lost}"
         return ""
 
     def would_serve(self, members: Membership) -> bool:
         """A quorum of these members is there and has caught up."""
-        return self.is_quorum_among(members, [node for node in members if self.has_caught_up(node)])
+        there = [node for node in members if self.has_caught_up(node) and self.can_vote(node, members)]
+        return self.is_quorum_among(members, there)
 
     def has_caught_up(self, node: int) -> bool:
         """It has answered within an election timeout, and has applied what was chosen when that began (Ongaro's thesis, section
@@ -172,11 +196,13 @@ class Changes(Leases):
     def note_position(self, source: int, message: HeartbeatReply) -> None:
         if message.ballot == self.ballot:
             self.applied_by[source] = (message.applied, self.context.now_ns)
+            self.beat_of[source] = message.beat
 
     def on_stepped_down(self) -> None:
         super().on_stepped_down()
         self.proposed = None
         self.applied_by, self.asked_after = {}, {}
+        self.beat_of.clear()
         self.commits.clear()
 
     def on_clock_set_back(self, by_ns: int) -> None:

@@ -10,7 +10,7 @@ Rules (Paxos Made Live, section 6.2)
   on voting: what it promised and voted for is not part of the state.
 * A snapshot is taken where a checksum is, and **counts only when a majority has confirmed it**. Before that it is neither
   written to the disk nor sent to others. So damage never outlives a restart. The one exception is the snapshot with which a
-  node that lost its memory rejoins; damage in that one is noticed at the next decree.
+  node that lost its memory rejoins; damage in that one is noticed at the next decree, unless a majority has fetched it by then.
 * So no log is cut without such a majority. A classic cluster that is to lose a learner for long needs three.
 
 Without checksum decrees (``checksum_every`` 0) snapshots count at once, and nothing is compared.
@@ -33,8 +33,8 @@ from paxos_impl.tally import QuorumTest, Tally
 
 TIMES_SLOWER = 3
 """A leader waits for a majority's checksums so many times as long as its own took."""
-SLOTS_KEPT = 8
-"""Of so many slots a learner remembers what it was told: some of the others may be slower."""
+SLOTS_KEPT = 1024
+"""Of so many decrees a learner remembers what it was told. One that stays further behind the others compares nothing."""
 
 
 class Checksums(SnapshotTransfer):
@@ -145,7 +145,7 @@ class Checksums(SnapshotTransfer):
     def compare(self, slot: int) -> None:
         """Own checksum of a slot and those of the others. Only checksums of one slot say anything about each other."""
         told = self.told.get(slot, {})
-        if self.node not in told or slot <= max(self.confirmed, default=0):
+        if self.node not in told or slot <= (self.confirmed[-1] if self.confirmed else 0):
             return
         agreed = self.agreed_by_majority(told)
         if agreed is None:

@@ -20,7 +20,7 @@ from collections.abc import Callable
 
 from paxos_impl.agent import Context, ProtocolViolation
 from paxos_impl.checksums import Checksums
-from paxos_impl.log import AnyRecord, Checkpoint, ChosenRecord, VoteRecord
+from paxos_impl.log import AnyRecord, Checkpoint, ChosenRecord, CommitRecord, VoteRecord
 from paxos_impl.messages import (
     Applied,
     Ballot,
@@ -288,6 +288,8 @@ class Learner(Checksums):
                 values[record.slot] = record.value
             elif isinstance(record, ChosenRecord):
                 chosen[record.slot] = record.value
+            elif isinstance(record, CommitRecord):
+                commit = confirm(record.commit)
         return commit, values | chosen
 
 

@@ -81,11 +81,13 @@ class LearnerWatch(OwnDecrees):
     def stable_without_the_gone(self) -> int:
         """A learner that has not answered for long does not hold up the cut, or the log would grow as long as it is away.
         When it comes back it fetches a snapshot of another one. So the learners that are there count, and half of them are
-        not enough."""
+        not enough. If all are silent, the one that was heard last is no more there than the others."""
         since_ns = self.context.now_ns - GONE_TIMEOUTS * self.config.election_timeout_ns
         there = [one for one in self.config.learners if self.learner_heard_ns.get(one, since_ns) > since_ns]
         durable = sorted([self.learner_durable.get(one, 0) for one in there], reverse=True)
-        return durable[len(there) // 2] if there else 0
+        lately_ns = since_ns + GONE_TIMEOUTS * self.config.election_timeout_ns // 2
+        is_any_heard = any(self.learner_heard_ns[one] > lately_ns for one in there)
+        return durable[len(there) // 2] if is_any_heard else 0
 
     def note_stable(self, stable: int) -> None:
         """Another leader has counted durable snapshots. What they cover stays covered."""

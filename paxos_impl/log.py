@@ -76,6 +76,12 @@ class ChosenRecord(Record, frozen=True, tag=4):
     value: Value
 
 
+class CommitRecord(Record, frozen=True, tag=6):
+    """``commit`` as in a VoteRecord, if it must not wait for the next vote. Written only after a change of members."""
+
+    commit: int
+
+
 class Checkpoint(Record, frozen=True, tag=5):
     """Everything an agent must know. It replaces the segments before it."""
 
@@ -97,7 +103,7 @@ class Checkpoint(Record, frozen=True, tag=5):
 CHECKPOINT_TAG = 5
 EMPTY_CHECKPOINT = Checkpoint(0, b"", NO_BALLOT, 0, 0, (), (), 0, 0)
 
-AnyRecord = RoundRecord | PromiseRecord | VoteRecord | ChosenRecord | Checkpoint
+AnyRecord = RoundRecord | PromiseRecord | VoteRecord | ChosenRecord | CommitRecord | Checkpoint
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(AnyRecord).decode
 

@@ -17,6 +17,7 @@ Any of them may raise ``StorageFault`` or ``ProtocolViolation``: the agent is fi
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from typing import TypeVar
 
 from paxos_impl.agent import Config, Trace
 from paxos_impl.files import Files
@@ -24,6 +25,8 @@ from paxos_impl.log import AnyRecord, Checkpoint, StorageFault
 from paxos_impl.messages import AnyMessage
 from paxos_impl.parts import CORRECT, Parts
 
+T = TypeVar("T")
+"""A released name."""
 FREED_AT_ONCE = 32
 
 

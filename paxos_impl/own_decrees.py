@@ -2,7 +2,8 @@
 
 Rules
 * When ``checksum_every`` slots have passed since the last **checksum decree** that is known here, the next one goes before the
-  commands of a batch (Paxos Made Live, section 6.2). It is never proposed where nobody has a command.
+  commands of a batch (Paxos Made Live, section 6.2). An idle cluster has none.
+* Reads may take no slot. So the next decree is also due after ``checksum_every`` heartbeat intervals with such reads.
 * The first own value of a new leader contains the decree that begins its **epoch** (Paxos Made Live, section 5.3).
 * A leader whose state is damaged or in doubt (``checksums.py``) stops to lead, and does not try again before that is over.
 """
@@ -16,6 +17,7 @@ from paxos_impl.election import FOLLOWING, LEADING
 from paxos_impl.epochs import WHICH_EPOCH, writes_epoch
 from paxos_impl.messages import BUSY, OK, Command, Reply, Request, Value, client_address, is_client
 from paxos_impl.promises import PromiseBook
+from paxos_impl.reads import WaitingRead
 
 
 class OwnDecrees(Changes):
@@ -25,6 +27,8 @@ class OwnDecrees(Changes):
         super().__init__(context, promises)
         self.checksum_asked = 0
         """Slot of the last checksum decree that this leader proposed."""
+        self.read_in: set[int] = set()
+        """The heartbeat intervals since then in which it answered a read from its state."""
         self.epoch = 0
         """That of this leader; 0: it has none."""
 
@@ -63,9 +67,19 @@ class OwnDecrees(Changes):
     def next_batch(self) -> Value:
         slot = self.next_slot - 1
         if self.config.checksum_every and self.is_checksum_due(slot):
-            self.checksum_asked = slot
-            self.queue.appendleft(Command(CHECKSUMS, slot, 0, CHECKSUM, ""))
+            self.ask_for_checksum(slot)
         return super().next_batch()
+
+    def ask_for_checksum(self, slot: int) -> None:
+        self.checksum_asked, self.read_in = slot, set()
+        self.queue.appendleft(Command(CHECKSUMS, slot, 0, CHECKSUM, ""))
+
+    def answer_read(self, read: WaitingRead) -> None:
+        super().answer_read(read)
+        if self.config.checksum_every:
+            self.read_in.add(self.context.now_ns // self.config.heartbeat_ns)
+            if len(self.read_in) > self.config.checksum_every and not self.queue:
+                self.ask_for_checksum(self.next_slot)
 
     def is_checksum_due(self, slot: int) -> bool:
         """So many slots have passed since the last one. One that an earlier leader proposed may be lost, so only those count

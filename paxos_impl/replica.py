@@ -19,7 +19,7 @@ from paxos_impl.acceptor import Acceptor
 from paxos_impl.agent import Agent, Context, LocalRoles, slots_above
 from paxos_impl.election import LEADING
 from paxos_impl.learner import Learner
-from paxos_impl.log import AnyRecord, Checkpoint
+from paxos_impl.log import AnyRecord, Checkpoint, CommitRecord
 from paxos_impl.members import Members
 from paxos_impl.messages import (
     NO_BEAT,
@@ -55,6 +55,8 @@ class Replica(Agent, LocalRoles):
         self.handlers[Heartbeat] = self.on_heartbeat
         self.told_members = frozenset(self.config.acceptors)
         """The latest members, as last recorded."""
+        self.logged_change = 0
+        """The log says that every slot before this change of members is chosen."""
         if self.config.by_decree:
             self.handlers[PreVote] = self.on_pre_vote
         self.on_timer("join", self.on_join_due)
@@ -89,6 +91,8 @@ class Replica(Agent, LocalRoles):
                 self.learner.note_commit(source, ballot, commit)
 
     def on_heartbeat(self, source: int, message: Heartbeat) -> None:
+        if self.config.by_decree:
+            self.log_change()
         if self.context.forgot and self.config.by_decree and self.node not in self.members().latest:
             # It may be added only when it has caught up. It may also be a member, and have forgotten that too.
             self.send(source, HeartbeatReply(message.ballot, NO_BEAT, *self.progress()))
@@ -117,6 +121,14 @@ class Replica(Agent, LocalRoles):
             self.told_members = frozenset(members.latest)
             self.trace("members", None, members.last_change, None, sorted(members.latest))
             self.on_join_due()
+
+    def log_change(self) -> None:
+        """That new members are in force is durable before the leader is told. Otherwise the slots before would be open again
+        after a restart, and their members may be switched off by then."""
+        first = self.members().last_change
+        if self.logged_change < first <= self.chosen_in_log() + 1:
+            self.logged_change = first
+            self.context.log.append(CommitRecord(self.chosen_in_log()))
 
     def on_pre_vote(self, source: int, message: PreVote) -> None:
         """A candidate that lags keeps nobody from leading who is no member any more, so that one refuses nobody for it."""

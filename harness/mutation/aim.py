@@ -29,7 +29,7 @@ MODULES = {
 METHODS = {
     "members": (
         "counts_vote", "heed_members", "resign", "fill_up", "knows_as_removed", "ask_for_news", "may_try", "voters",
-        "has_pre_votes", "electors",
+        "has_pre_votes", "electors", "log_change",
     ),
     "forgetful": (
         "may_answer", "may_stand", "may_vote_in", "may_confirm", "floor_to_report", "knows_all_before", "rejoin", "on_join",

@@ -56,7 +56,10 @@ def generate(seed: int, frame: Frame) -> Plan:
     stories = [_full_flight, _crashes_between_pieces, _sender_goes, _answers_lost]
     if plan.cluster.deployment == "classic":
         stories += [_learners_go, _learners_go, _learners_forget, _learners_forget]
-    faults = choice(draw, stories)(plan, draw)
+    story = choice(draw, stories)
+    if story is _sender_goes and len(playing(plan.cluster, "learner")) < 3:
+        plan = replace(plan, heal="all")  # the sender's disk may be the only one with the slots that were cut
+    faults = story(plan, draw)
     return replace(plan, faults=tuple(fault for fault in faults if (fault.at_ns or 0) < plan.duration_ns))
 
 

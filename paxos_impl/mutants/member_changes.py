@@ -299,3 +299,18 @@ class HearsAnybody(Proposer):
 class TellsOperatorsUnconfirmed(Proposer):
     def has_led_since_asked(self, message: ChangeMembers) -> bool:
         return True
+
+
+@mutant(
+    "M50",
+    "an operator is told that a change is done when only the leader knows it",
+    rule="a removed agent may be switched off when a quorum of the new members can do without it",
+    paper="Ongaro's thesis, 4.1",
+    breaks="P",
+    oracle="members",
+    seen_in="worlds where members change",
+    deployments="collapsed",
+)
+class TellsOperatorsEarly(Proposer):
+    def can_do_without_the_old(self) -> bool:
+        return True

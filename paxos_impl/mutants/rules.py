@@ -17,7 +17,7 @@ RULE_METHODS: dict[str, tuple[str, ...]] = {
         "ask_for_pre_votes", "counts_pre_vote", "may_stand", "on_phase_1_timeout", "hears_quorum", "is_sign_of_life",
         "is_refused", "must_yield", "step_down", "follow", "known_prefix", "first_slot_to_prepare", "counts_promise",
         "is_member", "majority_of", "memberships_from", "leads_among", "may_try", "has_pre_votes", "voters", "counts_vote",
-        "has_led_since_asked",
+        "has_led_since_asked", "can_do_without_the_old", "can_vote",
         "is_done", "knows_latest_members", "would_serve", "has_caught_up", "resign", "note_incarnation", "heed_members",
         "fill_up", "knows_members_of", "promised_by", "is_quorum_among", "still_holds", "promise_quorum", "heed_floors",
         "inherit", "top_slot", "slots_to_close", "value_to_propose", "on_floor", "is_full", "is_in_progress",

@@ -223,6 +223,7 @@ def test_the_only_member_is_replaced_though_its_successor_misses_the_decree(
     cluster = hand_cluster(Cluster(nodes=1, spares=1), founded=True, by_decree=True, window=4)
     cluster.start()
     cluster.elect(0)
+    cluster.inject((client >> 32, 0, 0, ChangeMembers(client, 1, add=1, remove=0)))
     cluster.pass_time(ELECTION_NS)
     cluster.cut = apart((0,), (1,))
     cluster.inject((client >> 32, 0, 0, ChangeMembers(client, 1, add=1, remove=0, of=0)))
@@ -249,3 +250,43 @@ def test_a_read_that_waits_through_a_change_is_confirmed_by_the_new_members(hand
     assert cluster.replies == []
     cluster.quiet()
     assert [reply.status for reply in cluster.replies] == ["ok"]
+
+
+def serves(cluster: Any, client: int) -> bool:
+    """Whether a leader takes a write a second from now."""
+    cluster.pass_time(10 * ELECTION_NS)
+    leaders = [agent for agent, node in enumerate(cluster.nodes) if node and node.agent.proposer.state == "leading"]
+    if not leaders:
+        return False
+    cluster.request(leaders[0], Command(client, 1, cluster.open(leaders[0], client), "write", "k", "v"))
+    cluster.quiet()
+    return cluster.replies[-1].status == "ok"
+
+
+@pytest.mark.parametrize("waited_ns", [0, 3 * ELECTION_NS])
+def test_a_spare_that_lost_its_disk_is_not_added_if_its_vote_is_needed_at_once(
+    grown: Any, client: int, waited_ns: int
+) -> None:
+    grown.kill(2)
+    grown.pass_time(2 * ELECTION_NS)
+    grown.lose_disk(3)
+    grown.start(3)
+    grown.pass_time(waited_ns)
+    grown.inject((client >> 32, 0, 0, ChangeMembers(client, 1, add=3, of=0)))
+    assert "r3 has lost its memory" in ask(grown, 0, client, add=3).why
+    assert serves(grown, client + 1)
+    assert ask(grown, 0, client + 2, add=3, remove=2).status == "ok"
+
+
+def test_new_members_of_an_idle_cluster_need_no_old_one_after_a_restart(grown: Any, client: int) -> None:
+    assert ask(grown, 0, client, add=3, remove=2).status == "ok"
+    grown.kill(0, 1, 2, 3, 4)
+    grown.start(1, 3)
+    assert serves(grown, client + 1)
+    assert grown.violations == []
+
+
+def test_a_leader_that_has_just_dropped_its_state_says_nothing_about_members(grown: Any, client: int) -> None:
+    assert ask(grown, 0, client, add=3).status == "ok"
+    grown.agent(0).learner.on_damaged(1, [1, 2])
+    assert grown.agent(0).proposer.change_members(ChangeMembers(client, 2, remove=3))[0] == "not_leader"

@@ -18,6 +18,9 @@ from paxos_impl.parts import CORRECT
 from paxos_impl.proposer import Proposer
 
 WHAT_WENT_WRONG = {
+    "both-learners-go-at-once": (
+        "Of two dead learners one counted as gone a moment earlier, and the logs were cut after the other's snapshot alone."
+    ),
     "old-leader-tells-an-operator-ok": (
         "A leader that had slept through the addition of a member told an operator that this member was removed."
     ),

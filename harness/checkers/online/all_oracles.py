@@ -30,7 +30,7 @@ Rules, by the file that checks them
 * ``member_changes.py``, if members may be added and removed: members/not-as-decreed, members/no-member; members/lagging,
   members/no-quorum-left, members/goes-on, members/disturbs, members/not-known, members/not-filled,
   if it is seen what leaves an agent
-* ``operator_answers.py``, online, if members may be added and removed: members/wrong-answer
+* ``operator_answers.py``, online, if members may be added and removed: members/wrong-answer, members/answered-early
 * ``open_slots.py``, online, if leaders are learners too: proposal/window
 * ``leaderships.py``, online: phase-1/uncovered, proposal/gap
 * ``heartbeats.py``, online, if it is seen what leaves a leader: commit/not-chosen, stable/not-durable, cut/not-stable,

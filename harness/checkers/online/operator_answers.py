@@ -1,9 +1,11 @@
 """Answers to operators: who hears ``ok`` may switch off the agent that was removed.
 
-Rule
-----
+Rules
+-----
 * members/wrong-answer: an operator is told ``ok`` only if members as it wants them were in force at some time since it first
   asked (Ongaro's thesis 4.1).
+* members/answered-early: and only if a quorum of these members has applied all slots before theirs. Otherwise they still need
+  the old ones.
 
 Assumptions about the events
 ----------------------------
@@ -15,7 +17,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from harness.checkers.online.electorate import Electorate
+from harness.checkers.online.electorate import Electorate, Term
 from harness.checkers.online.oracle import Handler, Sink
 
 
@@ -28,12 +30,25 @@ class OperatorAnswers:
         self.open_slot = 1
         self.wishes: dict[tuple[int, int], tuple[int, int, int]] = {}
         """(client, number) -> who is to come, who is to go, and the first open slot when an agent first heard of it."""
-        self.handlers: dict[str, Handler] = {"heard_change": self.on_heard_change, "told_change": self.on_told_change}
+        self.applied: dict[int, int] = {}
+        """Agent -> the highest slot that its state has ever covered."""
+        self.handlers: dict[str, Handler] = {
+            "applied": self.on_applied,
+            "installed": self.on_applied,
+            "heard_change": self.on_heard_change,
+            "told_change": self.on_told_change,
+        }
 
     def on_first_applied(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         self.open_slot = max(self.open_slot, slot + 1)
+
+    def on_applied(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.applied[agent] = max(slot, self.applied.get(agent, 0))
+
+    def _is_known(self, term: Term) -> bool:
+        return sum(self.applied.get(one, 0) >= term.first - 1 for one in term.agents) >= term.quorum
 
     def on_heard_change(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -53,7 +68,15 @@ class OperatorAnswers:
             self.electorate.at(since),
             *(one for one in self.electorate.terms if since < one.first <= self.open_slot),
         ]
-        if any((add < 0 or add in term.agents) and remove not in term.agents for term in terms):
+        wanted = [term for term in terms if (add < 0 or add in term.agents) and remove not in term.agents]
+        if wanted:
+            if not any(map(self._is_known, wanted)):
+                what = (
+                    f"tells an operator ok before a quorum of the new members has applied slot {wanted[-1].first - 1}"
+                )
+                self.sink.add(
+                    "members/answered-early", f"{self.sink.name(agent)} {what}", time_ns, (agent,), wanted[-1].first
+                )
             return
         name, members = self.sink.name, terms[-1].agents
         claim = f"{name(remove)} is no member" if remove in members else f"{name(add)} is a member"

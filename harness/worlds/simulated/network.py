@@ -75,13 +75,16 @@ class SimulatedNetwork:
             draw, link = self._new_route(source, target)
         return arrivals(self._latency_ns + floor(draw() * self._jitter_ns), self.links.fate(*link, self.loop.now_ns))
 
+    def _new_stream(self, source: int, target: int) -> Callable[[], float]:
+        return Random(f"{self._seed}/latency/{source}>{target}").random
+
     def _new_route(self, source: int, target: int) -> Route:
         link = (source, target)
         if source >= FIRST_CLIENT_ADDRESS:
             link = (CLIENTS, target)
         elif target >= FIRST_CLIENT_ADDRESS:
             link = (source, CLIENTS)
-        route = Random(f"{self._seed}/latency/{source}>{target}").random, link
+        route = self._new_stream(source, target), link
         self._routes.setdefault(source, {})[target] = route
         return route
 

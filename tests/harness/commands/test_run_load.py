@@ -6,7 +6,10 @@ from harness.commands.run import _plan, command
 
 
 def workload_of(*arguments):
-    with command.make_context("run", ["--seed", "1", "--duration", "5s", *arguments]) as context:
+    # click keeps the first help option that it makes for a command, so it must be the one of the real program
+    with command.make_context(
+        "run", ["--seed", "1", "--duration", "5s", *arguments], help_option_names=["-h", "--help"]
+    ) as context:
         return _plan(None, context.params).workload
 
 
