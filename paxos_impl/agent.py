@@ -179,6 +179,10 @@ class LocalRoles:
         """As far as is known, the state in this process is not damaged (``checksums.py``)."""
         return True
 
+    def is_summing(self) -> bool:
+        """This process is computing a checksum."""
+        return False
+
     def last_checksum(self) -> int:
         """The slot at which this process was done with the last checksum decree."""
         return 0

@@ -36,6 +36,8 @@ from paxos_impl.messages import (
 from paxos_impl.promises import PromiseBook
 
 WISHES_KEPT = 1024
+ANSWER_TIMEOUTS = 5
+"""Election timeouts within which an operator that is still there hears that its change is done."""
 
 
 class Changes(Leases):
@@ -51,6 +53,8 @@ class Changes(Leases):
         """Each of them -> the heartbeat that it answered last; ``NO_BEAT``: it takes no part."""
         self.commits: deque[tuple[int, int]] = deque()
         """(when, the commit index then) of the heartbeats of the last election timeout."""
+        self.unanswered: tuple[ChangeMembers, int] | None = None
+        """The last change that this node proposed, and when, until its operator is told that it is done."""
         self.asked_after: dict[tuple[int, int], int] = {}
         """(operator, number of its wish) -> the last heartbeat before this leader heard of that."""
         if self.config.by_decree:
@@ -85,6 +89,8 @@ class Changes(Leases):
         status, why = self.change_members(message)
         if status in (OK, MALFORMED) and not self.has_led_since_asked(message):
             status, why = BUSY, why or "no quorum has confirmed this leader yet"
+        if status == OK and self.unanswered is not None and self.unanswered[0].client == message.client:
+            self.unanswered = None
         leader = self.leader if status == NOT_LEADER and self.leader != self.node else -1
         of = self.local.members().last_change if status != NOT_LEADER else -1
         self.send(client_address(message.client), MembersReply(message.client, message.seq, status, of, why, leader))
@@ -117,6 +123,8 @@ class Changes(Leases):
             return BUSY, f"the latest members are those since slot {members.last_change}"
         if not members.is_settled(self.commit + 1) or (self.proposed is not None and self.is_under_way(self.proposed)):
             return BUSY, "another change is not in force yet"
+        if self.would_undo(members.after(change)):
+            return BUSY, "another operator still waits for the opposite"
         why = self.why_not(change, members.after(change))
         if why:
             return BUSY, why
@@ -124,7 +132,16 @@ class Changes(Leases):
             return BUSY, f"{self.config.names[change.add]} has not answered since this was asked for"
         self.proposed = change.decree(message.client, message.seq)
         self.queue.append(self.proposed)
+        self.unanswered = message, self.context.now_ns
         return BUSY, "proposed"
+
+    def would_undo(self, members: Membership) -> bool:
+        """These members would undo a change whose operator has not had the time to hear of it. Both would go on asking."""
+        if self.unanswered is None:
+            return False
+        wish, since_ns = self.unanswered
+        is_recent = 0 <= self.context.now_ns - since_ns < ANSWER_TIMEOUTS * self.config.election_timeout_ns
+        return is_recent and self.is_done(wish, self.local.members().latest) and not self.is_done(wish, members)
 
     def problem_with_change(self, message: ChangeMembers) -> str:
         """Why it can never be done; empty: it can."""
@@ -164,7 +181,9 @@ class Changes(Leases):
             return f"{self.config.names[change.add]} has not caught up"
         if not self.would_serve(members):
             lost = "".join(
-                f"; {self.config.names[one]} has lost its memory" for one in members if not self.can_vote(one, members)
+                f"; {self.config.names[one]} has lost its memory and needs a quorum of others"
+                for one in members
+                if not self.can_vote(one, members)
             )
             return f"too few of the new members are there{lost}"
         return ""

@@ -84,10 +84,15 @@ class Checksums(SnapshotTransfer):
         if asked:
             self.decree_slot = slot
         self.take_snapshot_if_due(slot)
-        if asked and self.summing is None and not self.recovering:
+        if asked and (self.summing is None or self.is_needed_for(slot)) and not self.recovering:
             self.begin_checksum()
         if self.damaged:
             self.note_repair()
+
+    def is_needed_for(self, slot: int) -> bool:
+        """Others may wait for this checksum to end their doubt, so an earlier one is given up. A node without memory could not
+        lead in their place, and so does not wait until it has heard both."""
+        return len(set(self.told.get(slot, {}).values())) > (0 if self.context.forgot else 1)
 
     def begin_checksum(self) -> None:
         """Of the state as it is now, between two slots. That of a large state is computed in pieces, and a decree that comes

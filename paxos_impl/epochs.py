@@ -57,9 +57,13 @@ def writes_epoch(command: Command) -> bool:
 
 def _tests(command: Command) -> list[tuple[int, Any]]:
     """(place in the guard, epoch) of the tests for an epoch."""
-    if command.f != "multi" or not command.expected:
+    if command.f != "multi" or not isinstance(command.expected, list | tuple):
         return []
-    return [(place, test[2]) for place, test in enumerate(command.expected) if test[0] == IN_EPOCH]
+    return [
+        (place, test[2])
+        for place, test in enumerate(command.expected)
+        if isinstance(test, list | tuple) and len(test) == 3 and test[0] == IN_EPOCH  # the leader refuses other shapes
+    ]
 
 
 class Epochs:

@@ -208,8 +208,9 @@ _decode_parts = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
 _decode_one = msgspec.msgpack.Decoder(AnyMessage).decode
 _decode_name = msgspec.msgpack.Decoder(tuple[int, int]).decode
 
-UNREADABLE = (msgspec.MsgspecError, RecursionError)
-"""What is raised for a message that is damaged, of a wrong type or nested too deep."""
+UNREADABLE = (msgspec.MsgspecError, RecursionError, ValueError, TypeError, OverflowError)
+"""What is raised for a message that is damaged, of a wrong type or nested too deep. Older versions of msgspec raise the last
+three, for example for text that is no UTF-8."""
 
 
 class Unreadable(NamedTuple):
@@ -278,9 +279,10 @@ def decode_readable(frame: bytes) -> tuple[int, int, list[AnyMessage], list[Unre
 def _asked_for(part: msgspec.Raw) -> tuple[int, int] | None:
     """(client, seq) of a request, whatever else is wrong with it."""
     try:
-        tag, command = _decode_any(part)
-        return _decode_name(_encode(command[:2])) if tag == Request.__struct_config__.tag else None
-    except (*UNREADABLE, TypeError, ValueError):
+        tag, command = _decode_parts(part)
+        is_request = _decode_any(tag) == Request.__struct_config__.tag
+        return _decode_name(_encode(_decode_parts(command)[:2])) if is_request else None
+    except UNREADABLE:
         return None
 
 

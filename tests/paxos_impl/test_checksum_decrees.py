@@ -31,3 +31,19 @@ def test_a_replica_compares_its_state_though_another_is_many_decrees_ahead(hand_
         cluster.request(0, Command(client, seq, session, "write", "k", "v"))
         cluster.pass_time(30 * MILLISECOND)
     assert cluster.agent(2).learner.confirmed == cluster.agent(0).learner.confirmed != []
+
+
+def test_a_replica_that_comes_back_empty_ends_the_doubt_of_two_with_large_states(hand_cluster, client):
+    cluster, session = led_by_0(hand_cluster, client, checksum_every=5, founded=True, by_decree=True)
+    cluster.kill(2)
+    for seq in range(1, 70):
+        if seq == 60:
+            cluster.agent(1).learner.machine.store.data["1"] = "damaged"
+        cluster.request(0, Command(client, seq, session, "write", str(seq), "x" * (30_000 if seq < 30 else 1)))
+        cluster.pass_time(30 * MILLISECOND)
+    assert not cluster.agent(0).is_sound()
+    cluster.lose_disk(2)
+    cluster.start(2)
+    cluster.pass_time(2000 * MILLISECOND)
+    assert all(cluster.agent(agent).is_sound() for agent in range(3))
+    assert cluster.agent(1).learner.machine.store.data["1"] != "damaged"

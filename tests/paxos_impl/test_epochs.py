@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from paxos_impl.client import ClientConfig, ClientSession
-from paxos_impl.epochs import ASKS_EPOCH, EPOCH_KEY, WHICH_EPOCH
+from paxos_impl.epochs import ASKS_EPOCH, EPOCH_KEY, WHICH_EPOCH, is_open
 from paxos_impl.messages import BUSY, NEW_EPOCH, NOT_LEADER, OK, Command, Reply, Request
 
 CLIENT = 1000 << 32 | 1
@@ -92,3 +92,8 @@ def test_an_operation_whose_epoch_was_never_told_has_surely_failed() -> None:
     while ended is None:
         ended = session.on_time(session.deadline_ns or 0)
     assert ended.type == "fail"
+
+
+def test_a_client_leaves_a_malformed_guard_to_the_leader() -> None:
+    for guard in ([["epoch", ""]], [[]], 5):
+        assert not is_open(Command(CLIENT, 1, 1, "multi", "", [[], []], guard))

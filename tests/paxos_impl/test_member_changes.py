@@ -290,3 +290,20 @@ def test_a_leader_that_has_just_dropped_its_state_says_nothing_about_members(gro
     assert ask(grown, 0, client, add=3).status == "ok"
     grown.agent(0).learner.on_damaged(1, [1, 2])
     assert grown.agent(0).proposer.change_members(ChangeMembers(client, 2, remove=3))[0] == "not_leader"
+
+
+def test_two_operators_with_opposite_wishes_are_served_one_after_the_other(grown: Any, client: int) -> None:
+    grown.inject((client >> 32, 0, 0, ChangeMembers(client, 1, remove=2, of=0)))
+    waiting = {client: {"remove": 2}, client + 1: {"add": 2}}
+    for _ in range(12):
+        for operator, wish in sorted(waiting.items(), reverse=True):
+            grown.quiet()
+            grown.inject(
+                (client >> 32, 0, 0, ChangeMembers(operator, 1, of=grown.agent(0).members().last_change, **wish))
+            )
+            grown.quiet()
+            if grown.operator_replies[-1].status == "ok":
+                del waiting[operator]
+        grown.pass_time(HEARTBEAT_NS)
+    assert not waiting
+    assert members_of(grown, 0) == {0, 1, 2}

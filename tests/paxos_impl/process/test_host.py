@@ -112,6 +112,8 @@ BAD = {
     "a value of 1.5 MB": command(1, value="x" * 1_500_000),
     "an expected value of 1.5 MB": command(1, f="cas", expected=["x" * 60_000] * 25),
     "an expected value nested deep": command(1, f="cas", expected=[[[["x"]]]]),
+    "a text that is no UTF-8": command(1, value=msgspec.Raw(b"\xa4caf\xe9")),
+    "a map as the key of a map": command(1, value=msgspec.Raw(b"\x81\x80\x01")),
     "a number that is none of a command": command(0),
     "a session opened with a value": [CLIENT, 1, 0, "open", "", "x" * 1_500_000],
 }
