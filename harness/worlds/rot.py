@@ -17,6 +17,8 @@ from paxos_impl.node import Node
 from paxos_impl.process.host import learner_of
 from paxos_impl.sessions import FORGOTTEN
 
+HIGH_BIT = 1 << 40
+"""Flipped in a number. A small change would give one that a counter may reach by itself."""
 NOTHING: Evidence = {"nothing": "this agent has no such entry"}
 
 
@@ -65,7 +67,7 @@ def changed(value: Any) -> Any:
         return [*value[:-1], changed(value[-1])]
     if isinstance(value, bool):
         return not value
-    return value + 1 if isinstance(value, int) else "!"
+    return value ^ HIGH_BIT if isinstance(value, int) else "!"
 
 
 def look(node: Node, found: Evidence, trace: Trace) -> None:

@@ -50,9 +50,10 @@ def can_change(plan: Plan) -> bool:
 
 
 def with_changes(plan: Plan, frame: Frame) -> Plan:
+    """No memory is damaged: two members may be left, who cannot tell whose state is right."""
     draw = stream(f"{plan.seed}/members")
     spares, kept = choice(draw, (1, 1, 2)), choice(draw, _KEPT)
-    others = tuple(fault for fault in plan.faults[:-1] if draw() < kept)
+    others = tuple(fault for fault in plan.faults[:-1] if draw() < kept and fault.kind != "rot")
     wipes = draw() < _WIPED or any(fault.kind == "wipe" for fault in others)
     faults = []
     for number in range(between(draw, 1, 4)):

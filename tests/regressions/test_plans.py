@@ -18,6 +18,11 @@ from paxos_impl.parts import CORRECT
 from paxos_impl.proposer import Proposer
 
 WHAT_WENT_WRONG = {
+    "empty-replica-without-a-link-to-the-leader": "A replica was expected to rejoin while its link to the leader stayed cut.",
+    "counter-reaches-its-damaged-value": "A repaired number later counted to what the damage had been, and was called damaged.",
+    "wiped-just-before-it-is-added": (
+        "Two operators undid each other's change again and again, and a leader was blamed for a restart that it could not know."
+    ),
     "both-learners-go-at-once": (
         "Of two dead learners one counted as gone a moment earlier, and the logs were cut after the other's snapshot alone."
     ),

@@ -74,7 +74,12 @@ class MemberChanges:
         """Ballot -> the last slot in which its leader proposed."""
         self.rests: dict[tuple[Ballot, int], int] = {}
         """(ballot, commit index) -> when its leader first sent a heartbeat with nothing in flight, before new members."""
+        self.reached: dict[int, int] = {}
+        """Agent -> the highest slot that its state has ever covered."""
+        self.before_restart: dict[int, tuple[int, int]] = {}
+        """Agent -> that slot at its last start, and when that was."""
         self.handlers: dict[str, Handler] = {
+            **dict.fromkeys(("applied", "installed"), self.on_applied),
             "members": self.on_members,
             "accepted": self.on_accepted,
             "propose": self.on_propose,
@@ -104,7 +109,11 @@ class MemberChanges:
         while len(self.applied_ns) < slot:
             self.applied_ns.append(time_ns)
 
+    def on_applied(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.reached[agent] = max(slot, self.reached.get(agent, 0))
+
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.before_restart[agent] = self.reached.get(agent, 0), time_ns
         self.out.pop(agent, None)
         self.asked_ns.pop(agent, None)
 
@@ -185,6 +194,9 @@ class MemberChanges:
             members.add(one)
             standing = self.decisions.standings.get(one)
             applied = 0 if standing is None else max(standing.slot, standing.covered)
+            before, restarted_ns = self.before_restart.get(one, (0, 0))
+            if time_ns - restarted_ns < LAG_TIMEOUTS * self.timeout_ns:
+                applied = max(applied, before)  # the leader may not know of the restart yet
             known = bisect_right(self.applied_ns, time_ns - LAG_TIMEOUTS * self.timeout_ns)
             if applied < known:
                 self.sink.add(

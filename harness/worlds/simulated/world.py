@@ -215,8 +215,11 @@ class SimulatedWorld(FaultyCluster):
             )
 
     def _must_have_rejoined(self) -> None:
-        """Liveness: long after the heal every agent that lost its memory is a new member, if that is possible at all."""
+        """Liveness: long after the heal every agent that lost its memory is a new member, if that is possible at all.
+        It needs a link to the leader, so nothing is expected under a leader with a link that stays cut."""
         broken = self.conductor.broken()
+        if self.last_leader in broken:
+            return
         for agent in sorted(self.ledger.forgetful):
             process = self.processes[agent]
             expected = process.config.by_decree and process.up and agent in self.members[1] and agent not in broken
