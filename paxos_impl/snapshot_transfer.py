@@ -43,6 +43,8 @@ class SnapshotTransfer(Snapshots):
         self.pages_of: tuple[int, int] = (-1, 0)
         """(peer, slot) of the snapshot being fetched."""
         self.page_count = 0
+        self.whole_up_to = 0
+        """No page before this one is missing."""
         self.page_came_ns = 0
         self.pages_asked: dict[int, int] = {}
         """Page -> when it was asked for last."""
@@ -153,7 +155,10 @@ class SnapshotTransfer(Snapshots):
     def pages_to_fetch(self, pages: int) -> list[int]:
         """The first few pages that are missing. One at a time would take long, all at once would hold up all other
         messages."""
-        return list(islice(filterfalse(self.pages.__contains__, range(pages)), PAGES_ON_THE_WAY))
+        start = self.whole_up_to if self.whole_up_to < len(self.pages) else 0  # else the transfer began anew
+        missing = list(islice(filterfalse(self.pages.__contains__, range(start, pages)), PAGES_ON_THE_WAY))
+        self.whole_up_to = max(0, missing[0] - 1) if missing else 0
+        return missing
 
     def assemble(self, pages: int) -> bytes:
         """The pages in order of their numbers."""

@@ -36,6 +36,8 @@ if TYPE_CHECKING:
     from nemesis.plan import Deployment, Plan
 
 PLAIN_EVERY_S = 5.0
+LARGE_STATE_BYTES = 1 << 20
+"""With a larger state the tiny pages that strategies draw are not used: nobody could catch up with them."""
 SEEDS_TRIED = 50
 """How many plans are drawn until one has a fault of the kinds asked for, if the user names no seed."""
 
@@ -218,6 +220,8 @@ def _plan(plan_file: Path | None, options: dict[str, Any]) -> Plan:
     seeds = range(seed, seed + (SEEDS_TRIED if options["seed"] is None else 1))
     for seed in seeds:
         plan = generate(options["strategy"], seed, frame)
+        if workload.keys * workload.value_bytes > LARGE_STATE_BYTES and plan.limits.page_bytes < base.limits.page_bytes:
+            plan = replace(plan, limits=replace(plan.limits, page_bytes=base.limits.page_bytes))
         if options["kinds"] is not None:
             plan = replace(plan, faults=tuple(fault for fault in plan.faults if fault.kind in options["kinds"]))
         if plan.faults or not options["kinds"]:

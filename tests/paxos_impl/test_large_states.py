@@ -221,3 +221,23 @@ def test_values_behind_a_large_snapshot_are_kept_until_its_peer_is_silent(serve)
     assert next_snapshot() > learner.floor == fetched
     served.cluster.pass_time(300 * MILLISECOND)
     assert served.cluster.agent(0).acceptor.floor == learner.floor == learner.durable_slot
+
+
+def test_the_search_for_missing_pages_does_not_begin_anew_with_each_page(hand_cluster):
+    class CountedPages(dict):
+        looks = 0
+
+        def __contains__(self, page):
+            self.looks += 1
+            return super().__contains__(page)
+
+    cluster = hand_cluster(Cluster(nodes=3))
+    cluster.start()
+    learner = cluster.agent(0).learner
+    learner.pages = pages = CountedPages()
+    for page in range(1000):
+        assert learner.pages_to_fetch(2000)[0] == page
+        pages[page] = b""
+    assert pages.looks < 20 * 1000
+    learner.pages = {5: b""}
+    assert learner.pages_to_fetch(7) == [0, 1, 2, 3, 4, 6]
