@@ -29,7 +29,6 @@ from paxos_impl.messages import (
     Learn,
     PastVote,
     PreVote,
-    Promise,
     Value,
 )
 from paxos_impl.mutants.registry import mutant
@@ -131,15 +130,11 @@ class ProtectsTheLeaderLonger(Acceptor):
     " retransmission interval an election. A refusal meanwhile makes it step down as before. Acts in every election.",
 )
 class WaitsForEveryPromise(Proposer):
-    def on_promise(self, source: int, message: Promise) -> None:
-        if not self.counts_promise(message):
-            return
-        self.promises.add(source, message)
-        if len(self.promise_quorum()) == len(self.config.acceptors):
-            self.become_leader()
+    def has_promises(self) -> bool:
+        return super().has_promises() and len(self.promise_quorum()) >= len(self.electors())
 
     def on_retransmit_due(self) -> None:
-        if self.state == PREPARING and self.is_quorum(self.promise_quorum()):
+        if self.state == PREPARING and super().has_promises():
             self.become_leader()
         else:
             super().on_retransmit_due()
@@ -196,7 +191,7 @@ class ProposesNoOps(Proposer):
     def on_heartbeat_due(self) -> None:
         super().on_heartbeat_due()
         room = not self.inherited and len(self.proposals) < self.config.window
-        if self.state == LEADING and room and self.beat % 10 == 0:
+        if self.state == LEADING and room and self.beat % 10 == 0 and self.may_begin(self.next_slot):
             self.next_slot += 1
             self.propose(self.next_slot - 1, NO_OP)
 
