@@ -30,6 +30,9 @@ _BUSY_SHARE = 0.5
 """Most of a processor's or a link's time that the load may take."""
 _MESSAGES = 10
 """That a leader of five sends and receives for one operation."""
+_SETTLE_TIMEOUTS = 20
+"""Election timeouts after the heal, at least. Of many clients each asks seldom, so one that gives up may never ask again.
+That says nothing while the leadership settles, which must then be over in the first half of this time."""
 _LARGE = 0.5
 """Share of the plans of the strategy with this name that are large."""
 _LARGE_VALUES = ((10_000, 400), (1000, 4000), (200, 16_000))
@@ -42,6 +45,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     draw = stream(f"{seed}/sizes/large")
     if frame.workload is None and draw() < _LARGE:
         (keys, value_bytes), rate = choice(draw, _LARGE_VALUES), choice(draw, _LARGE_RATES)
+        sized = _with_time_to_settle(sized, frame)
         workload = msgspec.structs.replace(sized.workload, clients=64, rate=rate, keys=keys, value_bytes=value_bytes)
         sized = msgspec.structs.replace(sized, workload=within_capacity(workload, sized.costs or Costs(), sized))
     return msgspec.structs.replace(sized, strategy="sizes")
@@ -54,6 +58,7 @@ def draws_sizes(seed: int, frame: Frame) -> bool:
 
 def with_sizes(plan: Plan, frame: Frame) -> Plan:
     draw = stream(f"{plan.seed}/sizes")
+    plan = _with_time_to_settle(plan, frame)
     costs = Costs(
         slower=choice(draw, (1.0, 1.0, 2.0, 4.0)),
         link_bytes_per_second=choice(draw, (125_000_000, 125_000_000, 12_500_000)),
@@ -71,6 +76,11 @@ def with_sizes(plan: Plan, frame: Frame) -> Plan:
     return msgspec.structs.replace(
         plan, costs=costs, workload=frame.workload or workload, limits=frame.limits or limits
     )
+
+
+def _with_time_to_settle(plan: Plan, frame: Frame) -> Plan:
+    settle_ns = max(plan.settle_ns, _SETTLE_TIMEOUTS * plan.timing.election_timeout_ns)
+    return msgspec.structs.replace(plan, settle_ns=frame.settle_ns or settle_ns)
 
 
 def within_capacity(workload: Workload, costs: Costs, plan: Plan) -> Workload:
