@@ -174,14 +174,20 @@ class SimulatedWorld(FaultyCluster):
 
     def _await_stragglers(self) -> None:
         """A learner fetches one page in a round trip, and the smallest page holds one slot. So it is given the time to
-        fetch what it misses, and for the syncs between its pages."""
-        broken = {self.processes[agent].name for agent in self.conductor.broken()}
-        reached = [slot for name, slot in self._reached().items() if name not in broken]
-        lacking = max(reached, default=0) - min(reached, default=0)
+        fetch what it misses, and for the syncs between its pages. Of a slot that has just been chosen it hears only with the
+        next heartbeat."""
         network, disk = self.plan.network, self.plan.disk
         round_trip_ns = 2 * (network.latency_ns + network.jitter_ns) + 2 * (disk.sync_ns + disk.jitter_ns)
-        if lacking:
+        if lacking := self._slots_apart():
             self.loop.run_until(self.loop.now_ns + lacking * round_trip_ns + self._transfer_ns())
+        if self._slots_apart():
+            self.loop.run_until(self.loop.now_ns + self.plan.timing.heartbeat_ns + round_trip_ns)
+
+    def _slots_apart(self) -> int:
+        """Between the furthest learner and the last one that no fault holds up."""
+        broken = {self.processes[agent].name for agent in self.conductor.broken()}
+        reached = [slot for name, slot in self._reached().items() if name not in broken]
+        return max(reached, default=0) - min(reached, default=0)
 
     def _transfer_ns(self) -> int:
         """If size takes time: how long all that an agent has on its disk takes to be sent, decoded and written."""
