@@ -90,7 +90,7 @@ from harness.checkers.online.member_changes import MemberChanges
 from harness.checkers.online.memberships import Memberships
 from harness.checkers.online.open_slots import OpenSlots
 from harness.checkers.online.operator_answers import OperatorAnswers
-from harness.checkers.online.oracle import Handler, Sink, in_turn
+from harness.checkers.online.oracle import Handler, Oracle, Sink, in_turn
 from harness.checkers.online.promises import Promises
 from harness.checkers.online.reads import Reads
 from harness.checkers.online.recall import Recall
@@ -133,81 +133,105 @@ class OnlineOracles:
         it a decree is in force, if that is known (else ``window``); ``changes_members``: voters may be added and removed.
         ``checksums``: (every, window) as for ``Checksums``; ``epochs``: each leader begins one; ``malformed``: clients send
         requests that must be refused."""
-        sink = Sink(names)
+        self._sink = sink = Sink(names)
+        self.violations = sink.violations
         self.electorate = Electorate(voters, quorum, decree_slots or window)
         """Who votes in which slot."""
-        self.violations = sink.violations
-        ballots = Ballots(sink)
-        lost_memory = LostMemory(sink)
-        self.voters = voters = voters.union(spares)
+        self.voters = voters.union(spares)
         """All that may ever vote."""
-        promises = Promises(sink, voters, quorum, ballots, lost_memory, self.electorate)
-        votes = Votes(sink, voters, quorum, promises)
-        durable = DurableVotes(sink, votes)
-        decisions = Decisions(sink, votes, durable, first or {})
-        self._standings = decisions.standings
-        self.situations, answers = Situations(decisions, durable), Answers(sink, votes)
-        hear_first = (self.situations.on_first_applied, decisions.first_applied)
-        decisions.first_applied = in_turn((answers.on_first_applied, *hear_first) if learners else hear_first)
         self.handlers: dict[str, tuple[Handler, ...]] = {}
         self.wanted: set[str] = set()
         """Kinds of events that are reported only while a check needs them, since there are many."""
-        returned, memory = ReturnedVotes(sink, promises, votes, durable), AcceptorMemory(sink, votes)
-        self.recall = Recall(ballots, decisions, memory)
-        members = Memberships(sink, lost_memory, ballots, votes, memory, decisions)
-        decisions.first_applied = in_turn((members.on_first_applied, decisions.first_applied))
-        self.add(self.situations.handlers)
-        for oracle in (lost_memory, members, returned, ballots, promises, votes, memory, decisions, durable):
-            self.add(oracle.handlers)
+        self._check_core(quorum, first or {})
         elections = None
         if learners:
-            self.add(lost_memory.handlers_of_disks)
-            snapshots = Snapshots(learners, memory)
-            leaderships = Leaderships(sink, votes, decisions, snapshots)
-            heartbeats = Heartbeats(sink, votes, decisions, snapshots, election_timeout_ns, self.wanted)
-            elections = Elections(sink, promises, election_timeout_ns, decisions, lag_slots)
-            catch_ups = CatchUps(sink, decisions, learners, election_timeout_ns)
-            counted_promises, counted_votes = CountedPromises(sink), CountedVotes(sink, votes)
-            durable_promises = DurablePromises(sink, promises)
-            repeats = Retransmissions(sink, counted_votes, decisions, retransmit_ns, blocked_ns, self.wanted)
-            for later in (leaderships, heartbeats, elections, answers, durable_promises):
-                self.add(later.handlers)
-            for last in (
-                counted_promises,
-                counted_votes,
-                catch_ups,
-                repeats,
-                Confirmations(sink, memory),
-                Floors(sink),
-            ):
-                self.add(last.handlers)
-            if voters.isdisjoint(learners) and election_timeout_ns:
-                self.add(GoneLearners(sink, learners, election_timeout_ns).handlers)
+            elections = Elections(sink, self._votes.promises, election_timeout_ns, self._decisions, lag_slots)
+            answers = Answers(sink, self._votes)
+            self._check_leaders(learners, election_timeout_ns, elections, answers)
+            self._check_messages(learners, election_timeout_ns, retransmit_ns, blocked_ns)
             if reads != "log":
-                self.add(Reads(sink, decisions, answers, members).handlers)
+                self._check(Reads(sink, self._decisions, answers, self._members))
             if reads == "lease":
-                self.add(Leases(sink, self.electorate, lease_ns).handlers)
+                self._check(Leases(sink, self.electorate, lease_ns))
+        self._hear_first_applied(self._members.on_first_applied)
         if changes_members:
-            changes = MemberChanges(sink, votes, decisions, elections, election_timeout_ns)
-            members.decreed = changes.decreed
-            operators = OperatorAnswers(sink, self.electorate)
-            decisions.first_applied = in_turn(
-                (changes.on_first_applied, operators.on_first_applied, decisions.first_applied)
-            )
-            self.add(changes.handlers)
-            self.add(operators.handlers)
+            self._check_changes(elections, election_timeout_ns)
         if epochs:
             epoch = Epochs(sink)
-            decisions.first_applied = in_turn((epoch.on_first_applied, decisions.first_applied))
-            self.add(epoch.handlers)
-        self.add(Checksums(sink, *checksums, election_timeout_ns).handlers)
+            self._hear_first_applied(epoch.on_first_applied)
+            self._check(epoch)
+        self._check(Checksums(sink, *checksums, election_timeout_ns))
         if checksums[0] and learners:
-            self.add(ConfirmedSnapshots(sink, self.electorate, learners).handlers)
-            self.add(Comparisons(sink, self.electorate, learners).handlers)
+            self._check(
+                ConfirmedSnapshots(sink, self.electorate, learners), Comparisons(sink, self.electorate, learners)
+            )
         if malformed:
-            self.add(Malformed(sink).handlers)
+            self._check(Malformed(sink))
         if window:
-            self.add(OpenSlots(sink, window, decisions).handlers)
+            self._check(OpenSlots(sink, window, self._decisions))
+        self._decisions.first_applied = in_turn(self._first_applied)
+
+    def _check_core(self, quorum: int, first: Mapping[str, Handler]) -> None:
+        """Ballots, promises, votes and decisions: the checks of every world, on which the others build."""
+        sink = self._sink
+        ballots, lost_memory = Ballots(sink), LostMemory(sink)
+        promises = Promises(sink, self.voters, quorum, ballots, lost_memory, self.electorate)
+        self._votes = votes = Votes(sink, self.voters, quorum, promises)
+        durable = DurableVotes(sink, votes)
+        self._decisions = decisions = Decisions(sink, votes, durable, first)
+        self.situations = Situations(decisions, durable)
+        self._first_applied: list[Handler] = [self.situations.on_first_applied, decisions.first_applied]
+        returned = ReturnedVotes(sink, promises, votes, durable)
+        self._memory = memory = AcceptorMemory(sink, votes)
+        self.recall = Recall(ballots, decisions, memory)
+        self._members = members = Memberships(sink, lost_memory, ballots, votes, memory, decisions)
+        self._check(
+            self.situations, lost_memory, members, returned, ballots, promises, votes, memory, decisions, durable
+        )
+
+    def _check_leaders(self, learners: Sequence[int], timeout_ns: int, elections: Elections, answers: Answers) -> None:
+        """How leaders come about, and what they tell agents and clients."""
+        snapshots = Snapshots(learners, self._memory)
+        self._hear_first_applied(answers.on_first_applied)
+        self._check(
+            Leaderships(self._sink, self._votes, self._decisions, snapshots),
+            Heartbeats(self._sink, self._votes, self._decisions, snapshots, timeout_ns, self.wanted),
+            elections,
+            answers,
+        )
+
+    def _check_messages(self, learners: Sequence[int], timeout_ns: int, retransmit_ns: int, blocked_ns: int) -> None:
+        """Whether agents go by the messages that they got and by what is on their disks."""
+        sink, decisions = self._sink, self._decisions
+        counted_votes = CountedVotes(sink, self._votes)
+        self.add(self._members.lost.handlers_of_disks)
+        self._check(
+            DurablePromises(sink, self._votes.promises),
+            CountedPromises(sink),
+            counted_votes,
+            CatchUps(sink, decisions, learners, timeout_ns),
+            Retransmissions(sink, counted_votes, decisions, retransmit_ns, blocked_ns, self.wanted),
+            Confirmations(sink, self._memory),
+            Floors(sink),
+        )
+        if self.voters.isdisjoint(learners) and timeout_ns:
+            self._check(GoneLearners(sink, learners, timeout_ns))
+
+    def _check_changes(self, elections: Elections | None, timeout_ns: int) -> None:
+        """Members that are added and removed."""
+        changes = MemberChanges(self._sink, self._votes, self._decisions, elections, timeout_ns)
+        operators = OperatorAnswers(self._sink, self.electorate, changes.reached)
+        self._members.decreed = changes.decreed
+        self._hear_first_applied(changes.on_first_applied, operators.on_first_applied)
+        self._check(changes, operators)
+
+    def _check(self, *oracles: Oracle) -> None:
+        for oracle in oracles:
+            self.add(oracle.handlers)
+
+    def _hear_first_applied(self, *handlers: Handler) -> None:
+        """Call these when anybody applies a slot for the first time, before those that are there already."""
+        self._first_applied[:0] = handlers
 
     def add(self, handlers: Mapping[str, Handler]) -> None:
         """Add handlers. They are called after those that are there already."""
@@ -216,7 +240,7 @@ class OnlineOracles:
 
     def positions(self) -> dict[int, tuple[int, int]]:
         """Agent -> (incarnation, slot its state covers)."""
-        standings = self._standings.items()
+        standings = self._decisions.standings.items()
         return {agent: (one.incarnation, one.slot) for agent, one in standings if one.incarnation >= 0}
 
     def observe(

@@ -15,6 +15,7 @@ Assumptions about the events
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 from harness.checkers.online.electorate import Electorate, Term
@@ -24,17 +25,15 @@ from harness.checkers.online.oracle import Handler, Sink
 class OperatorAnswers:
     """What operators want, and since which slot."""
 
-    def __init__(self, sink: Sink, electorate: Electorate) -> None:
+    def __init__(self, sink: Sink, electorate: Electorate, applied: Mapping[int, int]) -> None:
+        """``applied``: agent -> the highest slot that its state has ever covered, as ``MemberChanges`` keeps it."""
         self.sink = sink
         self.electorate = electorate
         self.open_slot = 1
         self.wishes: dict[tuple[int, int], tuple[int, int, int]] = {}
         """(client, number) -> who is to come, who is to go, and the first open slot when an agent first heard of it."""
-        self.applied: dict[int, int] = {}
-        """Agent -> the highest slot that its state has ever covered."""
+        self.applied = applied
         self.handlers: dict[str, Handler] = {
-            "applied": self.on_applied,
-            "installed": self.on_applied,
             "heard_change": self.on_heard_change,
             "told_change": self.on_told_change,
         }
@@ -43,9 +42,6 @@ class OperatorAnswers:
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         self.open_slot = max(self.open_slot, slot + 1)
-
-    def on_applied(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        self.applied[agent] = max(slot, self.applied.get(agent, 0))
 
     def _is_known(self, term: Term) -> bool:
         return sum(self.applied.get(one, 0) >= term.first - 1 for one in term.agents) >= term.quorum

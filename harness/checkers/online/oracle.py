@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from typing import Any, Protocol
 
 from harness.checkers.case import brief
 from harness.record.results import Violation
@@ -18,6 +18,13 @@ Handler = Callable[[int, int, int, Ballot, int, Any, Any], None]
 NO_BALLOT: Ballot = (-1, -1)
 MOST_VIOLATIONS = 50
 """Violations kept for each run. Those after the first are mostly its consequences."""
+
+
+class Oracle(Protocol):
+    """One online check."""
+
+    handlers: dict[str, Handler]
+    """By the kind of step."""
 
 
 class Sink:
