@@ -62,7 +62,7 @@ class LearnerWatch(OwnDecrees):
         if self.config.by_decree:
             self.note_position(source, message)
         self.learner_heard_ns[source] = self.context.now_ns
-        if source in self.config.learners and message.durable > self.learner_durable.get(source, 0):
+        if message.durable > self.learner_durable.get(source, 0) and source in self.config.learners:
             self.learner_durable[source] = message.durable
             self.count_stable(self.stable_slot())
 
@@ -78,10 +78,18 @@ class LearnerWatch(OwnDecrees):
         durable = sorted((self.learner_durable.get(learner, 0) for learner in self.config.learners), reverse=True)
         return durable[len(self.config.learners) // 2]
 
+    def count_without_the_gone(self) -> None:
+        """With each heartbeat. Counting looks through all values that are kept, so it is left out if nothing would change."""
+        stable = self.stable_without_the_gone()
+        if stable > self.stable or self.stable > self.commit:
+            self.count_stable(stable)
+
     def stable_without_the_gone(self) -> int:
         """A learner that has not answered for long does not hold up the cut, or the log would grow as long as it is away.
         When it comes back it fetches a snapshot of another one. So the learners that are there count, and half of them are
         not enough. If all are silent, the one that was heard last is no more there than the others."""
+        if not self.learner_durable or max(self.learner_durable.values()) <= self.stable:
+            return self.stable
         since_ns = self.context.now_ns - GONE_TIMEOUTS * self.config.election_timeout_ns
         there = [one for one in self.config.learners if self.learner_heard_ns.get(one, since_ns) > since_ns]
         durable = sorted([self.learner_durable.get(one, 0) for one in there], reverse=True)

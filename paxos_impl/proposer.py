@@ -480,7 +480,7 @@ class Proposer(LearnerWatch):
     def send_heartbeat(self) -> None:
         self.begin_beat()
         if not self.config.collapsed:
-            self.count_stable(self.stable_without_the_gone())
+            self.count_without_the_gone()
         message = Heartbeat(self.ballot, self.beat, self.commit_index(), self.stable)
         for agent in range(len(self.config.names)):
             self.send(agent, message)
