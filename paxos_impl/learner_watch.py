@@ -25,6 +25,8 @@ GONE_TIMEOUTS = 10
 
 
 class LearnerWatch(OwnDecrees):
+    __slots__ = ("learner_applied", "learner_heard_ns", "missed", "summing")
+
     def __init__(self, context: Context, promises: PromiseBook) -> None:
         super().__init__(context, promises)
         self.stable = 0

@@ -24,6 +24,8 @@ from paxos_impl.reads import WaitingRead
 class OwnDecrees(Changes):
     """The part of a proposer that asks for decrees itself."""
 
+    __slots__ = ("checksum_asked", "epoch", "read_in")
+
     def __init__(self, context: Context, promises: PromiseBook) -> None:
         super().__init__(context, promises)
         self.checksum_asked = 0

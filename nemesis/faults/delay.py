@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from nemesis.draws import stream
 from nemesis.faults.fault import LONGEST_NS, Kind, Parameter, ParameterSpec
 from nemesis.faults.messages import JITTER, WHICH_MESSAGES, OnMessages
 
@@ -14,7 +13,6 @@ class Delay(OnMessages):
     def configure(self, params: dict[str, Parameter], key: str) -> None:
         self.delay_ns = int(params["delay_ns"])
         self.jitter_ns = int(params["jitter_ns"])
-        self.draw = stream(key)
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
         if self.spent():

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from nemesis.draws import stream
 from nemesis.faults.fault import Kind, Parameter
 from nemesis.faults.messages import PROBABILITY, WHICH_MESSAGES, OnMessages
 
@@ -13,7 +12,6 @@ class Drop(OnMessages):
 
     def configure(self, params: dict[str, Parameter], key: str) -> None:
         self.probability = float(params["probability"])
-        self.draw = stream(key)
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
         if (self.limit and self.spent()) or self.draw() >= self.probability:

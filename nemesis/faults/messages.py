@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from nemesis.draws import Draw
+from nemesis.draws import Draw, stream
 from nemesis.faults.fault import LONGEST_NS, Parameter, ParameterSpec
 
 if TYPE_CHECKING:
@@ -75,7 +75,15 @@ class OnMessages:
         self.fault = rule.fault
         self.tally = tally
         self.limit = int(rule.params.get("limit", 0))
+        self._key = key
+        self.draw: Draw = self._draw_first
+        """The random stream of this fault on this link."""
         self.configure(rule.params, key)
+
+    def _draw_first(self) -> float:
+        """A stream is slow to make, and on many links no message meets the fault."""
+        self.draw = stream(self._key)
+        return self.draw()
 
     def configure(self, params: dict[str, Parameter], key: str) -> None:
         """Take the parameters (complete, as ``faults.fault_params`` gives them) and the key of a random stream."""

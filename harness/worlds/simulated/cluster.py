@@ -42,6 +42,7 @@ from harness.worlds.simulated.seen_messages import SeenMessages, long_sync_ns
 from harness.worlds.simulated.sized_network import SizedNetwork
 from nemesis.plan import CLOCK_DRIFT, Plan, changes_members
 from paxos_impl.agent import Config, ProtocolViolation, Trace
+from paxos_impl.gate import Gate
 from paxos_impl.log import LogCorrupted, StorageFault
 from paxos_impl.messages import (
     FIRST_CLIENT_ADDRESS,
@@ -179,6 +180,7 @@ class SimulatedCluster:
         self.processes: list[SimulatedProcess] = []
         for spec in specs:
             self.processes.append(self.make_process(spec, make_config(plan, spec.id, founded=True), parts))
+        self._by_address = dict(enumerate(self.processes))
         if plan.costs is not None:
             processors = {process.id: Processor(plan.costs, process) for process in self.processes}
             for process in self.processes:
@@ -196,14 +198,15 @@ class SimulatedCluster:
             "step_down": self._on_step_down,
             "members": self._on_members,
         }
-        self._handlers: Mapping[str, Handler] = listeners
+        self._all_handlers: Mapping[str, Sequence[Handler]] = {kind: (one,) for kind, one in listeners.items()}
         if oracles:
             self.oracles.add(self.ledger.handlers)
             self.oracles.add(listeners)
             if any(fault.trigger is not None and "would_forget" in fault.trigger for fault in plan.faults):
                 self.oracles.add(self.rehearsals.handlers)
-            told = {kind: in_turn(handlers) for kind, handlers in self.oracles.handlers.items()}
-            self._handlers = {kind: told[kind] for kind in told if not (as_recorded and kind in UNRECORDED)}
+            told = self.oracles.handlers
+            self._all_handlers = {kind: told[kind] for kind in told if not (as_recorded and kind in UNRECORDED)}
+        self._handlers = {kind: in_turn(handlers) for kind, handlers in self._all_handlers.items()}
         self._on_sync_begun, self._on_sync_ended = self._observer("sync_begun"), self._observer("sync_ended")
         self._on_power_lost, self._on_disk_damaged = self._observer("power_lost"), self._observer("disk_damaged")
         self.seen_messages = SeenMessages(
@@ -271,7 +274,7 @@ class SimulatedCluster:
             if processor is not None:
                 processor.work(node, now_ns)
             if node.gate.outbox:
-                self._send(process, node.take_outbox())
+                self._send(process, node.gate)
             if node.log.wants_sync:
                 self._begin_sync(process, node)
             if processor is not None:
@@ -297,12 +300,13 @@ class SimulatedCluster:
 
     def _plan_wake(self, process: SimulatedProcess, deadline_ns: int) -> None:
         """Wake the agent when its clock shows ``deadline_ns``, unless it is woken earlier anyway."""
-        at_ns = process.clock.when_ns(deadline_ns)
+        at_ns = deadline_ns if process.clock_is_true else process.clock.when_ns(deadline_ns)
         if process.wake_ns is None or at_ns < process.wake_ns:
             process.wake_ns = at_ns = max(at_ns, self.loop.now_ns)
             self.loop.at(at_ns, self._wake, process, process.incarnation, at_ns)
 
-    def _send(self, process: SimulatedProcess, outbox: list[tuple[int, AnyMessage]]) -> None:
+    def _send(self, process: SimulatedProcess, gate: Gate) -> None:
+        outbox, gate.outbox = gate.outbox, []
         leaves = self.seen_messages.leaves
         for target, message in outbox:
             if self._watched:
@@ -391,9 +395,9 @@ class SimulatedCluster:
         deadline_ns = node.deadline_ns()
         if deadline_ns is None:
             return
-        if deadline_ns > process.clock.read_ns(self.loop.now_ns):
-            at_ns = max(process.clock.when_ns(deadline_ns), self.loop.now_ns)
-            process.wake_ns = at_ns
+        now_ns, is_true = self.loop.now_ns, process.clock_is_true
+        if deadline_ns > (now_ns if is_true else process.clock.read_ns(now_ns)):
+            process.wake_ns = at_ns = deadline_ns if is_true else max(process.clock.when_ns(deadline_ns), now_ns)
             self.loop.at(at_ns, self._wake, process, process.incarnation, at_ns)
             return
         self._step(process, self._fire_timers, node)
@@ -452,7 +456,7 @@ class SimulatedCluster:
         overslept, process.overslept = process.overslept, False
         batch, process.inbox = process.inbox, []
         if overslept or batch:
-            self._send(process, node.take_outbox())
+            self._send(process, node.gate)
         self.steps += overslept + len(batch)
         # An agent whose work takes time hears the others before its timers call them silent, as a real process does.
         hears_first = process.processor is not None
@@ -482,10 +486,11 @@ class SimulatedCluster:
             elif self._clients_up:
                 self._step_clients(self.clients.on_message, sender[0], message, now_ns)
             return
-        if not 0 <= target < len(self.processes):
+        try:
+            process = self._by_address[target]
+        except KeyError:
             self._misaddressed(target, sender[0], message)
             return
-        process = self.processes[target]
         node = process.node
         if node is None:
             return
@@ -604,15 +609,16 @@ class SimulatedCluster:
     def make_trace(self, process: SimulatedProcess, incarnation: int) -> Trace:
         """Records what one incarnation does, for checks, digest, record and triggers, in this order."""
         loop, agent, name = self.loop, process.id, process.name
-        handler_of, note = self._handlers.get, self._block.append
+        handlers_of, note = self._all_handlers.get, self._block.append
         stop_at = self.oracles.violations if self.stop_at_first else []
         recording = self.recording
         rows = None if recording is None else recording.events.setdefault((name, incarnation), [])
 
         def trace(kind: str, ballot: Any = None, slot: int = 0, value: Any = None, extra: Any = None, /) -> None:
-            handler = handler_of(kind)
-            if handler is not None:
-                handler(agent, incarnation, loop.now_ns, ballot, slot, value, extra)
+            handlers = handlers_of(kind)
+            if handlers is not None:
+                for handler in handlers:
+                    handler(agent, incarnation, loop.now_ns, ballot, slot, value, extra)
                 if stop_at:
                     raise Stopped
             note((kind, agent, ballot, slot))

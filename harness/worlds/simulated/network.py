@@ -40,7 +40,7 @@ class SimulatedNetwork:
         """Called for every message with (source, target, message, arrival times), if messages are recorded. No time:
         lost."""
         self._latency_ns = plan.network.latency_ns
-        self._jitter_ns = plan.network.jitter_ns
+        self._jitter_ns = float(plan.network.jitter_ns)  # it is only multiplied by floats
         self._seed = plan.seed
         self._routes: dict[int, dict[int, Route]] = {}
         """By source and target."""
@@ -58,12 +58,16 @@ class SimulatedNetwork:
             draw, link = self._new_route(sender[0], target)
         loop = self.loop
         arrives_ns = loop.now_ns + self._latency_ns + floor(draw() * self._jitter_ns)
-        fate = (
-            self.links.fate(link[0], link[1], loop.now_ns) if self._rules_of and link in self._rules_of else UNTOUCHED
-        )
-        for extra_ns in fate:
-            # The same as ``loop.at``, without the call: most events of a run are messages.
-            heappush(loop.queue, (arrives_ns + extra_ns, next(loop.sequence), self.deliver, target, sender, message))
+        # The same as ``loop.at``, without the call: most events of a run are messages.
+        if self._rules_of and link in self._rules_of:
+            fate = self.links.fate(link[0], link[1], loop.now_ns)
+            for extra_ns in fate:
+                heappush(
+                    loop.queue, (arrives_ns + extra_ns, next(loop.sequence), self.deliver, target, sender, message)
+                )
+        else:
+            fate = UNTOUCHED
+            heappush(loop.queue, (arrives_ns, next(loop.sequence), self.deliver, target, sender, message))
         if self.on_message is not None:
             self.on_message(sender[0], target, message, arrivals(arrives_ns, fate))
 
