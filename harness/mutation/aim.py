@@ -51,6 +51,7 @@ METHODS = {
 USED = {
     "heavy": ("FORGOTTEN", "forget_long_results", "size_bytes", "batch_bytes", "is_large", "freeze", "thaw"),
     "second_try": ("voted", "told_before"),
+    "long_promise": ("floors",),
     "reads": ("leased_until_ns", "leased_from_ns"),
     "epochs": ("is_outdated", "epoch"),
     "forgetful": ("forgot", "votes_from"),

@@ -1,6 +1,6 @@
 """Long promise: a candidate that was away needs many pages from a bare quorum, and is interrupted between them.
 
-It stops to hear and goes on at its next ballot, or an acceptor restarts. Whatever the candidate misses then,
+It stops to hear and goes on at its next ballot, or an acceptor restarts or cuts its log. Whatever the candidate misses then,
 no further acceptor tells it.
 
 The portfolio draws this for a part of its plans.
@@ -10,16 +10,18 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from nemesis.draws import between, choice, sample, stream
+from nemesis.draws import Draw, between, choice, sample, stream
 from nemesis.faults import Fault, Parameter
 from nemesis.plan import Plan, playing
 from nemesis.strategies.frame import Frame, framed, spread
-from nemesis.strategies.moves import hop, just_enough, some_in_flight, stands_first, unit
+from nemesis.strategies.moves import hop, just_enough, some_in_flight, stand_up, stands_first, unit
 
 SHARE = 0.02
 """Of the plans of the portfolio."""
 _TIMEOUTS = 10
 """The length of the whole story."""
+_CUTS = 0.3
+"""Share of the collapsed plans in which an acceptor cuts its log."""
 
 
 def draws_long_promise(seed: int) -> bool:
@@ -57,4 +59,25 @@ def generate(seed: int, frame: Frame) -> Plan:
         Fault("kill", f"agent:{','.join(gone)}", at_ns=gone_ns, duration_ns=-1),
         choice(draw, interruptions),
     )
+    if frame.limits is None and plan.cluster.deployment == "collapsed" and draw() < _CUTS:
+        limits = replace(limits, page_bytes=64, window=16, keep_slots=0, snapshot_every=between(draw, 8, 14))
+        trigger = f"first agent {needed} snapshot"
+        return replace(plan, limits=limits, faults=_cut_between_pages(plan, draw, leader, candidate, quorum, trigger))
     return replace(plan, faults=faults)
+
+
+def _cut_between_pages(
+    plan: Plan, draw: Draw, leader: str, candidate: str, quorum: list[str], trigger: str
+) -> tuple[Fault, ...]:
+    """The candidate has never heard the leader. It stands while the first snapshots of its quorum are on their way to slow
+    disks, so its later questions are about slots that are cut."""
+    unheard: dict[str, Parameter] = {"probability": 1.0, "way": "in", "peer": leader}
+    slow: dict[str, Parameter] = {"delay_ns": spread(draw, hop(plan), 2.0, 8.0)}
+    others = ",".join(one for one in quorum if one != candidate)
+    return (
+        stands_first(plan, leader),
+        Fault("drop", f"agent:{candidate}", at_ns=0, duration_ns=plan.duration_ns, params=unheard),
+        Fault("kill", f"agent:{leader}", trigger=trigger, duration_ns=-1),
+        Fault("slow_sync", f"agent:{others}", trigger=trigger, duration_ns=2 * unit(plan), params=slow),
+        *stand_up(plan, draw, candidate, quorum, trigger, hop(plan)),
+    )

@@ -38,12 +38,19 @@ _IMPATIENT = 0.4
 """Share of the blows at leases that are about those who granted them."""
 _HEARD_LATE = 0.4
 """Share of the others in which leases are granted during an election."""
+_HEIRS = 0.25
+"""Share of this strategy's plans with reads by index in which a new leader must fetch a snapshot before it answers any."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:
     way = frame.reads or _WAYS[seed % len(_WAYS)]
     frame = msgspec.structs.replace(frame, deployment=frame.deployment or "collapsed", reads=way)
-    return msgspec.structs.replace(generate_by_name("portfolio", seed, frame), strategy="reads")
+    draw = stream(f"{seed}/heir reads")
+    if way == "index" and draw() < _HEIRS:
+        plan = _busy(generate_by_name("heir", seed, frame), draw, frame)
+    else:
+        plan = generate_by_name("portfolio", seed, frame)
+    return msgspec.structs.replace(plan, strategy="reads")
 
 
 def way_drawn(plan: Plan) -> Reads:

@@ -21,6 +21,8 @@ _TIMEOUTS = 16
 """The length of the whole story."""
 _RESTS, _FEW = 0.25, 12
 """In this share the load ends after so many operations: later leaders replace votes, and begin no new slot."""
+_SAME_ROUND = 0.3
+"""In this share that leader hears nothing of the candidate's ballot, and takes the same round."""
 
 
 def draws_second_try(plan: Plan) -> bool:
@@ -59,6 +61,13 @@ def generate(seed: int, frame: Frame) -> Plan:
     ]
     if frame.workload is None and draw() < _RESTS:
         plan = replace(plan, workload=replace(plan.workload, operations=_FEW))
+    if draw() < _SAME_ROUND:
+        faults.append(Fault("drop", f"agent:{leader}", trigger=tries, duration_ns=deaf_ns, params=_all_from(heard)))
+        faults += [
+            Fault("drop", f"agent:{voter}", trigger=tries, duration_ns=deaf_ns, params=_all_from(candidate))
+            for voter in voters
+            if voter not in (heard, candidate)
+        ]
     return replace(plan, faults=tuple(faults))
 
 

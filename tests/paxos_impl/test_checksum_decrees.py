@@ -4,6 +4,7 @@ import pytest
 
 from nemesis.plan import MILLISECOND, Cluster
 from paxos_impl.messages import Command, StateChecksum
+from paxos_impl.state_sum import StateSum
 
 
 def led_by_0(hand_cluster, client, **options):
@@ -47,3 +48,13 @@ def test_a_replica_that_comes_back_empty_ends_the_doubt_of_two_with_large_states
     cluster.pass_time(2000 * MILLISECOND)
     assert all(cluster.agent(agent).is_sound() for agent in range(3))
     assert cluster.agent(1).learner.machine.store.data["1"] != "damaged"
+
+
+def test_reads_ask_for_no_decree_while_a_checksum_is_computed(hand_cluster, client, monkeypatch):
+    cluster, session = led_by_0(hand_cluster, client, checksum_every=2, reads="index")
+    monkeypatch.setattr(StateSum, "go_on", lambda self: False)
+    before = cluster.agent(0).applied_slot()
+    for seq in range(1, 40):
+        cluster.request(0, Command(client, seq, session, "read", "k"))
+        cluster.pass_time(10 * MILLISECOND)
+    assert cluster.agent(0).applied_slot() == cluster.agent(0).learner.decree_slot == before + 1
