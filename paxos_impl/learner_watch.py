@@ -64,8 +64,8 @@ class LearnerWatch(OwnDecrees):
         if self.config.by_decree:
             self.note_position(source, message)
         self.learner_heard_ns[source] = self.context.now_ns
-        if message.durable > self.learner_durable.get(source, 0) and source in self.config.learners:
-            self.learner_durable[source] = message.durable
+        if message.durable != self.learner_durable.get(source, 0) and source in self.config.learners:
+            self.learner_durable[source] = message.durable  # less than before if it has lost its disk
             self.count_stable(self.stable_slot())
 
     def count_stable(self, stable: int) -> None:

@@ -96,6 +96,7 @@ class SeenMessages:
         self.long_sync_ns = long_sync_ns(plan)
         self._handlers = handlers
         self._judges = judges
+        self._learners = frozenset(process.id for process in processes if process.spec.role == "learner")
         self._found = found
         self._wanted = wanted
         self._on_promise, self._on_vote = observed("told_promise"), observed("told_vote")
@@ -291,7 +292,7 @@ class SeenMessages:
         self._tell("heard_checksum", process, slot=message.slot, value=self._is_of_this_life(sender), extra=told)
 
     def _hear_snapshot(self, process: SimulatedProcess, sender: Sender, message: HeartbeatReply) -> None:
-        if message.durable and self._is_of_this_life(sender):
+        if sender[0] in self._learners and self._is_of_this_life(sender):
             self._tell("heard_snapshot", process, slot=message.durable, extra=sender[0])
 
     def _hear_promise(self, process: SimulatedProcess, sender: Sender, message: Promise) -> None:

@@ -1,0 +1,23 @@
+"""A classic learner loses its disk while the other one is away."""
+
+from nemesis.plan import MILLISECOND, Cluster
+from paxos_impl.messages import Command
+
+
+def test_a_snapshot_that_is_known_to_be_lost_makes_no_slot_stable(hand_cluster, client):
+    cluster = hand_cluster(Cluster(deployment="classic"), founded=True, snapshot_every=10, keep_slots=2)
+    cluster.start()
+    cluster.elect(0)
+    session = cluster.open(0, client)
+    wiped, away = cluster.configs[0].learners
+    for seq in range(1, 25):
+        cluster.request(0, Command(client, seq, session, "write", "k", str(seq)))
+        cluster.pass_time(10 * MILLISECOND)
+        if seq == 15:
+            cluster.kill(away)
+    cluster.lose_disk(wiped)
+    cluster.start(wiped)
+    cluster.pass_time(1500 * MILLISECOND)
+    cluster.start(away)
+    cluster.pass_time(1500 * MILLISECOND)
+    assert [cluster.agent(one).machine.store.read("k") for one in (wiped, away)] == ["24", "24"]
