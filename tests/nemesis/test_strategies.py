@@ -11,6 +11,7 @@ from itertools import pairwise
 import msgspec
 import pytest
 
+from harness.checkers.recorded.liveness import SETTLED_TIMEOUTS
 from harness.systems.multi_paxos import may_forget
 from harness.worlds.simulated.world import simulate
 from nemesis.checks import HIGHEST_MESSAGE_BYTES
@@ -120,6 +121,12 @@ def test_a_part_of_the_portfolio_has_real_sizes_and_the_rest_is_as_without_them(
     assert small.costs is None and big.costs is not None and big.faults == small.faults
     frame = Frame(workload=small.workload)
     assert all(generate("portfolio", seed, frame).costs is None for seed in sized)
+
+
+def test_plans_with_many_clients_last_twice_as_long_as_leaders_may_take_to_settle() -> None:
+    plans = [generate("sizes", seed) for seed in range(40)] + [generate("portfolio", 6100219)]
+    for plan in plans:
+        assert plan.workload.clients <= 8 or plan.settle_ns >= 2 * SETTLED_TIMEOUTS * plan.timing.election_timeout_ns
 
 
 def test_the_optional_rules_meet_in_one_plan() -> None:
