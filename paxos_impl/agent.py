@@ -179,8 +179,8 @@ class LocalRoles:
         """As far as is known, the state in this process is not damaged (``checksums.py``)."""
         return True
 
-    def is_summing(self) -> bool:
-        """This process is computing a checksum."""
+    def awaits_checksums(self) -> bool:
+        """This process is computing a checksum, or slower ones may still do so."""
         return False
 
     def last_checksum(self) -> int:

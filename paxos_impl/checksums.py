@@ -6,6 +6,8 @@ Rules (Paxos Made Live, section 6.2)
 * A learner whose checksum is not that of a **majority of the members** has a damaged state. It throws that away,
   and learns everything anew: from the others, and from the log as far as that was not cut.
 * If two differ and there is no majority yet, nobody knows who is right: both wait for the others **and do not guess**.
+* If all are in doubt, each at another slot, no leader asks for a further checksum. So a learner in doubt whose **state stands
+  still** computes one of that state, and the others do the same when it asks them.
 * Whoever has a damaged state, or may have one, answers no client, does not lead, and a damaged one sends no snapshots. It goes
   on voting: what it promised and voted for is not part of the state.
 * A snapshot is taken where a checksum is, and **counts only when a majority has confirmed it**. Before that it is neither
@@ -46,6 +48,9 @@ class Checksums(SnapshotTransfer):
         """The last checksum decree that was applied."""
         self.summed_at = 0
         """The slot that was applied when the last checksum was done."""
+        self.sum_began_ns = 0
+        self.stood_at = 0
+        """The slot that was applied when the others were last asked for their checksums."""
         self.told: dict[int, dict[int, int]] = {}
         """Slot -> learner -> checksum of its state after that slot."""
         self.summing: StateSum | None = None
@@ -65,6 +70,7 @@ class Checksums(SnapshotTransfer):
         """The slot after which others have another state and there is no majority; 0: there is no doubt."""
         self.on_timer("checksum", self.on_piece_of_sum_due)
         self.on_timer("compare", self.on_comparison_due)
+        self.on_timer("slower_sums", lambda: None)
         self.on_timer("rebuild", self.on_rebuild_due)
 
     def is_sound(self) -> bool:
@@ -90,15 +96,17 @@ class Checksums(SnapshotTransfer):
             self.note_repair()
 
     def is_needed_for(self, slot: int) -> bool:
-        """Others may wait for this checksum to end their doubt, so an earlier one is given up. A node without memory could not
-        lead in their place, and so does not wait until it has heard both."""
-        return len(set(self.told.get(slot, {}).values())) > (0 if self.context.forgot else 1)
+        """Others may wait for this checksum to end their doubt, so an earlier one is given up. A member without memory could
+        not lead in their place, and so does not wait until it has heard both."""
+        cannot_lead = self.context.forgot and self.node in self.judges()
+        return len(set(self.told.get(slot, {}).values())) > (0 if cannot_lead else 1)
 
     def begin_checksum(self) -> None:
         """Of the state as it is now, between two slots. That of a large state is computed in pieces, and a decree that comes
         meanwhile is left out."""
         frozen = self.image.entries if self.image is not None and self.image.slot == self.applied else None
         self.summing = StateSum(self.machine, self.applied, self.outcomes, frozen)
+        self.sum_began_ns = self.context.now_ns
         self.on_piece_of_sum_due()
 
     def on_piece_of_sum_due(self) -> None:
@@ -109,6 +117,8 @@ class Checksums(SnapshotTransfer):
             self.set_timer("checksum", PIECES_PAUSE_NS * max(1, summing.piece_bytes // PIECE_BYTES))
             return
         self.summing, self.summed_at = None, self.applied
+        if self.context.now_ns > self.sum_began_ns:
+            self.set_timer("slower_sums", TIMES_SLOWER * (self.context.now_ns - self.sum_began_ns))
         if not self.reads_frozen_entries():
             self.machine.store.thaw()
         self.trace("checksum", None, summing.slot, None, summing.total)
@@ -122,6 +132,10 @@ class Checksums(SnapshotTransfer):
 
     def reads_frozen_entries(self) -> bool:
         return self.summing is not None or super().reads_frozen_entries()
+
+    def awaits_checksums(self) -> bool:
+        """Its own, or for a while those of slower learners. As ``last_checksum``, but by the clock: reads may take no slots."""
+        return self.summing is not None or (self.undecided > 0 and "slower_sums" in self.context.timers)
 
     def last_checksum(self) -> int:
         """From here a leader counts the slots to the next decree. The checksum of a large state takes many slots, and learners
@@ -145,7 +159,18 @@ class Checksums(SnapshotTransfer):
         told = self.told.get(message.slot, {})
         if message.asks and self.node in told:
             self.send(source, StateChecksum(message.slot, told[self.node]))
+        elif message.asks:
+            self.make_up_for(message.slot)
         self.compare(message.slot)
+
+    def make_up_for(self, slot: int) -> None:
+        """Another learner waits for a checksum that was not computed here. That is possible while the state is at this slot.
+        Who is in doubt may have no leader, and so learns from the question that the slot is chosen."""
+        if slot == self.applied and self.summing is None and not self.damaged:
+            self.begin_checksum()
+        elif self.doubted and slot > max(self.known_commit, self.learned):
+            self.known_commit = slot
+            self.set_timer("catch_up", 0)
 
     def compare(self, slot: int) -> None:
         """Own checksum of a slot and those of the others. Only checksums of one slot say anything about each other."""
@@ -187,6 +212,9 @@ class Checksums(SnapshotTransfer):
             if learner not in told:
                 self.send(learner, StateChecksum(self.undecided, told[self.node], asks=True))
         self.set_timer("compare", self.config.election_timeout_ns)
+        stands_still, self.stood_at = self.stood_at == self.applied, self.applied
+        if self.doubted and stands_still and self.applied > self.undecided and self.summing is None:
+            self.begin_checksum()
 
     def on_confirmed(self, slot: int) -> None:
         """The state after this slot was that of a majority."""

@@ -4,7 +4,7 @@ Rules
 * When ``checksum_every`` slots have passed since the last **checksum decree** that is known here, the next one goes before the
   commands of a batch (Paxos Made Live, section 6.2). An idle cluster has none.
 * Reads may take no slot. So the next decree is also due after ``checksum_every`` heartbeat intervals with such reads,
-  counted from the end of the last checksum. Local reads do not reach the leader, and do not count.
+  counted from when the last checksums are compared or overdue. Local reads do not reach the leader, and do not count.
 * The first own value of a new leader contains the decree that begins its **epoch** (Paxos Made Live, section 5.3).
 * A leader whose state is damaged or in doubt (``checksums.py``) stops to lead, and does not try again before that is over.
 """
@@ -79,7 +79,7 @@ class OwnDecrees(Changes):
 
     def answer_read(self, read: WaitingRead) -> None:
         super().answer_read(read)
-        if self.config.checksum_every and not self.local.is_summing():
+        if self.config.checksum_every and not self.local.awaits_checksums():
             self.read_in.add(self.context.now_ns // self.config.heartbeat_ns)
             if len(self.read_in) > self.config.checksum_every and not self.queue:
                 self.ask_for_checksum(self.next_slot)

@@ -247,8 +247,8 @@ class Replica(Agent, LocalRoles):
     def is_sound(self) -> bool:
         return self.learner.is_sound()
 
-    def is_summing(self) -> bool:
-        return self.learner.summing is not None
+    def awaits_checksums(self) -> bool:
+        return self.learner.awaits_checksums()
 
     def last_checksum(self) -> int:
         return self.learner.last_checksum()

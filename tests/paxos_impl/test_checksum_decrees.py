@@ -1,9 +1,12 @@
 """States are compared also if clients only read, and if a replica lags."""
 
+from collections import Counter
+
 import pytest
 
 from nemesis.plan import MILLISECOND, Cluster
 from paxos_impl.messages import Command, StateChecksum
+from paxos_impl.snapshots import PIECES_PAUSE_NS
 from paxos_impl.state_sum import StateSum
 
 
@@ -58,3 +61,55 @@ def test_reads_ask_for_no_decree_while_a_checksum_is_computed(hand_cluster, clie
         cluster.request(0, Command(client, seq, session, "read", "k"))
         cluster.pass_time(10 * MILLISECOND)
     assert cluster.agent(0).applied_slot() == cluster.agent(0).learner.decree_slot == before + 1
+
+
+def test_reads_ask_for_no_decree_while_slower_replicas_may_compute(hand_cluster, client, monkeypatch):
+    """Else each of these leaves out other decrees, and no slot has the checksums of a majority."""
+    cluster, session = led_by_0(hand_cluster, client, checksum_every=2, reads="index")
+    pieces, fast = Counter(), cluster.agent(0).learner
+
+    def go_on(summing):
+        pieces[summing] += 1
+        return pieces[summing] * PIECES_PAUSE_NS > (100 if summing is fast.summing else 250) * MILLISECOND
+
+    monkeypatch.setattr(StateSum, "go_on", go_on)
+    for seq in range(1, 150):
+        cluster.request(0, Command(client, seq, session, "read", "k"))
+        cluster.pass_time(10 * MILLISECOND)
+    assert len(fast.confirmed) > 2
+    assert fast.confirmed == list(range(fast.confirmed[0], fast.confirmed[-1] + 1))
+
+
+@pytest.mark.parametrize("leader_is_ahead", [False, True])
+def test_replicas_that_all_doubt_at_other_slots_find_one_to_compare(hand_cluster, client, leader_is_ahead):
+    cluster, session = led_by_0(hand_cluster, client, checksum_every=1000)
+    cluster.pass_time(30 * MILLISECOND)
+    learners = [cluster.agent(one).learner for one in range(3)]
+    cluster.agent(0).trace("state_rotted", None, learners[0].applied)
+    learners[0].machine.store.data["k"] = "damaged"
+    for seq in (1, 2, 3):
+        if seq < 3:
+            learners[0].begin_checksum()
+            learners[seq].begin_checksum()
+        cluster.request(0, Command(client, seq, session, "write", "other", "v"))
+        cluster.quiet()
+        if seq < 3 or not leader_is_ahead:
+            cluster.fire(0, "heartbeat")
+            cluster.quiet()
+    for one in range(3):
+        cluster.fire(one, "compare")
+    assert all(learner.doubted for learner in learners)
+    cluster.pass_time(1500 * MILLISECOND)
+    assert all(learner.is_sound() and learner.machine.store.data == {"other": "v"} for learner in learners)
+
+
+def test_a_spare_that_lost_its_disk_cuts_its_log_under_load(hand_cluster, client):
+    cluster = hand_cluster(Cluster(spares=1), founded=True, by_decree=True, checksum_every=5, snapshot_every=20)
+    cluster.lose_disk(3)
+    cluster.start()
+    cluster.elect(0)
+    session = cluster.open(0, client)
+    for seq in range(1, 600):
+        cluster.request(0, Command(client, seq, session, "write", str(seq % 60), "x" * 5000))
+        cluster.pass_time(MILLISECOND // 2)
+    assert cluster.agent(3).learner.durable_slot > 300
