@@ -63,6 +63,7 @@ def with_sizes(plan: Plan, frame: Frame) -> Plan:
         slower=choice(draw, (1.0, 1.0, 2.0, 4.0)),
         link_bytes_per_second=choice(draw, (125_000_000, 125_000_000, 12_500_000)),
     )
+    plan = _with_patience_for(costs, plan, frame)
     (keys, value_bytes), rate = choice(draw, _VALUES), choice(draw, _RATES)
     clients, kept = choice(draw, (8, 16, 64)), choice(draw, (30, 100, 100))
     workload = msgspec.structs.replace(
@@ -81,6 +82,14 @@ def with_sizes(plan: Plan, frame: Frame) -> Plan:
 def _with_time_to_settle(plan: Plan, frame: Frame) -> Plan:
     settle_ns = max(plan.settle_ns, _SETTLE_TIMEOUTS * plan.timing.election_timeout_ns)
     return msgspec.structs.replace(plan, settle_ns=frame.settle_ns or settle_ns)
+
+
+def _with_patience_for(costs: Costs, plan: Plan, frame: Frame) -> Plan:
+    """Some plans have clients that give up after one election timeout. On a slow machine an operation takes longer than that
+    without any fault, if it waits between the pieces of a snapshot and of a checksum."""
+    least_ns = int(costs.slower * plan.timing.election_timeout_ns)
+    timeout_ns = max(plan.timing.operation_timeout_ns, min(least_ns, frame.base.timing.operation_timeout_ns))
+    return msgspec.structs.replace(plan, timing=msgspec.structs.replace(plan.timing, operation_timeout_ns=timeout_ns))
 
 
 def within_capacity(workload: Workload, costs: Costs, plan: Plan) -> Workload:

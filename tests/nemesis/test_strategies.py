@@ -129,6 +129,11 @@ def test_plans_with_many_clients_last_twice_as_long_as_leaders_may_take_to_settl
         assert plan.workload.clients <= 8 or plan.settle_ns >= 2 * SETTLED_TIMEOUTS * plan.timing.election_timeout_ns
 
 
+def test_impatient_clients_wait_longer_for_a_slow_machine() -> None:
+    small, slow = generate("portfolio", 7001529), generate("sizes", 7001529)
+    assert slow.timing.operation_timeout_ns == slow.costs.slower * small.timing.operation_timeout_ns == 400_000_000
+
+
 def test_the_optional_rules_meet_in_one_plan() -> None:
     plans = [generate("together", seed) for seed in range(200)]
     leased = [(plan, {fault.kind for fault in plan.faults}) for plan in plans if plan.cluster.reads == "lease"]
