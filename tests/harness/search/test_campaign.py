@@ -72,7 +72,8 @@ class Raises(Replica):
 @mutant("RANDOM", "not deterministic", rule="-", breaks="P")
 class Random(Acceptor):
     def may_promise(self, ballot):
-        return super().may_promise(ballot) and random.SystemRandom().random() < 0.5
+        self.trace("stale", None, random.SystemRandom().getrandbits(60))  # a few coins could fall the same way twice
+        return super().may_promise(ballot)
 
 @mutant("CTRL_C", "the user interrupts", rule="-", breaks="P")
 class Interrupts(Acceptor):
