@@ -82,7 +82,8 @@ class OnMessages:
 
     def _draw_first(self) -> float:
         """A stream is slow to make, and on many links no message meets the fault."""
-        self.draw = stream(self._key)
+        if self.draw == self._draw_first:  # a caller may have kept this method
+            self.draw = stream(self._key)
         return self.draw()
 
     def configure(self, params: dict[str, Parameter], key: str) -> None:
