@@ -26,10 +26,10 @@ from benchmarks.measure import VALUE_BYTES, Report, Table
 from benchmarks.peers import PeerFailed
 from benchmarks.peers.etcd import ANSWER_S, KEY_FIELD, PUT, VALUE_FIELD
 from benchmarks.peers.grpc_calls import CallFailed, Connection, bytes_field
+from harness.backends.boxes.machine import why_no_boxes
+from harness.backends.boxes.world import BoxedWorld
 from harness.systems.etcd import CLIENTS, Etcd
 from harness.systems.system import Cluster, Node
-from harness.worlds.boxed.machine import why_no_boxes
-from harness.worlds.boxed.world import BoxedWorld
 from nemesis.links import CLIENTS as CLIENTS_END
 from nemesis.plan import Cluster as PlannedCluster
 from nemesis.plan import Plan

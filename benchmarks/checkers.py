@@ -25,8 +25,6 @@ from numpy.typing import NDArray
 from rich.console import Console
 from rich.table import Table
 
-from harness.checkers.formats.export import write_edn, write_native
-from harness.checkers.formats.files import read_history
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op
 from harness.checkers.linearizability.models import CasRegister
@@ -34,6 +32,8 @@ from harness.checkers.linearizability.witness import check_witness
 from harness.checkers.linearizability.zones import CAS, READ, WRITE, Columns, check_columns
 from harness.checkers.online.all_oracles import OnlineOracles
 from harness.checkers.recorded.agreement import disagreements
+from harness.histories.export import write_edn, write_native
+from harness.histories.files import read_history
 from harness.record.rows import Command, Operation, RowWriter, read_rows
 
 

@@ -13,11 +13,11 @@ from pathlib import Path
 
 from benchmarks.measure import Report, Table
 from benchmarks.peers import PeerFailed
-from harness.worlds.boxed.disk.control import DiskControl
-from harness.worlds.boxed.disk.mount import mount
-from harness.worlds.boxed.disk.server import serve
-from harness.worlds.boxed.machine import abilities
-from harness.worlds.boxed.namespaces import Space, become_root_of_new_users, unshare
+from harness.backends.boxes.disk.control import DiskControl
+from harness.backends.boxes.disk.mount import mount
+from harness.backends.boxes.disk.server import serve
+from harness.backends.boxes.machine import abilities
+from harness.backends.boxes.namespaces import Space, become_root_of_new_users, unshare
 
 RECORD = b"x" * 100
 PAGE, LARGE = bytes(4096), bytes(1 << 20)

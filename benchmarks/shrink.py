@@ -14,9 +14,9 @@ import msgspec
 
 from benchmarks.measure import Report, Table
 from benchmarks.peers import PeerFailed
+from harness.backends.simulated.world import SimulatedWorld
 from harness.mutation.matrix import plan_of
 from harness.search.shrink import shrink
-from harness.worlds.simulated.world import SimulatedWorld
 from nemesis.plan import Plan, Plant
 from paxos_impl.mutants.registry import Mutant, all_mutants
 

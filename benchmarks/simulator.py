@@ -20,10 +20,10 @@ import msgspec
 
 from benchmarks.measure import Report, Table, busy_share
 from benchmarks.peers import PeerFailed
+from harness.backends.lockstep.world import run_in_lockstep
+from harness.backends.simulated.world import SimulatedRun, SimulatedWorld
 from harness.search.campaign import run_campaign, seeds
 from harness.search.pool import local_executor
-from harness.worlds.lockstep.world import run_in_lockstep
-from harness.worlds.simulated.world import SimulatedRun, SimulatedWorld
 from nemesis.plan import SECOND, Plan, Workload
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame

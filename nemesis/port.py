@@ -1,4 +1,4 @@
-"""The port: what can be faulted in a running cluster. Every world of ``harness/worlds`` stands behind it.
+"""The port: what can be faulted in a running cluster. Every world of ``harness/backends`` stands behind it.
 
 The nemesis (``nemesis/conductor.py``) decides what happens when and to whom; a world carries it out and says what
 it saw. Every method returns evidence, a JSON-able dict, or raises ``NotSupported`` (this machine cannot; the run

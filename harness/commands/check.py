@@ -98,7 +98,7 @@ def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> i
     Histories: Jepsen's history.edn, logs and store folders, JSON, CSV, reports of etcd's robustness tests, also packed;
     docs/histories.md tells more. - is the standard input.
     """
-    from harness.checkers.formats.source import is_history_folder
+    from harness.histories.source import is_history_folder
 
     stream = str(path) == "-" or path.is_fifo()
     if stream or (path.is_file() and path.name != "plan.json") or is_history_folder(path):
@@ -152,9 +152,9 @@ def _check_file(path: Path, as_json: bool, options: dict[str, Any], name: str = 
     """``name``: what the user knows the file by, if it is not its path."""
     import msgspec
 
-    from harness.checkers.formats.fields import parse_pairs
-    from harness.checkers.formats.files import check_file
-    from harness.checkers.formats.meaning import parse_init
+    from harness.histories.fields import parse_pairs
+    from harness.histories.files import check_file
+    from harness.histories.meaning import parse_init
     from harness.own_files import errors_of
     from harness.record.results import EXIT_CODES
 
@@ -234,8 +234,8 @@ def _operation(operation: dict[str, Any]) -> str:
 
 
 def _export(directory: Path, target: Path) -> None:
-    from harness.checkers.formats.export import write_edn, write_native
     from harness.checkers.model import LOCAL_READ
+    from harness.histories.export import write_edn, write_native
     from harness.record.rows import RecordedRun
 
     # Local reads may be old by design: a checker of linearizability has no use for them.

@@ -22,7 +22,7 @@ from pathlib import Path
 
 import msgspec
 
-from harness.worlds.boxed.machine import abilities
+from harness.backends.boxes.machine import abilities
 
 LEAST_PYTHON = (3, 11)
 SYNCS = 20

@@ -11,10 +11,10 @@ import msgspec
 from harness.commands.matrix_output import verdict
 from harness.commands.options import Name, emit
 from harness.errors import UserError
-from harness.mutation.real_bugs.matrix import Outcome, gate, measure
-from harness.mutation.real_bugs.page import document
-from harness.mutation.real_bugs.rows import Row, read_rows
-from harness.mutation.real_bugs.state import State, read_lines
+from harness.known_bugs.matrix import Outcome, gate, measure
+from harness.known_bugs.page import document
+from harness.known_bugs.rows import Row, read_rows
+from harness.known_bugs.state import State, read_lines
 
 STATE = Path("docs/real-bugs.jsonl")
 DOCUMENT = Path("docs/real-bugs.md")

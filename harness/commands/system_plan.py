@@ -40,7 +40,7 @@ def system_plan(options: dict[str, Any]) -> Plan:
 
 def note_unsupported(plan: Plan) -> None:
     """Say which faults of the plan this machine cannot inject, why, and what would help."""
-    from harness.worlds.boxed.world import unsupported
+    from harness.backends.boxes.world import unsupported
 
     why: dict[str, list[str]] = {}
     for kind, reason in unsupported().items():

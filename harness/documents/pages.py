@@ -8,10 +8,10 @@ from pathlib import Path
 from harness.documents import planted_bugs, rules
 from harness.documents.commands import reference
 from harness.documents.tables import fill
+from harness.known_bugs.page import document as real_bugs
+from harness.known_bugs.rows import read_rows
+from harness.known_bugs.state import State, read_lines
 from harness.mutation.document import document as kill_matrix
-from harness.mutation.real_bugs.page import document as real_bugs
-from harness.mutation.real_bugs.rows import read_rows
-from harness.mutation.real_bugs.state import State, read_lines
 from harness.mutation.record import read_recorded
 from paxos_impl.rules import page as protocol
 

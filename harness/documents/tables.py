@@ -15,12 +15,12 @@ from typing import Any
 
 import msgspec
 
-from harness.checkers.formats.registry import FORMATS
 from harness.checkers.linearizability.models import MODELS
 from harness.checkers.recorded import evidence
 from harness.checkers.registry import CHECKERS
 from harness.commands.list import parameters
 from harness.documents.commands import EXIT_CODES
+from harness.histories.registry import FORMATS
 from harness.workloads.catalogue import WORKLOADS
 from nemesis.faults import KINDS, TARGETS
 from nemesis.faults.fault import Fault

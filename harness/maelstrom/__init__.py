@@ -1,1 +1,1 @@
-"""What programs of the Maelstrom protocol are told and asked, without processes: ``harness/worlds/maelstrom`` runs them."""
+"""What programs of the Maelstrom protocol are told and asked, without processes: ``harness/backends/maelstrom`` runs them."""

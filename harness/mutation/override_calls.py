@@ -94,7 +94,7 @@ def _differs(answer: Any, rule: Callable[..., Any], args: Any, options: Any) -> 
 @contextlib.contextmanager
 def counting(mutants: Sequence[Mutant]) -> Iterator[CallCounter]:
     """Count what is called of these bugs while the block runs."""
-    from harness.worlds.simulated.rehearsal import Rehearsals
+    from harness.backends.simulated.rehearsal import Rehearsals
 
     methods = _methods(mutants)
     counter = CallCounter(methods, _rules(mutants), lambda: Rehearsals.under_way)

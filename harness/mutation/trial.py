@@ -168,7 +168,7 @@ def common_deployments(mutants: Sequence[Mutant]) -> tuple[str, ...]:
 
 def first_violation(plan: Plan, parts: Parts, *, as_recorded: bool = False) -> tuple[Violation | None, int]:
     """What goes wrong first when the plan is run, and the events until then; ``as_recorded``: that a record would show."""
-    from harness.worlds.simulated.world import SimulatedWorld
+    from harness.backends.simulated.world import SimulatedWorld
 
     world = None
     try:
@@ -189,10 +189,10 @@ def first_violation(plan: Plan, parts: Parts, *, as_recorded: bool = False) -> t
 def client_view(plan: Plan, parts: Parts) -> str:
     """The rule that the clients' history alone shows to be broken when the plan is run to its end; empty: none, or the bug
     lets the run not come to its end."""
+    from harness.backends.simulated.world import SimulatedWorld
     from harness.checkers.case import pair
     from harness.checkers.linearizability.check import check
     from harness.checkers.recorded.linearizable import histories_of
-    from harness.worlds.simulated.world import SimulatedWorld
 
     try:
         with time_limit(HANG_S):

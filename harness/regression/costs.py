@@ -21,10 +21,10 @@ from pathlib import Path
 import msgspec
 import numpy as np
 
+from harness.backends.linux import must_be_linux
+from harness.backends.real.agent_process import run_agent
 from harness.errors import HarnessFault
 from harness.record.rows import AgentEvent, read_rows
-from harness.worlds.linux import must_be_linux
-from harness.worlds.real.agent_process import run_agent
 from nemesis.plan import Cluster, Costs, Limits, Plan
 from paxos_impl.messages import (
     FIRST_CLIENT_ADDRESS,

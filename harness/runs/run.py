@@ -24,14 +24,14 @@ from typing import Any
 
 import msgspec
 
+from harness.backends.linux import must_be_linux
+from harness.backends.memory import memory_directory
+from harness.backends.real.cluster import RealWorld
 from harness.checkers.recorded.liveness import SETTLED_TIMEOUTS
 from harness.errors import HarnessFault, UserError
 from harness.record.rows import FaultEvent, RowWriter
 from harness.record.store import environment, link_latest, new_run_directory, write_environment, write_plan
 from harness.systems.multi_paxos import make_parts
-from harness.worlds.linux import must_be_linux
-from harness.worlds.memory import memory_directory
-from harness.worlds.real.cluster import RealWorld
 from nemesis.conductor import Conductor
 from nemesis.patient_conductor import PatientConductor
 from nemesis.plan import MILLISECOND, SECOND, Plan, scaled, validate

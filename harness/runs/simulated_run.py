@@ -6,12 +6,12 @@ from pathlib import Path
 
 import msgspec
 
+from harness.backends.simulated.world import simulate
 from harness.checkers.case import SEEN
 from harness.record.results import Results, Violation
 from harness.record.rows import FaultEvent
 from harness.record.store import add_faults, environment, write_environment, write_plan, write_rows
 from harness.runs.judgement import judge_run
-from harness.worlds.simulated.world import simulate
 from nemesis.plan import Plan
 
 

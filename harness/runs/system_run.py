@@ -9,16 +9,16 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
+from harness.backends.maelstrom.world import MaelstromWorld
+from harness.backends.output import FIRST_BYTES
+from harness.backends.process_world import WorldError
+from harness.backends.served import ServedWorld
+from harness.backends.set_up import SetUp
 from harness.errors import UserError
 from harness.runs.run import _Run
 from harness.systems.find import load
 from harness.systems.system import System
 from harness.workloads.catalogue import WORKLOADS, find_workload
-from harness.worlds.maelstrom.world import MaelstromWorld
-from harness.worlds.output import FIRST_BYTES
-from harness.worlds.process_world import WorldError
-from harness.worlds.served import ServedWorld
-from harness.worlds.set_up import SetUp
 from nemesis.patient_conductor import PatientConductor
 from nemesis.plan import SECOND
 from nemesis.port import Evidence

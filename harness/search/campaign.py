@@ -137,7 +137,7 @@ class CampaignResult(msgspec.Struct):
 
 def run_task(task: Task, hang_s: float = HANG_S) -> RunRow:
     """Run one schedule; whatever happens becomes a row. It hangs after ``hang_s`` seconds of real time."""
-    from harness.worlds.simulated.world import simulate
+    from harness.backends.simulated.world import simulate
 
     plan = task.make_plan()
     try:
@@ -222,7 +222,7 @@ def code_hash() -> str:
 
 def notes_of(plan: Plan) -> list[Any]:
     """Everything that goes into a run's digest, in order."""
-    from harness.worlds.simulated.world import SimulatedWorld
+    from harness.backends.simulated.world import SimulatedWorld
 
     world = SimulatedWorld(plan, keep_notes=True)
     world.run()

@@ -20,9 +20,9 @@ import msgspec
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
+from harness.backends.simulated.process import SimulatedProcess
+from harness.backends.simulated.world import SimulatedRun, SimulatedWorld
 from harness.record.results import Violation
-from harness.worlds.simulated.process import SimulatedProcess
-from harness.worlds.simulated.world import SimulatedRun, SimulatedWorld
 from nemesis.faults import KINDS
 from nemesis.plan import MILLISECOND, Plan, Workload
 from nemesis.port import LinkRule

@@ -18,7 +18,7 @@ from harness.record.store import load_plan_or_run, read_environment
 from nemesis.plan import MILLISECOND, Plan
 
 if TYPE_CHECKING:
-    from harness.worlds.simulated.world import SimulatedRun
+    from harness.backends.simulated.world import SimulatedRun
 
 REAL_ELECTION_NS = 200 * MILLISECOND
 """Lowest election timeout on free processes."""
@@ -122,13 +122,13 @@ def runner(world: str) -> Runner:
 
 
 def simulated(plan: Plan) -> Try:
-    from harness.worlds.simulated.world import simulate
+    from harness.backends.simulated.world import simulate
 
     return _tried(simulate(plan))
 
 
 def lockstep(plan: Plan) -> Try:
-    from harness.worlds.lockstep.world import run_in_lockstep
+    from harness.backends.lockstep.world import run_in_lockstep
 
     return _tried(run_in_lockstep(plan))
 

@@ -23,9 +23,9 @@ from typing import Any
 
 import msgspec
 
+from harness.backends.simulated.world import SimulatedWorld
 from harness.errors import NOT_THE_TESTED_CODE, UserError
 from harness.search.time_limit import Hang, time_limit
-from harness.worlds.simulated.world import SimulatedWorld
 from nemesis.describe import describe
 from nemesis.draws import Draw, below, between, choice, sample, stream
 from nemesis.faults import ALL_CLIENTS, Fault

@@ -46,7 +46,7 @@ def regression_test(result: ShrinkResult, plan_name: str) -> str:
 
 from pathlib import Path
 
-from harness.worlds.simulated.world import simulate
+from harness.backends.simulated.world import simulate
 from nemesis.plan import load_plan
 
 

@@ -1,6 +1,6 @@
 """Programs of the Maelstrom protocol: JSON lines on standard input and output. `torture maelstrom` runs them.
 
-``harness/worlds/maelstrom`` starts the nodes and carries their messages; here is how clients ask.
+``harness/backends/maelstrom`` starts the nodes and carries their messages; here is how clients ask.
 """
 
 from __future__ import annotations

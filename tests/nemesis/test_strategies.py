@@ -11,9 +11,9 @@ from itertools import pairwise
 import msgspec
 import pytest
 
+from harness.backends.simulated.world import simulate
 from harness.checkers.recorded.liveness import SETTLED_TIMEOUTS
 from harness.systems.multi_paxos import may_forget
-from harness.worlds.simulated.world import simulate
 from nemesis.checks import HIGHEST_MESSAGE_BYTES
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import (

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from harness.worlds.simulated.world import simulate
+from harness.backends.simulated.world import simulate
 from nemesis.plan import Plan, Plant, load_plan
 
 SIZES = Path(__file__).parent / "sizes"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from harness.checkers.case import Case
-from harness.checkers.formats.meaning import make_model
+from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.history import UNKNOWN
 from harness.checkers.linearizability.outcome import ABOUT, NAME
 from harness.checkers.linearizability.recorded import history_of

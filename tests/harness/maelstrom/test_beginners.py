@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from harness.backends.maelstrom.program import said_last
 from harness.errors import UserError
 from harness.maelstrom.beginners import command_at, maelstrom_words, program_at
 from harness.maelstrom.messages import why_wrong
-from harness.worlds.maelstrom.program import said_last
 
 OPTIONS = ("-w", "--bin", "--nemesis", "--node-count")
 

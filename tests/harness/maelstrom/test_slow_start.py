@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
+from harness.backends.maelstrom.host import Host
+from harness.backends.maelstrom.silence import is_at_work
+from harness.backends.maelstrom.world import MaelstromWorld
 from harness.systems.maelstrom import Maelstrom
-from harness.worlds.maelstrom.host import Host
-from harness.worlds.maelstrom.silence import is_at_work
-from harness.worlds.maelstrom.world import MaelstromWorld
 from nemesis.plan import Cluster, Plan, SystemUsed
 
 SLEEPS = "input()"

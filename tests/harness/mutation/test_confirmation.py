@@ -7,6 +7,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from harness.backends.simulated.world import SimulatedWorld
 from harness.mutation.confirmation import (
     Confirmation,
     confirm,
@@ -20,7 +21,6 @@ from harness.mutation.confirmation import (
 from harness.mutation.matrix import Task, Trial, run_trial
 from harness.search.replay import Try, simulated
 from harness.search.shrink import shrink
-from harness.worlds.simulated.world import SimulatedWorld
 from nemesis.plan import SECOND, Plan
 from paxos_impl.mutants.registry import all_mutants, find, hash_of
 

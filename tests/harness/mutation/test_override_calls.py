@@ -7,9 +7,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from harness.backends.simulated.world import SimulatedWorld
 from harness.mutation.matrix import Task, common_deployments, plan_of, run_matrix, run_trial
 from harness.mutation.override_calls import MethodCalls, counting, sentence, total
-from harness.worlds.simulated.world import SimulatedWorld
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan
 from paxos_impl.mutants.registry import all_mutants, find, plant

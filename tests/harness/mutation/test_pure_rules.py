@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from harness.backends.simulated.world import SimulatedWorld
 from harness.mutation.matrix import common_deployments, plan_of
 from harness.mutation.override_calls import counting
 from harness.mutation.pure_rules import OF_MAPPINGS, pure_rule
-from harness.worlds.simulated.world import SimulatedWorld
 from paxos_impl.acceptor import Acceptor
 from paxos_impl.mutants.registry import all_mutants, find, plant
 from paxos_impl.parts import CORRECT

@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
+from harness.backends.boxes.machine import abilities
 from harness.record.results import Results, Verdict
 from harness.runs.judgement import judge_run
 from harness.runs.run import run_real
 from harness.systems.find import named
-from harness.worlds.boxed.machine import abilities
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Cluster, Plan, Timing, Workload
 

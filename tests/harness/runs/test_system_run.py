@@ -4,13 +4,13 @@ from pathlib import Path
 
 import pytest
 
+from harness.backends import served
+from harness.backends.boxes.machine import why_no_boxes
 from harness.errors import UserError
 from harness.record.results import Results, Verdict
 from harness.runs.judgement import judge_run
 from harness.runs.run import run_real
 from harness.systems.find import named
-from harness.worlds import served
-from harness.worlds.boxed.machine import why_no_boxes
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, Timing, Workload
 

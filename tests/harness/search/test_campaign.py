@@ -14,6 +14,8 @@ import msgspec
 import psutil
 import pytest
 
+from harness.backends.simulated import world as simulated_world
+from harness.backends.simulated.network import SimulatedNetwork
 from harness.checkers.online.situations import SITUATIONS
 from harness.errors import HarnessFault, UserError
 from harness.record.results import Verdict, read_results
@@ -28,8 +30,6 @@ from harness.search.campaign import (
     run_campaign,
     seeds,
 )
-from harness.worlds.simulated import world as simulated_world
-from harness.worlds.simulated.network import SimulatedNetwork
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan, Plant, Workload, load_plan
 from nemesis.strategies.frame import Frame

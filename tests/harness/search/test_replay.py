@@ -7,6 +7,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from harness.backends.simulated.world import simulate
 from harness.errors import UserError
 from harness.record.results import Verdict
 from harness.record.store import write_environment, write_plan
@@ -15,7 +16,6 @@ from harness.runs.run import run_real
 from harness.runs.simulated_run import write_simulated_run
 from harness.search.campaign import Task, run_campaign
 from harness.search.replay import ReplayResult, Try, as_recorded, in_real_time, recorded, replay, replay_plan
-from harness.worlds.simulated.world import simulate
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Disk, Plan, Plant, Timing, Workload, encode_plan
 from nemesis.strategies import generate

@@ -9,11 +9,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from harness.backends.simulated.world import SimulatedRun, simulate
 from harness.errors import UserError
 from harness.search.shrink import Attempt, Shrinker, ShrinkResult, _Observed, _telling, shrink
 from harness.search.shrunk import regression_test, write_shrunk
 from harness.search.time_limit import Hang
-from harness.worlds.simulated.world import SimulatedRun, simulate
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Cluster, Plan, Plant, Workload, load_plan
 from paxos_impl.mutants.registry import find, hash_of

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
+from harness.backends.simulated.world import simulate
 from harness.checkers.online.all_oracles import OnlineOracles
-from harness.worlds.simulated.world import simulate
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan
 from paxos_impl.gate import Gate

@@ -2,8 +2,8 @@
 
 import pytest
 
+from harness.backends.simulated.world import simulate
 from harness.clients.malformed import REQUESTS
-from harness.worlds.simulated.world import simulate
 from nemesis.plan import SECOND, Plan, PlanError, Workload, validate
 from paxos_impl.kv import problem_with
 from paxos_impl.messages import Command

@@ -1,0 +1,78 @@
+"""A disk begins as a plain folder and ends as one: whoever looks at it afterwards finds the program's own names."""
+
+from __future__ import annotations
+
+import os
+import stat
+from pathlib import Path
+
+from harness.backends.boxes.disk.volume import Inode, Volume
+
+STORE = ".torture-disk"
+"""Inside the folder, while it is served: the bytes of its files, by number."""
+
+
+def take_in(folder: Path, uid: int, gid: int) -> Volume:
+    """Make a disk of what is in the folder; all of it counts as synced. Raises FileExistsError if an earlier server was killed:
+    the names of its files are lost."""
+    store = folder / STORE
+    if store.exists():
+        raise FileExistsError(f"{store} was left by a disk server that was killed; remove it, or take another folder")
+    found = sorted(folder.iterdir())
+    store.mkdir()
+    volume = Volume(store, uid, gid)
+    known: dict[int, Inode] = {}
+    for path in found:
+        _take(volume, volume.top, path, known)
+    volume.all_synced()
+    return volume
+
+
+def _take(volume: Volume, folder: Inode, path: Path, known: dict[int, Inode]) -> None:
+    seen, name = path.lstat(), os.fsencode(path.name)
+    if seen.st_ino in known:
+        volume.link(known[seen.st_ino], folder, name)
+        path.unlink()
+        return
+    inode = volume.make(folder, name, seen.st_mode, volume.top.uid, volume.top.gid)
+    inode.mtime_ns = seen.st_mtime_ns
+    if stat.S_ISDIR(seen.st_mode):
+        for below in sorted(path.iterdir()):
+            _take(volume, inode, below, known)
+        path.rmdir()
+    elif stat.S_ISREG(seen.st_mode):
+        known[seen.st_ino] = inode
+        inode.size = seen.st_size
+        volume.replace_bytes(inode, path)
+    else:
+        if stat.S_ISLNK(seen.st_mode):
+            inode.target = os.fsencode(path.readlink())
+        path.unlink()
+
+
+def give_back(volume: Volume, folder: Path) -> None:
+    """Put all files under their names again, as the program saw them last. Sockets are left out."""
+    volume.close()
+    placed: dict[Inode, Path] = {}
+    waiting = [(volume.top, folder)]
+    while waiting:
+        above, place = waiting.pop()
+        for name, inode in above.entries.items():
+            path = place / os.fsdecode(name)
+            if inode in placed:
+                path.hardlink_to(placed[inode])
+                continue
+            if inode.is_folder:
+                path.mkdir()
+                waiting.append((inode, path))
+            elif stat.S_ISREG(inode.mode):
+                volume.path(inode).touch()
+                volume.path(inode).rename(path)
+                path.chmod(stat.S_IMODE(inode.mode))
+                os.utime(path, ns=(inode.atime_ns, inode.mtime_ns))
+                placed[inode] = path
+            elif stat.S_ISLNK(inode.mode):
+                path.symlink_to(os.fsdecode(inode.target))
+    for left in volume.store.iterdir():
+        left.unlink()
+    volume.store.rmdir()

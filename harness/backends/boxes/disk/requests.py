@@ -1,0 +1,300 @@
+"""What the kernel asks of a disk, answered from its volume.
+
+All requests but writes and syncs, which are events of the harness (``server.py``). There is no state for open files: the kernel
+holds a reference to each file that is open, so a file without a name lives until that one is given back.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import stat
+import time
+from collections.abc import Callable
+
+from harness.backends.boxes.disk import protocol
+from harness.backends.boxes.disk.protocol import ROOT_NODE, Ability, Operation, Valid
+from harness.backends.boxes.disk.volume import NAME_BYTES_MAX, Inode, Volume
+
+WRITE_BYTES_MAX = 1 << 20
+PAGES_MAX = 256
+VALID_S = 1 << 20
+"""How long the kernel may believe what it knows: nobody else changes the disk, and a power cut tells it."""
+_ABILITIES = sum(Ability)
+_SEEK_DATA_OR_HOLE = (os.SEEK_DATA, os.SEEK_HOLE)
+
+Reply = bytes | None
+"""None: answered later, or never."""
+
+
+class Requests:
+    def __init__(self, volume: Volume) -> None:
+        self.volume = volume
+        self.uid = self.gid = 0
+        """Who asks."""
+        self.nodes: dict[int, Inode] = {ROOT_NODE: volume.top}
+        """What the kernel knows, by its numbers, which are never used again."""
+        self.last_node = ROOT_NODE
+        self.listings: dict[int, list[tuple[bytes, Inode | None]]] = {}
+        """Of opened folders, by handle."""
+        self.last_listing = 0
+        self.answers: dict[int, Callable[[Inode, memoryview], Reply]] = {
+            Operation.LOOKUP: self.look_up,
+            Operation.GETATTR: self.get_attributes,
+            Operation.SETATTR: self.set_attributes,
+            Operation.READLINK: self.read_link,
+            Operation.SYMLINK: self.make_link,
+            Operation.MKNOD: self.make_file,
+            Operation.MKDIR: self.make_folder,
+            Operation.UNLINK: self.remove,
+            Operation.RMDIR: self.remove,
+            Operation.RENAME: self.rename,
+            Operation.RENAME2: self.rename_by_flags,
+            Operation.LINK: self.link,
+            Operation.READ: self.read,
+            Operation.STATFS: self.tell_room,
+            Operation.RELEASE: self.release,
+            Operation.INIT: self.begin,
+            Operation.OPENDIR: self.open_folder,
+            Operation.READDIR: self.list_names,
+            Operation.READDIRPLUS: self.list_entries,
+            Operation.RELEASEDIR: self.close_folder,
+            Operation.CREATE: self.create,
+            Operation.TMPFILE: self.create_nameless,
+            Operation.FALLOCATE: self.allocate,
+            Operation.LSEEK: self.seek,
+        }
+        """All others are answered by ENOSYS, which the kernel takes as: never ask again, do it yourself or refuse it. So OPEN
+        costs nothing, and extended attributes are refused without a question for each write."""
+
+    def known(self, node: int) -> Inode:
+        inode = self.nodes.get(node)
+        if inode is None:
+            raise OSError(errno.ESTALE, "from before a power cut")
+        return inode
+
+    def forget_all(self) -> None:
+        """The kernel is told to forget all it knows but the top folder."""
+        self.listings.clear()
+        for node, inode in list(self.nodes.items()):
+            if node != ROOT_NODE:
+                del self.nodes[node]
+                self.volume.forget(inode, inode.lookups)
+
+    # -- names --------------------------------------------------------------------------------------------------------
+
+    def look_up(self, folder: Inode, body: memoryview) -> Reply:
+        inode = folder.entries.get(_name(body))
+        if inode is None:  # node 0: remember that there is none
+            return protocol.ENTRY.pack(0, 0, VALID_S, VALID_S, 0, 0) + _attributes(folder)
+        return self.entry(inode)
+
+    def entry(self, inode: Inode) -> bytes:
+        """Tells the kernel of a file; it says FORGET in the end."""
+        if not inode.lookups:
+            self.last_node += 1
+            inode.node = self.last_node
+            self.nodes[inode.node] = inode
+        inode.lookups += 1
+        return protocol.ENTRY.pack(inode.node, 0, VALID_S, VALID_S, 0, 0) + _attributes(inode)
+
+    def forget(self, operation: int, node: int, body: memoryview) -> None:
+        if operation == Operation.FORGET:
+            self._forget_one(node, protocol.FORGET.unpack_from(body)[0])
+        elif operation == Operation.BATCH_FORGET:
+            count, _ = protocol.BATCH_FORGET.unpack_from(body)
+            start = protocol.BATCH_FORGET.size
+            for one, lookups in protocol.FORGET_ONE.iter_unpack(body[start : start + count * protocol.FORGET_ONE.size]):
+                self._forget_one(one, lookups)
+
+    def _forget_one(self, node: int, lookups: int) -> None:
+        inode = self.nodes.get(node)
+        if inode is not None and node != ROOT_NODE:
+            self.volume.forget(inode, lookups)
+            if inode.lookups <= 0:
+                del self.nodes[node]
+
+    def make_file(self, folder: Inode, body: memoryview) -> Reply:
+        mode, device, _, _ = protocol.MKNOD.unpack_from(body)
+        if stat.S_ISCHR(mode) or stat.S_ISBLK(mode):
+            raise OSError(errno.EPERM, "no devices here")
+        inode = self.volume.make(folder, _name(body, protocol.MKNOD.size), mode, self.uid, self.gid)
+        inode.device = device
+        return self.entry(inode)
+
+    def make_folder(self, folder: Inode, body: memoryview) -> Reply:
+        mode, _ = protocol.MKDIR.unpack_from(body)
+        name = _name(body, protocol.MKDIR.size)
+        return self.entry(self.volume.make(folder, name, mode | stat.S_IFDIR, self.uid, self.gid))
+
+    def make_link(self, folder: Inode, body: memoryview) -> Reply:
+        name, target, _ = bytes(body).split(b"\0")
+        inode = self.volume.make(folder, name, stat.S_IFLNK | 0o777, self.uid, self.gid)
+        inode.target = target
+        inode.size = len(target)
+        return self.entry(inode)
+
+    def create(self, folder: Inode, body: memoryview) -> Reply:
+        _, mode, _, _ = protocol.CREATE.unpack_from(body)
+        inode = self.volume.make(folder, _name(body, protocol.CREATE.size), mode, self.uid, self.gid)
+        return self.entry(inode) + protocol.OPENED.pack(0, 0, 0)
+
+    def create_nameless(self, folder: Inode, body: memoryview) -> Reply:
+        _, mode, _, _ = protocol.CREATE.unpack_from(body)
+        return self.entry(self.volume.make_nameless(mode, self.uid, self.gid, folder)) + protocol.OPENED.pack(0, 0, 0)
+
+    def remove(self, folder: Inode, body: memoryview) -> Reply:
+        self.volume.remove(folder, _name(body))
+        return b""
+
+    def rename(self, folder: Inode, body: memoryview) -> Reply:
+        (node,) = protocol.RENAME.unpack_from(body)
+        return self._rename(folder, node, 0, body[protocol.RENAME.size :])
+
+    def rename_by_flags(self, folder: Inode, body: memoryview) -> Reply:
+        node, flags, _ = protocol.RENAME2.unpack_from(body)
+        return self._rename(folder, node, flags, body[protocol.RENAME2.size :])
+
+    def _rename(self, folder: Inode, node: int, flags: int, names: memoryview) -> Reply:
+        name, new_name, _ = bytes(names).split(b"\0")
+        self.volume.rename(folder, name, self.known(node), new_name, flags)
+        return b""
+
+    def link(self, folder: Inode, body: memoryview) -> Reply:
+        inode = self.known(protocol.LINK.unpack_from(body)[0])
+        self.volume.link(inode, folder, _name(body, protocol.LINK.size))
+        return self.entry(inode)
+
+    def read_link(self, inode: Inode, body: memoryview) -> Reply:
+        return inode.target
+
+    # -- folders ------------------------------------------------------------------------------------------------------
+
+    def open_folder(self, folder: Inode, body: memoryview) -> Reply:
+        self.last_listing += 1
+        self.listings[self.last_listing] = []
+        return protocol.OPENED.pack(self.last_listing, 0, 0)
+
+    def close_folder(self, folder: Inode, body: memoryview) -> Reply:
+        self.listings.pop(protocol.OPENED.unpack_from(body)[0], None)
+        return b""
+
+    def list_names(self, folder: Inode, body: memoryview) -> Reply:
+        return self._list(folder, body, with_attributes=False)
+
+    def list_entries(self, folder: Inode, body: memoryview) -> Reply:
+        return self._list(folder, body, with_attributes=True)
+
+    def _list(self, folder: Inode, body: memoryview, with_attributes: bool) -> bytes:
+        """From a copy that is made when reading begins, so that changes meanwhile hide no other name."""
+        handle, offset, size = protocol.READ.unpack_from(body)
+        if not offset:
+            self.listings[handle] = [(b".", None), (b"..", None), *folder.entries.items()]
+        listing = self.listings.get(handle, [])
+        answer = bytearray()
+        for place in range(offset, len(listing)):
+            name, inode = listing[place]
+            if inode is not None and folder.entries.get(name) is not inode:
+                continue  # removed meanwhile
+            length = protocol.DIRECTORY_ENTRY.size + len(name)
+            length += -length % 8
+            if len(answer) + length + (_ENTRY_BYTES if with_attributes else 0) > size:
+                break
+            if with_attributes:
+                answer += self.entry(inode) if inode is not None else bytes(_ENTRY_BYTES)
+            shown = inode or folder
+            head = protocol.DIRECTORY_ENTRY.pack(shown.number, place + 1, len(name), shown.mode >> 12)
+            answer += (head + name).ljust(length, b"\0")
+        return bytes(answer)
+
+    # -- attributes ---------------------------------------------------------------------------------------------------
+
+    def get_attributes(self, inode: Inode, body: memoryview) -> Reply:
+        return protocol.ATTRIBUTES_HEAD.pack(VALID_S, 0, 0) + _attributes(inode)
+
+    def set_attributes(self, inode: Inode, body: memoryview) -> Reply:
+        (valid, _, _, size, _, atime, mtime, ctime, atime_ns, mtime_ns, ctime_ns, mode, _, uid, gid, _) = (
+            protocol.SETATTR.unpack_from(body)
+        )
+        if valid & Valid.SIZE:
+            self.volume.resize(inode, size)
+        if valid & Valid.MODE:
+            inode.mode = stat.S_IFMT(inode.mode) | stat.S_IMODE(mode)
+        if valid & Valid.UID:
+            inode.uid = uid
+        if valid & Valid.GID:
+            inode.gid = gid
+        now = time.time_ns()
+        if valid & (Valid.ATIME | Valid.ATIME_NOW):
+            inode.atime_ns = now if valid & Valid.ATIME_NOW else atime * 10**9 + atime_ns
+        if valid & (Valid.MTIME | Valid.MTIME_NOW):
+            inode.mtime_ns = now if valid & Valid.MTIME_NOW else mtime * 10**9 + mtime_ns
+        inode.ctime_ns = ctime * 10**9 + ctime_ns if valid & Valid.CTIME else now
+        return self.get_attributes(inode, body)
+
+    # -- bytes --------------------------------------------------------------------------------------------------------
+
+    def read(self, inode: Inode, body: memoryview) -> Reply:
+        _, offset, size = protocol.READ.unpack_from(body)
+        return self.volume.read(inode, offset, size)
+
+    def allocate(self, inode: Inode, body: memoryview) -> Reply:
+        _, offset, length, mode, _ = protocol.ALLOCATE.unpack_from(body)
+        self.volume.allocate(inode, offset, length, mode)
+        return b""
+
+    def seek(self, inode: Inode, body: memoryview) -> Reply:
+        _, offset, whence, _ = protocol.SEEK.unpack_from(body)
+        if whence not in _SEEK_DATA_OR_HOLE:
+            raise OSError(errno.EINVAL, "the kernel does the others")
+        return protocol.SOUGHT.pack(self.volume.seek(inode, offset, whence))
+
+    def release(self, inode: Inode, body: memoryview) -> Reply:
+        return b""
+
+    # -- the whole disk -----------------------------------------------------------------------------------------------
+
+    def begin(self, inode: Inode, body: memoryview) -> Reply:
+        _, _, readahead, offered = protocol.INIT.unpack_from(body)
+        return protocol.INIT_ANSWER.pack(
+            *protocol.VERSION, readahead, offered & _ABILITIES, 64, 48, WRITE_BYTES_MAX, 1, PAGES_MAX, 0, 0
+        )
+
+    def tell_room(self, inode: Inode, body: memoryview) -> Reply:
+        room = os.statvfs(self.volume.store)
+        free, available = (0, 0) if self.volume.full else (room.f_bfree, room.f_bavail)
+        return protocol.FILE_SYSTEM.pack(
+            room.f_blocks, free, available, room.f_files, room.f_ffree, room.f_bsize, NAME_BYTES_MAX, room.f_frsize, 0
+        )
+
+
+_ENTRY_BYTES = protocol.ENTRY.size + protocol.ATTRIBUTES.size
+
+
+def _name(body: memoryview, start: int = 0) -> bytes:
+    """The name behind the head of a request; a zero ends it."""
+    return bytes(body[start:]).partition(b"\0")[0]
+
+
+def _attributes(inode: Inode) -> bytes:
+    atime, atime_ns = divmod(inode.atime_ns, 10**9)
+    mtime, mtime_ns = divmod(inode.mtime_ns, 10**9)
+    ctime, ctime_ns = divmod(inode.ctime_ns, 10**9)
+    return protocol.ATTRIBUTES.pack(
+        inode.number,
+        inode.size,
+        -(-inode.size // 512),
+        atime,
+        mtime,
+        ctime,
+        atime_ns,
+        mtime_ns,
+        ctime_ns,
+        inode.mode,
+        2 if inode.is_folder and inode.links else inode.links,
+        inode.uid,
+        inode.gid,
+        inode.device,
+        4096,
+        0,
+    )

@@ -1,0 +1,521 @@
+"""The files, folders and names of one disk, and what of them a power cut may still take back.
+
+What a sync makes durable (as ext4 and xfs do; POSIX promises less)
+* *Bytes and size of a file* by a sync of that file.
+* *Names* (create, link, rename, unlink, mkdir, …) in the order in which they were changed, as one journal keeps them: the
+  sync of a file or folder takes with it all changes of names, anywhere on the disk, up to the last change of that file or
+  folder. So a new file that was synced has its name, and so have the folders above it; a rename is durable by a sync of its
+  folder, or of any file that was written later. A rename alone is not, nor does it sync the bytes of what was renamed (which
+  ext4 tries to do).
+* *Mode, owner and times* at once; a power cut does not take them back.
+* What a kernel writes by itself after a while (``EXPIRE_NS``): a power cut takes back younger changes only.
+* The oldest changes, when so much is unsynced that remembering it would fill our memory or the backing folder
+  (``OLD_BYTES_MAX``, ``NAMES_MAX``, ``REMOVED_BYTES_MAX``): a kernel may write them at any time. It is counted
+  (``written_back``). Appending costs next to nothing to remember: it is taken back by its size alone.
+
+The bytes of a file stand in the backing folder under its number. Names, sizes and modes are kept here in memory.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import stat
+import time
+from collections import deque
+from pathlib import Path
+
+from harness.backends.boxes.disk import unsynced
+from harness.backends.boxes.disk.unsynced import Change
+from nemesis.draws import Draw, below, choice
+from nemesis.port import Evidence
+
+OLD_BYTES_MAX = 64 << 20
+"""Old bytes that are remembered, over all files."""
+CHANGE_BYTES = 200
+"""What remembering a change costs beside them."""
+NAMES_MAX = 100_000
+REMOVED_BYTES_MAX = 1 << 30
+"""Bytes of files whose removal is not synced."""
+OPEN_FILES_MAX = 400
+EXPIRE_NS = 30_000_000_000
+"""As Linux has it (dirty_expire_centisecs)."""
+JOIN_NS = 1_000_000_000
+"""Writes that continue each other are remembered as one for so long."""
+NAME_BYTES_MAX = 255
+TOP = 1
+"""Number of the top folder."""
+
+_PUNCH_HOLE, _KEEP_SIZE, _ZERO_RANGE = 0x02, 0x01, 0x10
+_NO_REPLACE, _EXCHANGE = 1, 2
+_ZEROS = bytes(1 << 20)
+
+
+class Inode:
+    """A file, folder, symbolic link, pipe or socket."""
+
+    __slots__ = (
+        "atime_ns",
+        "changed",
+        "ctime_ns",
+        "device",
+        "entries",
+        "fd",
+        "gid",
+        "held",
+        "links",
+        "lookups",
+        "mode",
+        "mtime_ns",
+        "name",
+        "node",
+        "number",
+        "size",
+        "target",
+        "uid",
+        "unsynced",
+    )
+
+    def __init__(self, number: int, mode: int, uid: int, gid: int) -> None:
+        self.number = number
+        self.mode = mode
+        self.uid = uid
+        self.gid = gid
+        self.device = 0
+        self.size = 0
+        self.atime_ns = self.mtime_ns = self.ctime_ns = time.time_ns()
+        self.entries: dict[bytes, Inode] = {}
+        """Of a folder."""
+        self.target = b""
+        """Of a symbolic link."""
+        self.name = b""
+        """Its latest, for reports."""
+        self.links = 0
+        """Names it has now."""
+        self.held = 0
+        """Names that a power cut could give back to it."""
+        self.node = self.lookups = 0
+        """By which number, and how often, the kernel knows it."""
+        self.changed = 0
+        """Number of the latest change of names when it was changed last: its sync makes them durable up to there."""
+        self.unsynced: list[Change] = []
+        self.fd = -1
+        """Of its bytes, while they are open."""
+
+    @property
+    def is_folder(self) -> bool:
+        return stat.S_ISDIR(self.mode)
+
+
+class NameChange:
+    """One change of names: what stood there before, to be put back in reverse order."""
+
+    __slots__ = ("before", "number", "removed_bytes", "time_ns")
+
+    def __init__(
+        self, number: int, before: list[tuple[Inode, bytes, Inode | None]], removed_bytes: int, time_ns: int
+    ) -> None:
+        self.number = number
+        self.time_ns = time_ns
+        self.before = before
+        self.removed_bytes = removed_bytes
+
+
+class Volume:
+    """One disk. Methods raise OSError as the system calls do."""
+
+    def __init__(self, store: Path, uid: int, gid: int) -> None:
+        """``store``: an empty folder for the bytes of files."""
+        self.store = store
+        self.top = Inode(TOP, stat.S_IFDIR | 0o755, uid, gid)
+        self.top.links = 1
+        self.full = False
+        self.refused = 0
+        """Changes that found the disk full."""
+        self.written_back = 0
+        """Changes that were made durable without a sync, since too much was unsynced."""
+        self._numbers = TOP
+        self._names: deque[NameChange] = deque()
+        self._names_changed = 0
+        self._removed_bytes = 0
+        self._old_bytes = 0
+        self._unsynced: dict[Inode, None] = {}
+        """Files with unsynced changes, the oldest first."""
+        self._open: dict[Inode, None] = {}
+        self._newest: tuple[Inode, int, int] | None = None
+        """File, start and end of the write that was synced last."""
+
+    # -- names --------------------------------------------------------------------------------------------------------
+
+    def find(self, folder: Inode, name: bytes) -> Inode:
+        inode = folder.entries.get(name)
+        if inode is None:
+            raise FileNotFoundError(errno.ENOENT, "no such name")
+        return inode
+
+    def make(self, folder: Inode, name: bytes, mode: int, uid: int, gid: int) -> Inode:
+        """A new file, folder or whatever ``mode`` says."""
+        self._need_free(folder, name)
+        inode = self.make_nameless(mode, uid, gid, folder)
+        self._change_names((folder, name, inode))
+        return inode
+
+    def make_nameless(self, mode: int, uid: int, gid: int, folder: Inode) -> Inode:
+        self._need_room()
+        if folder.mode & stat.S_ISGID:
+            gid = folder.gid
+            if stat.S_ISDIR(mode):
+                mode |= stat.S_ISGID
+        self._numbers += 1
+        return Inode(self._numbers, mode, uid, gid)
+
+    def link(self, inode: Inode, folder: Inode, name: bytes) -> None:
+        self._need_free(folder, name)
+        self._change_names((folder, name, inode))
+
+    def remove(self, folder: Inode, name: bytes) -> None:
+        if self.find(folder, name).entries:
+            raise OSError(errno.ENOTEMPTY, "folder not empty")
+        self._change_names((folder, name, None))
+
+    def rename(self, folder: Inode, name: bytes, new_folder: Inode, new_name: bytes, flags: int = 0) -> None:
+        inode, there = self.find(folder, name), new_folder.entries.get(new_name)
+        if flags & ~(_NO_REPLACE | _EXCHANGE):
+            raise OSError(errno.EINVAL, "unknown way to rename")
+        if flags & _EXCHANGE:
+            self._change_names((new_folder, new_name, inode), (folder, name, self.find(new_folder, new_name)))
+            return
+        if there is not None and flags & _NO_REPLACE:
+            raise FileExistsError(errno.EEXIST, "name is taken")
+        if there is not None and there.entries:
+            raise OSError(errno.ENOTEMPTY, "folder not empty")
+        if there is not inode:
+            self._change_names((new_folder, new_name, inode), (folder, name, None))
+
+    def _need_free(self, folder: Inode, name: bytes) -> None:
+        if name in folder.entries:
+            raise FileExistsError(errno.EEXIST, "name is taken")
+        if len(name) > NAME_BYTES_MAX:
+            raise OSError(errno.ENAMETOOLONG, "name too long")
+
+    def _change_names(self, *changes: tuple[Inode, bytes, Inode | None]) -> None:
+        """(folder, name, what it shall name), all of them or none, remembered until a sync."""
+        self._names_changed += 1
+        before = [(folder, name, folder.entries.get(name)) for folder, name, _ in changes]
+        now = time.time_ns()
+        for folder, name, inode in changes:
+            self._set_name(folder, name, inode)
+            folder.changed = self._names_changed
+            folder.mtime_ns = folder.ctime_ns = now
+        removed = 0
+        for _, _, previous in before:
+            if previous is not None:
+                previous.held += 1
+                previous.changed = self._names_changed
+                previous.ctime_ns = now
+                removed += 0 if previous.links else previous.size
+        for _, _, inode in changes:
+            if inode is not None:
+                inode.changed = self._names_changed
+                inode.ctime_ns = now
+        self._names.append(NameChange(self._names_changed, before, removed, now))
+        self._removed_bytes += removed
+        while len(self._names) > NAMES_MAX or self._removed_bytes > REMOVED_BYTES_MAX:
+            self.written_back += 1
+            self._sync_names(self._names[0].number)
+
+    def _set_name(self, folder: Inode, name: bytes, inode: Inode | None) -> None:
+        if inode is not None:
+            inode.links += 1
+            inode.name = name
+        previous = folder.entries.pop(name, None)
+        if previous is not None:
+            previous.links -= 1
+        if inode is not None:
+            folder.entries[name] = inode
+
+    def _sync_names(self, until: int) -> None:
+        """Make changes of names durable, up to that number."""
+        names = self._names
+        while names and names[0].number <= until:
+            change = names.popleft()
+            self._removed_bytes -= change.removed_bytes
+            for _, _, previous in change.before:
+                if previous is not None:
+                    previous.held -= 1
+                    self._discard_unused(previous)
+
+    def _take_back_name(self) -> None:
+        """The latest change of names."""
+        change = self._names.pop()
+        self._removed_bytes -= change.removed_bytes
+        for folder, name, previous in reversed(change.before):
+            there = folder.entries.get(name)
+            self._set_name(folder, name, previous)
+            if previous is not None:
+                previous.held -= 1
+            if there is not None:
+                self._discard_unused(there)
+
+    def forget(self, inode: Inode, lookups: int) -> None:
+        """The kernel knows it by so many lookups less."""
+        inode.lookups -= lookups
+        self._discard_unused(inode)
+
+    def _discard_unused(self, inode: Inode) -> None:
+        if inode.links or inode.held or inode.lookups > 0 or not stat.S_ISREG(inode.mode):
+            return
+        self._forget_changes(inode)
+        self._close_bytes(inode)
+        self.path(inode).unlink(missing_ok=True)
+
+    # -- bytes --------------------------------------------------------------------------------------------------------
+
+    def read(self, inode: Inode, offset: int, size: int) -> bytes:
+        return os.pread(inode.fd if inode.fd >= 0 else self._open_bytes(inode), size, offset)
+
+    def write(self, inode: Inode, offset: int, data: memoryview | bytes) -> int:
+        fd = inode.fd if inode.fd >= 0 else self._open_bytes(inode)
+        size = inode.size
+        end = offset + len(data)
+        if end > size:
+            self._need_room()
+        old = os.pread(fd, min(end, size) - offset, offset) if offset < size else b""
+        written = os.pwrite(fd, data, offset)
+        now = time.time_ns()
+        last = inode.unsynced[-1] if inode.unsynced and offset == size else None
+        if last is not None and last.length and not last.old and now - last.time_ns < JOIN_NS:
+            last.last = offset
+            last.length = offset + written - last.offset
+        else:
+            self._remember(inode, Change(offset, written, old, size, now))
+        if offset + written > size:
+            inode.size = offset + written
+        inode.mtime_ns = inode.ctime_ns = now
+        inode.changed = self._names_changed
+        return written
+
+    def resize(self, inode: Inode, size: int) -> None:
+        if size > inode.size:
+            self._need_room()
+        fd, now = self._open_bytes(inode), time.time_ns()
+        if inode.size - size > OLD_BYTES_MAX:
+            self._forget_changes(inode)
+            self.written_back += 1
+        else:
+            self._remember(inode, Change(size, 0, os.pread(fd, max(0, inode.size - size), size), inode.size, now))
+        os.ftruncate(fd, size)
+        inode.size = size
+        inode.mtime_ns = inode.ctime_ns = now
+        inode.changed = self._names_changed
+
+    def allocate(self, inode: Inode, offset: int, length: int, mode: int) -> None:
+        """fallocate(2): room is not reserved, but holes are made and zeros written."""
+        end = offset + length
+        if mode & ~(_KEEP_SIZE | _PUNCH_HOLE | _ZERO_RANGE):
+            raise OSError(errno.EOPNOTSUPP, "this way to allocate is not supported")
+        if mode & (_PUNCH_HOLE | _ZERO_RANGE):
+            for start in range(offset, min(end, inode.size), len(_ZEROS)):
+                self.write(inode, start, _ZEROS[: min(end, inode.size) - start])
+        else:
+            self._need_room()
+        if end > inode.size and not mode & _KEEP_SIZE:
+            self.resize(inode, end)
+
+    def seek(self, inode: Inode, offset: int, whence: int) -> int:
+        """SEEK_DATA and SEEK_HOLE."""
+        return os.lseek(self._open_bytes(inode), offset, whence)
+
+    def _remember(self, inode: Inode, change: Change) -> None:
+        if not inode.unsynced:
+            self._unsynced[inode] = None
+        inode.unsynced.append(change)
+        self._old_bytes += len(change.old) + CHANGE_BYTES
+        while self._old_bytes > OLD_BYTES_MAX:
+            oldest = next(iter(self._unsynced))
+            self._forget_changes(oldest, (len(oldest.unsynced) + 1) // 2)
+            self.written_back += 1
+
+    def _forget_changes(self, inode: Inode, count: int | None = None) -> None:
+        """The first so many changes of a file, or all, are durable (or the file is gone)."""
+        changes = inode.unsynced
+        if not changes:
+            return
+        gone = changes[:count]
+        self._old_bytes -= sum(len(change.old) + CHANGE_BYTES for change in gone)
+        del changes[:count]
+        if not changes:
+            del self._unsynced[inode]
+
+    # -- syncs --------------------------------------------------------------------------------------------------------
+
+    def sync(self, inode: Inode) -> None:
+        """A file or a folder."""
+        changes = inode.unsynced
+        if changes:
+            last = changes[-1]
+            if last.length:
+                self._newest = (inode, last.last, last.offset + last.length)
+            self._forget_changes(inode)
+        if self._names:
+            self._sync_names(inode.changed)
+
+    def fail_sync(self, inode: Inode) -> None:
+        """The bytes never got to the disk, and nobody will try again."""
+        if inode.unsynced:
+            size = inode.unsynced[0].size
+            unsynced.undo(self._open_bytes(inode), inode.unsynced)
+            self._forget_changes(inode)
+            inode.size = size
+
+    # -- power and damage (nothing runs that uses the disk) -----------------------------------------------------------
+
+    def cut_power(self, how: str, draw: Draw) -> Evidence:
+        """Take back what was not synced, as ``how`` says (lost, torn, garbled, scattered, kept)."""
+        self._expire()
+        names = len(self._names)
+        lost_names = {"lost": names, "kept": 0}.get(how)
+        if lost_names is None:
+            lost_names = below(draw, names + 1)
+        for _ in range(lost_names):
+            self._take_back_name()
+        self._sync_names(self._names_changed)
+        in_doubt = lost = garbled = 0
+        for inode in list(self._unsynced):
+            if inode.links:
+                in_doubt += sum(change.length for change in inode.unsynced)
+                loss = unsynced.cut(self._open_bytes(inode), inode.size, inode.unsynced, how, draw)
+                inode.size = loss.size
+                lost += loss.lost
+                garbled += loss.garbled
+            self._forget_changes(inode)
+        evidence = {"unsynced_bytes": in_doubt, "lost_bytes": lost, "garbled_bytes": garbled, "lost_names": lost_names}
+        return evidence | ({"written_back": self.written_back} if self.written_back else {})
+
+    def _expire(self) -> None:
+        """What the kernel has written by itself by now."""
+        until_ns = time.time_ns() - EXPIRE_NS
+        while self._names and self._names[0].time_ns < until_ns:
+            self._sync_names(self._names[0].number)
+        for inode in list(self._unsynced):
+            if expired := sum(change.time_ns < until_ns for change in inode.unsynced):
+                self._forget_changes(inode, expired)
+
+    def wipe(self) -> Evidence:
+        """Nothing is left."""
+        self._sync_names(self._names_changed)
+        files = self.files()
+        evidence = {"wiped_files": len(files), "wiped_bytes": sum(inode.size for inode in files)}
+        folders = [self.top]
+        while folders:
+            folder = folders.pop()
+            for name, inode in list(folder.entries.items()):
+                self._set_name(folder, name, None)
+                self._discard_unused(inode)
+                folders.append(inode)
+        return evidence
+
+    def flip_bit(self, draw: Draw, newest: bool) -> Evidence:
+        """Of a synced byte (``newest``: of the write that was synced last); ``nothing_to_damage`` if there is none."""
+        places = self._newest_synced() if newest else self._synced()
+        if not places:
+            return {"nothing_to_damage": True}
+        inode, ranges = choice(draw, places)
+        left = below(draw, sum(end - start for start, end in ranges))
+        for start, end in ranges:
+            if left < end - start:
+                break
+            left -= end - start
+        at, fd = start + left, self._open_bytes(inode)
+        os.pwrite(fd, bytes([os.pread(fd, 1, at)[0] ^ 1 << below(draw, 8)]), at)
+        return {"file": inode.name.decode(errors="backslashreplace"), "byte": at}
+
+    def _newest_synced(self) -> list[tuple[Inode, list[tuple[int, int]]]]:
+        if self._newest is None:
+            return []
+        inode, start, end = self._newest
+        end = min(end, inode.size)
+        return [(inode, [(start, end)])] if inode.links and start < end else []
+
+    def _synced(self) -> list[tuple[Inode, list[tuple[int, int]]]]:
+        """Files with the ranges of their bytes that are synced and no holes: many a log is made long before it is written."""
+        places = []
+        for inode in self.files():
+            until = min([inode.size, *(change.offset for change in inode.unsynced)])
+            ranges = _written_ranges(self._open_bytes(inode), until)
+            if ranges:
+                places.append((inode, ranges))
+        return places
+
+    # -- the bytes of files in the backing folder ---------------------------------------------------------------------
+
+    def files(self) -> list[Inode]:
+        """Each once, in the order of their numbers."""
+        found: dict[int, Inode] = {}
+        folders = [self.top]
+        while folders:
+            for inode in folders.pop().entries.values():
+                if inode.is_folder:
+                    folders.append(inode)
+                elif stat.S_ISREG(inode.mode):
+                    found[inode.number] = inode
+        return [found[number] for number in sorted(found)]
+
+    def in_doubt(self) -> tuple[int, int]:
+        """Bytes written and names changed that a power cut could take back."""
+        self._expire()
+        return sum(change.length for inode in self._unsynced for change in inode.unsynced), len(self._names)
+
+    def all_synced(self) -> None:
+        self._sync_names(self._names_changed)
+        for inode in list(self._unsynced):
+            self._forget_changes(inode)
+
+    def close(self) -> None:
+        for inode in list(self._open):
+            self._close_bytes(inode)
+
+    def replace_bytes(self, inode: Inode, path: Path) -> None:
+        """Take over the file that stands there."""
+        self._close_bytes(inode)
+        path.replace(self.path(inode))
+        self.path(inode).chmod(0o600)
+
+    def path(self, inode: Inode) -> Path:
+        """Where its bytes are; nothing stands there before they are first asked for."""
+        return self.store / str(inode.number)
+
+    def _need_room(self) -> None:
+        if self.full:
+            self.refused += 1
+            raise OSError(errno.ENOSPC, "no space left")
+
+    def _open_bytes(self, inode: Inode) -> int:
+        if inode.fd < 0:
+            if len(self._open) >= OPEN_FILES_MAX:
+                for one in list(self._open)[: OPEN_FILES_MAX // 2]:
+                    self._close_bytes(one)
+            inode.fd = os.open(self.path(inode), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+            self._open[inode] = None
+        return inode.fd
+
+    def _close_bytes(self, inode: Inode) -> None:
+        if inode.fd >= 0:
+            os.close(inode.fd)
+            inode.fd = -1
+            del self._open[inode]
+
+
+def _written_ranges(fd: int, until: int) -> list[tuple[int, int]]:
+    ranges = []
+    end = 0
+    while end < until:
+        try:
+            start = os.lseek(fd, end, os.SEEK_DATA)
+        except OSError:
+            break
+        if start >= until:
+            break
+        end = min(until, os.lseek(fd, start, os.SEEK_HOLE))
+        ranges.append((start, end))
+    return ranges

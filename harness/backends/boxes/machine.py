@@ -1,0 +1,152 @@
+"""What this machine lets an ordinary user do: boxes, their network, their disks. Tried out, not looked up.
+
+Run as ``python -m harness.backends.boxes.machine`` it tries in a process of its own and prints what it found as JSON: a process
+cannot leave a user namespace again.
+"""
+
+from __future__ import annotations
+
+import errno
+import json
+import os
+import subprocess
+import sys
+import tempfile
+from functools import cache
+from pathlib import Path
+
+import msgspec
+
+from harness.backends.boxes.namespaces import leave_the_machine, mount, unmount
+from harness.backends.boxes.network import make_box, make_hub, node_address
+from harness.backends.boxes.node import mount_processes
+from harness.backends.same_code import python
+
+PROBE_S = 20.0
+APPARMOR = Path("/proc/sys/kernel/apparmor_restrict_unprivileged_userns")
+MOST_USERS = Path("/proc/sys/user/max_user_namespaces")
+TUN = "/dev/net/tun"
+DEBIAN = Path("/proc/sys/kernel/unprivileged_userns_clone")
+
+
+class Abilities(msgspec.Struct, frozen=True):
+    """What is missing, each with what to do about it; empty: it works."""
+
+    boxes: str = ""
+    """Namespaces: without them there are no boxes at all."""
+    network: str = ""
+    """TUN: without it links cannot be faulted."""
+    disks: str = ""
+    """FUSE: without it disks cannot be faulted, and power cannot be cut."""
+
+
+@cache
+def abilities() -> Abilities:
+    """Tried once; takes some 100 ms."""
+    if sys.platform != "linux":
+        return Abilities(boxes=f"{sys.platform} has no namespaces: programs run in boxes on Linux only")
+    try:
+        done = subprocess.run(
+            python(__spec__.name),
+            capture_output=True,
+            text=True,
+            timeout=PROBE_S,
+            check=True,
+        )
+        return msgspec.json.decode(done.stdout, type=Abilities)
+    except subprocess.CalledProcessError as error:
+        said = (error.stderr.strip().splitlines() or ["no word"])[-1]
+        return Abilities(boxes=f"trying them out failed: {said}")
+    except (subprocess.TimeoutExpired, msgspec.DecodeError) as error:
+        return Abilities(boxes=f"trying them out failed: {error}")
+
+
+def why_no_boxes() -> str:
+    """Empty if programs can run in boxes here."""
+    return abilities().boxes
+
+
+def _try() -> Abilities:
+    try:
+        leave_the_machine()
+    except OSError as error:
+        return Abilities(boxes=f"{error.strerror}; {_advice(error)}")
+    answer, far_end = os.pipe()
+    if os.fork() == 0:  # the first process of the new process namespace, as in a run
+        mount_processes()
+        os.write(far_end, msgspec.json.encode(Abilities(network=_try_network(), disks=_try_disks())))
+        os._exit(0)
+    os.close(far_end)
+    with os.fdopen(answer, "rb") as file:
+        return msgspec.json.decode(file.read(), type=Abilities)
+
+
+def _try_network() -> str:
+    try:
+        os.close(os.open(TUN, os.O_RDWR))
+        os.close(make_hub())
+        os.close(make_box(node_address(0)))
+    except OSError as error:
+        return f"TUN: {error}; {_network_advice(error)}"
+    return ""
+
+
+def _network_advice(error: OSError) -> str:
+    if str(error.filename).startswith("/proc/sys"):
+        return "start the container with --security-opt systempaths=unconfined"
+    if "veth" in str(error):
+        return "sudo modprobe veth"
+    return _device_advice(TUN, "tun")
+
+
+def _try_disks() -> str:
+    try:
+        device = os.open("/dev/fuse", os.O_RDWR)
+        with tempfile.TemporaryDirectory() as folder:
+            mount("probe", Path(folder), "fuse", options=f"fd={device},rootmode=40000,user_id=0,group_id=0")
+            unmount(Path(folder))
+            os.close(device)
+    except OSError as error:
+        return f"FUSE: {error}; {_device_advice('/dev/fuse', 'fuse')}"
+    return ""
+
+
+def _in_container() -> bool:
+    return Path("/.dockerenv").exists() or Path("/run/.containerenv").exists()
+
+
+def _advice(error: OSError) -> str:
+    """What opens user namespaces here."""
+    if _reads(APPARMOR, "1"):
+        return f"AppArmor restricts user namespaces: sudo sysctl -w kernel.{APPARMOR.name}=0"
+    if _reads(DEBIAN, "0"):
+        return f"user namespaces are off: sudo sysctl -w kernel.{DEBIAN.name}=1"
+    if error.errno == errno.ENOSPC:
+        return f"user namespaces are off: sudo sysctl -w user.{MOST_USERS.name}=10000"
+    if _in_container():
+        return (
+            "this container forbids namespaces: start it with --security-opt seccomp=unconfined --security-opt "
+            "apparmor=unconfined --security-opt systempaths=unconfined --device /dev/net/tun --device /dev/fuse"
+        )
+    return "the kernel forbids namespaces to this user"
+
+
+def _device_advice(device: str, module: str) -> str:
+    if _in_container():
+        return f"start the container with --device {device}"
+    if not Path(device).exists():
+        return f"{device} is not there: sudo modprobe {module}"
+    if not os.access(device, os.R_OK | os.W_OK):
+        return f"{device} is closed to this user: sudo chmod 666 {device}"
+    return f"the kernel does not let this user use {device}"
+
+
+def _reads(path: Path, text: str) -> bool:
+    try:
+        return path.read_text().strip() == text
+    except OSError:
+        return False
+
+
+if __name__ == "__main__":
+    print(json.dumps(msgspec.to_builtins(_try())))

@@ -1,0 +1,434 @@
+"""The supervisor: the parent of all processes of a boxed run, in namespaces of its own.
+
+Why two processes: a process namespace begins with a child of the one that asked for it. The outer one waits, the inner one is
+process 1 of the run. When the harness dies, also by SIGKILL, the kernel kills the outer one, then the inner one, and with it
+everything in its process namespace, whatever it did to get away; with the last process go mounts and devices.
+
+Run as ``python -m harness.backends.boxes.supervisor CONTROL_FD PARENT_PID``. The harness's side is ``Supervisor``.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import gc
+import os
+import pickle
+import select
+import signal
+import socket
+import subprocess
+import sys
+import traceback
+from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+from harness.backends.boxes import orders
+from harness.backends.boxes.disk.mount import mount as mount_disk
+from harness.backends.boxes.disk.server import serve
+from harness.backends.boxes.namespaces import (
+    Mount,
+    Space,
+    die_with_parent,
+    enter,
+    leave_the_machine,
+    mount,
+    name_this_process,
+    unshare,
+)
+from harness.backends.boxes.network import (
+    CLIENTS_ADDRESS,
+    cut_cable,
+    make_box,
+    make_hub,
+    make_shared_network,
+    remove_cable,
+    take_detour,
+)
+from harness.backends.boxes.node import close_all_but, mount_processes, run_node
+from harness.backends.boxes.orders import (
+    LONG,
+    MESSAGE_BYTES_MAX,
+    Began,
+    Exited,
+    Failed,
+    Help,
+    Notice,
+    Order,
+    Ready,
+    Renew,
+    Role,
+    Said,
+    Setup,
+    Start,
+    Started,
+)
+from harness.backends.output import NodeOutput
+from harness.backends.same_code import python
+from harness.errors import HarnessFault
+from paxos_impl.process.mailbox import SeqQueue
+
+CLIENTS = "clients"
+FDS_MAX = 250
+"""Descriptors that one message can bring (the kernel's limit is 253)."""
+EXIT_CRASHED = 70
+SCRATCH = "mode=755,size=25%"
+"""Of this machine's memory at most."""
+OUTPUT_BYTES = 1 << 20
+"""So much may a program print before it waits for us."""
+
+
+class _Child(msgspec.Struct, frozen=True):
+    role: Role
+    number: int
+    incarnation: int
+
+
+class _Output(msgspec.Struct, frozen=True):
+    node: int
+    incarnation: int
+    kept: NodeOutput
+
+
+class _Server:
+    """The inner process."""
+
+    def __init__(self, control: socket.socket) -> None:
+        self.control = control
+        self.setup: Setup | None = None
+        self.children: dict[int, _Child] = {}
+        self.boxes: dict[str, int] = {}
+        """Network namespaces by address."""
+        self.processes = os.open("/proc/self/ns/pid", os.O_RDONLY)
+        self.wake, wake_far = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
+        self.outputs: dict[int, _Output] = {}
+        """What nodes print, by descriptor."""
+        self.poll = select.poll()
+        signal.signal(signal.SIGCHLD, lambda *_: None)
+        signal.set_wakeup_fd(wake_far, warn_on_full_buffer=False)
+
+    def run(self) -> None:
+        """Until the harness closes its end."""
+        self.poll.register(self.control, select.POLLIN)
+        self.poll.register(self.wake, select.POLLIN)
+        while True:
+            for fd, _ in self.poll.poll():
+                if fd in self.outputs:
+                    self._listen_to(self.outputs[fd])
+                elif fd == self.wake:
+                    os.read(self.wake, 4096)
+                    self._reap()
+                elif fd == self.control.fileno():
+                    data, fds = self._next_order()
+                    if not data:
+                        return
+                    self._obey(orders.decode_order(data), fds)
+
+    def _next_order(self) -> tuple[bytes, list[int]]:
+        """Empty when the harness is gone. (Notices that it did not read make the socket say so by an error first.)"""
+        try:
+            data, fds, _, _ = socket.recv_fds(self.control, MESSAGE_BYTES_MAX, FDS_MAX)
+        except ConnectionResetError:
+            return b"", []
+        if data == LONG:
+            with os.fdopen(fds.pop(), "rb") as file:
+                return file.read(), fds
+        return data, fds
+
+    def _obey(self, order: Order, fds: list[int]) -> None:
+        try:
+            if isinstance(order, Setup):
+                self._set_up(order, fds)
+                self._tell(Ready())
+            elif isinstance(order, Start):
+                self._start(order)
+            elif isinstance(order, Renew):
+                self._close_box(self._setup.nodes[order.node].address)
+            elif isinstance(order, Began):
+                self.setup = msgspec.structs.replace(self._setup, started_ns=order.started_ns)
+                for output in self.outputs.values():
+                    output.kept.started_ns = order.started_ns
+            else:
+                self._help(order, fds[0])
+        except OSError as error:
+            number = order.node if isinstance(order, Start | Renew) else -1
+            self._tell(Failed(f"{type(order).__name__}: {error}", number))
+        finally:
+            for fd in fds:
+                os.close(fd)
+
+    @property
+    def _setup(self) -> Setup:
+        assert self.setup is not None, "Setup comes first"
+        return self.setup
+
+    def _tell(self, notice: Notice) -> None:
+        try:
+            self.control.send(orders.encode(notice))
+        except (BrokenPipeError, ConnectionResetError):
+            return  # the harness is gone: the next recv says so
+
+    # -- what all have in common --------------------------------------------------------------------------------------
+
+    def _set_up(self, setup: Setup, fds: list[int]) -> None:
+        self.setup = setup
+        sys.path[:] = setup.paths
+        mount_processes()
+        self._write_hosts(setup)
+        mount("scratch", Path(setup.scratch), "tmpfs", Mount.NO_SUID | Mount.NO_DEVICES, SCRATCH)
+        if setup.disks:
+            for number, control in enumerate(fds[1:]):
+                self._start_disk(number, control)
+        if setup.network:
+            detour = make_hub()
+            self._fork("switch", 0, 1, {fds[0], detour}, lambda: self._be_switch(fds[0], detour))
+            os.close(detour)
+        else:
+            shared = make_shared_network([CLIENTS_ADDRESS, *(place.address for place in setup.nodes)])
+            self.boxes = dict.fromkeys([CLIENTS_ADDRESS, *(place.address for place in setup.nodes)], shared)
+
+    def _start_disk(self, number: int, control: int) -> None:
+        place = self._setup.nodes[number]
+        device = mount_disk(Path(place.folder))
+
+        def run() -> int:
+            serve(device, Path(place.backing), socket.socket(fileno=os.dup(control)))
+            return 0
+
+        try:
+            self._fork("disk", number, 1, {device, control}, run)
+        finally:
+            os.close(device)
+
+    def _write_hosts(self, setup: Setup) -> None:
+        lines = ["127.0.0.1 localhost", "::1 localhost ip6-localhost ip6-loopback", f"{CLIENTS_ADDRESS} {CLIENTS}"]
+        lines += [f"{place.address} {place.name}" for place in setup.nodes]
+        path = Path(setup.directory) / "hosts"
+        path.write_text("\n".join(lines) + "\n")
+        if Path("/etc/hosts").exists():
+            mount(str(path), Path("/etc/hosts"), flags=Mount.BIND)
+
+    def _be_switch(self, queue: int, detour: int) -> int:
+        from harness.backends.boxes.switch import Switch
+
+        addresses = {place.address: number for number, place in enumerate(self._setup.nodes)}
+        Switch(SeqQueue.from_fd(os.dup(queue)), detour, self._setup.seed, addresses, take_detour, cut_cable).run()
+        return 0
+
+    # -- boxes --------------------------------------------------------------------------------------------------------
+
+    def _box(self, address: str) -> int:
+        """The box with that address; a new one if there is none."""
+        if address not in self.boxes:
+            self.boxes[address] = make_box(address)
+        return self.boxes[address]
+
+    def _close_box(self, address: str) -> None:
+        if self._setup.network and address in self.boxes:
+            remove_cable(address)
+            os.close(self.boxes.pop(address))
+
+    # -- processes ----------------------------------------------------------------------------------------------------
+
+    def _start(self, order: Start) -> None:
+        setup = self._setup
+        place = setup.nodes[order.node]
+        network = self._box(place.address)
+        output = self._open_output(order)
+        unshare(Space.PROCESSES)
+        try:
+            self._fork(
+                "node",
+                order.node,
+                order.incarnation,
+                {network, output, self.control.fileno()},
+                lambda: run_node(setup, order, network, output, self._tell),
+            )
+        finally:
+            enter(self.processes, Space.PROCESSES)
+            os.close(output)
+
+    def _open_output(self, order: Start) -> int:
+        """The end of a pipe that the node's program prints into."""
+        setup = self._setup
+        near, far = os.pipe2(os.O_CLOEXEC)
+        with suppress(OSError):  # its user has too many large ones already
+            fcntl.fcntl(near, fcntl.F_SETPIPE_SZ, OUTPUT_BYTES)
+        path = Path(setup.directory) / "logs" / f"{setup.nodes[order.node].name}.{order.incarnation}.log"
+        kept = NodeOutput(near, path, setup.log_events, setup.started_ns)
+        self.outputs[near] = _Output(order.node, order.incarnation, kept)
+        self.poll.register(near, select.POLLIN)
+        return far
+
+    def _listen_to(self, output: _Output) -> bool:
+        """One piece of what it says; whether more may come."""
+        events = output.kept.read()
+        for event in events or ():
+            self._tell(Said(output.node, output.incarnation, event))
+        if events is None:
+            self.poll.unregister(output.kept)
+            del self.outputs[output.kept.fileno()]
+            output.kept.close()
+        return events is not None
+
+    def _hear_out(self, node: int) -> None:
+        """Its program is gone: its last words are kept before anybody is told so."""
+        for output in [one for one in self.outputs.values() if one.node == node]:
+            while select.select([output.kept], [], [], 0)[0] and self._listen_to(output):
+                pass
+
+    def _help(self, order: Help, queue: int) -> None:
+        network = self._box(CLIENTS_ADDRESS)
+
+        def run() -> int:
+            enter(network, Space.NETWORK)
+            socket.sethostname(CLIENTS)
+            self._tell(Started("helper", order.number, 1))
+            self.control.close()
+            function, arguments = pickle.loads(order.function)
+            function(SeqQueue.from_fd(os.dup(queue)), *arguments)
+            return 0
+
+        self._fork("helper", order.number, 1, {network, queue, self.control.fileno()}, run)
+
+    def _fork(self, role: Role, number: int, incarnation: int, keep: set[int], run: Callable[[], int]) -> None:
+        """A child that does ``run`` and has no other descriptors than ``keep``."""
+        name = {"switch": "switch", "helper": f"{CLIENTS}-{number + 1}"}.get(role) or f"{role}-{number + 1}"
+        log = "supervisor" if role == "node" else name
+        pid = os.fork()
+        if pid == 0:
+            code = EXIT_CRASHED
+            try:
+                signal.set_wakeup_fd(-1)
+                signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+                close_all_but(keep)
+                name_this_process(name)
+                _print_to(Path(self._setup.directory) / "logs" / f"{log}.log")
+                code = run()
+            except BaseException:
+                traceback.print_exc()
+            finally:
+                sys.stdout.flush()
+                sys.stderr.flush()
+                os._exit(code)
+        self.children[pid] = _Child(role, number, incarnation)
+
+    def _reap(self) -> None:
+        while True:
+            try:
+                pid, status = os.waitpid(-1, os.WNOHANG)
+            except ChildProcessError:
+                return
+            if pid == 0:
+                return
+            child = self.children.pop(pid, None)
+            if child is not None:
+                if child.role == "node":
+                    self._hear_out(child.number)
+                code = os.waitstatus_to_exitcode(status)
+                self._tell(Exited(child.role, child.number, child.incarnation, code))
+
+
+def _print_to(path: Path) -> None:
+    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
+    os.dup2(fd, 1)
+    os.dup2(fd, 2)
+    os.close(fd)
+
+
+class SupervisorError(HarnessFault):
+    """The processes of a run cannot be started; the text says why."""
+
+
+class Supervisor:
+    """The harness's side. ``heard``: notices not yet taken, with the pid of who sent them."""
+
+    def __init__(self, log: Path) -> None:
+        near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        near.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
+        self.control = near
+        self.heard: deque[tuple[int, Notice]] = deque()
+        self.log = log
+        with log.open("ab") as output:
+            self.process = subprocess.Popen(
+                [*python(__spec__.name), str(far.fileno()), str(os.getpid())],
+                pass_fds=(far.fileno(),),
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+                process_group=0,
+            )
+        far.close()
+
+    def tell(self, order: Order, fds: tuple[int, ...] = ()) -> None:
+        """Raises SupervisorError if it is gone."""
+        data = orders.encode(order)
+        try:
+            if len(data) <= MESSAGE_BYTES_MAX:
+                socket.send_fds(self.control, [data], fds)
+                return
+            with os.fdopen(os.memfd_create("order"), "w+b") as file:
+                file.write(data)
+                file.seek(0)
+                socket.send_fds(self.control, [LONG], (*fds, file.fileno()))
+        except (BrokenPipeError, ConnectionResetError):
+            raise SupervisorError(self._gone()) from None
+
+    def listen(self) -> None:
+        """Move all notices that are at hand to ``heard``. Raises SupervisorError if the supervisor is gone."""
+        while select.select([self.control], [], [], 0)[0]:
+            try:
+                data, extra, _, _ = self.control.recvmsg(MESSAGE_BYTES_MAX, socket.CMSG_SPACE(12))
+            except ConnectionResetError:
+                data = b""
+            if not data:
+                raise SupervisorError(self._gone())
+            pid = int.from_bytes(extra[0][2][:4], sys.byteorder)
+            self.heard.append((pid, orders.decode_notice(data)))
+
+    def close(self) -> None:
+        """Have everything killed, and wait until it is gone."""
+        self.control.close()
+        try:
+            self.process.wait(timeout=10)
+        except subprocess.TimeoutExpired:
+            self.process.kill()
+            self.process.wait()
+
+    def _gone(self) -> str:
+        with suppress(subprocess.TimeoutExpired):
+            self.process.wait(timeout=1)
+        lines = self.log.read_text("utf-8", "replace").strip().splitlines()
+        said = f": {lines[-1]}" if lines else ""
+        return f"the supervisor of the boxes is gone (exit code {self.process.poll()}){said}; see {self.log}"
+
+
+def main() -> None:
+    control_fd, parent = (int(word) for word in sys.argv[1:3])
+    name_this_process("supervisor")
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    leave_the_machine()
+    die_with_parent()
+    if os.getppid() != parent:
+        return
+    alive, _outer = os.pipe()
+    inner = os.fork()
+    if inner:
+        os.close(control_fd)
+        os.close(alive)
+        _, status = os.waitpid(inner, 0)
+        os._exit(abs(os.waitstatus_to_exitcode(status)))
+    die_with_parent()
+    os.close(_outer)
+    if select.select([alive], [], [], 0)[0]:
+        return  # the outer one is gone already
+    gc.collect()
+    gc.freeze()
+    _Server(socket.socket(fileno=control_fd)).run()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,588 @@
+"""The host: one process, one thread, through which every message between nodes, services and clients passes.
+
+Rules
+* What becomes of a message between nodes is drawn by the seed, the link and how many went over that link before. So a run with
+  the same seed has the same latencies, losses and copies, message by message, as long as the nodes send the same ones.
+* Latency is for messages between nodes and services. Faults touch messages between nodes alone: services and clients are always
+  reached.
+* A message that a dead node had sent still arrives. One for a node that is down is lost.
+* What a node does wrong is told once for each kind, and the run goes on.
+
+Orders of the harness, ``[word, number, …]``, are answered by ``["answer", number, result]``; what happens by itself is told as
+``[word, node, incarnation, …]``: started, failed, ready, exited, mistake.
+"""
+
+from __future__ import annotations
+
+import errno
+import gc
+import heapq
+import math
+import os
+import pickle
+import select
+import signal
+import socket
+import sys
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from harness.backends.boxes.namespaces import die_with_parent, name_this_process
+from harness.backends.maelstrom.program import LAST_WORDS, Program
+from harness.clients.foreign_process import carry_load
+from harness.maelstrom.messages import (
+    BAD_LINES,
+    HOST,
+    SERVICES,
+    Envelope,
+    encode,
+    line_of,
+    read_envelope,
+    read_head,
+    why_wrong,
+)
+from harness.maelstrom.services import Services
+from harness.maelstrom.setting import MESSAGES_LOG, Setting, read_setting
+from harness.maelstrom.topology import neighbours
+from harness.record.rows import AgentEvent, RowWriter
+from harness.systems.maelstrom import ENVELOPE
+from harness.systems.system import Cluster
+from nemesis.draws import Draw, stream
+from nemesis.evidence import NOBODY_TALKS
+from nemesis.links import UNTOUCHED, Links
+from nemesis.plan import decode_plan
+from nemesis.port import LinkRule
+from paxos_impl.process.mailbox import SeqQueue
+
+INIT_ID, TOPOLOGY_ID = 1, 2
+"""From one on: there are libraries that leave out a zero."""
+NO_SUCH_NODE, UNAVAILABLE = 1, 11
+EVENTS_AT_ONCE = 64
+BLOCKED_NS = 20_000
+"""A look for events that took so long had to wait for them: they are new. Else they may be as old as the look before."""
+DELAY_STEP_NS = 100_000
+DELAY_STEPS = 10_000
+MESSAGES_KEPT = 200_000
+"""Rows of the trace."""
+ROWS_AT_ONCE = 1000
+LONGEST_LINE = 16 << 20
+REMARK = b"!"
+"""How the line of a client begins that has something to say of its node, not to it."""
+SPEAKS_NS = 5_000_000_000
+"""Others reach a node when it has said its first word, or so long after it has read ``init``: many handle messages in threads,
+and know their own name only when they have answered."""
+READS_NS = 200_000_000
+"""How often it is looked whether a node has read ``init``. A virtual machine may need long until then."""
+PREFERRED = 10
+"""How much more than others the host is served by the processors where it cannot come first."""
+_pack = msgspec.msgpack.Encoder().encode
+
+
+class Setup(msgspec.Struct, frozen=True):
+    """What the harness tells first."""
+
+    plan: bytes
+    directory: str
+    clients: str
+    """Path of the socket where clients connect."""
+    cluster: Cluster
+    started_ns: int
+
+
+def is_client(name: str) -> bool:
+    return name[:1] == "c" and name[1:].isdecimal()
+
+
+def init_body(name: str, names: list[str]) -> bytes:
+    return encode({"type": "init", "msg_id": INIT_ID, "node_id": name, "node_ids": names})
+
+
+class Client:
+    """A connection: a line of JSON is a body, in both directions. Its first line is the number of a node."""
+
+    def __init__(self, connection: socket.socket, name: str) -> None:
+        self.connection = connection
+        self.name = name
+        self.node = -1
+        self.rest = b""
+
+
+class OwnDelay:
+    """How long messages waited for the host itself, beyond their latency."""
+
+    def __init__(self) -> None:
+        self._steps = [0] * (DELAY_STEPS + 1)
+        self._count = 0
+        self._longest_ns = 0
+
+    def add(self, delay_ns: int) -> None:
+        self._steps[min(max(delay_ns, 0) // DELAY_STEP_NS, DELAY_STEPS)] += 1
+        self._count += 1
+        self._longest_ns = max(self._longest_ns, delay_ns)
+
+    def told(self) -> dict[str, float]:
+        """Milliseconds by quantile, rounded up to a tenth."""
+        shares = {"p50": 0.5, "p99": 0.99}
+        return {name: self._at(share) for name, share in shares.items()} | {"max": round(self._longest_ns / 1e6, 1)}
+
+    def _at(self, share: float) -> float:
+        left = math.ceil(share * self._count)
+        for step, count in enumerate(self._steps):
+            left -= count
+            if left <= 0:
+                return (step + 1) * DELAY_STEP_NS / 1e6 if self._count else 0.0
+        return self._longest_ns / 1e6
+
+
+class Latencies:
+    """How long messages are on their way, by link and how many went before."""
+
+    def __init__(self, setting: Setting, seed: int) -> None:
+        self.mean_ns = setting.latency_ms * 1e6
+        self._distribution = setting.latency_dist
+        self._seed = seed
+        self._draws: dict[tuple[str, str], Draw] = {}
+
+    def next_ns(self, source: str, target: str) -> int:
+        if self._distribution == "constant" or not self.mean_ns:
+            return int(self.mean_ns)
+        link = (source, target)
+        if link not in self._draws:
+            self._draws[link] = stream(f"{self._seed}/latency/{source}>{target}")
+        drawn = self._draws[link]()
+        return int(self.mean_ns * (2 * drawn if self._distribution == "uniform" else -math.log(1 - drawn)))
+
+
+class Host:
+    """``line``: the queue to the harness."""
+
+    def __init__(self, line: SeqQueue, setup: Setup) -> None:
+        plan = decode_plan(setup.plan)
+        assert plan.system is not None
+        self.line, self.setup = line, setup
+        self.setting = read_setting(plan.system.arguments)
+        self.names = [node.name for node in setup.cluster.nodes]
+        self.numbers = {name: number for number, name in enumerate(self.names)}
+        self.neighbours = neighbours(self.setting.topology, self.names)
+        self.nodes: dict[int, Program] = {}
+        """Those that run."""
+        self.clients: dict[str, Client] = {}
+        self.services = Services(plan.seed)
+        self.links = Links(plan.seed)
+        self.latencies = Latencies(self.setting, plan.seed)
+        self.own_delay = OwnDelay()
+        self.counts = {"between_nodes": 0, "with_services": 0, "with_clients": 0, "lost": 0, "undeliverable": 0}
+        self.told: set[tuple[int, str]] = set()
+        """(node, kind) of mistakes."""
+        self._due: list[tuple[int, int, Callable[..., None], tuple[Any, ...]]] = []
+        self._number = 0
+        self._client_number = 0
+        self._messages = 0
+        """How many were sent, by anybody."""
+        self._log_sent = self.setting.log_net in ("send", "both")
+        self._log_received = self.setting.log_net in ("recv", "both")
+        self._looked_ns = self._arrived_ns = time.monotonic_ns()
+        self._rows: list[AgentEvent] = []
+        self._rows_left = MESSAGES_KEPT
+        self._trace = RowWriter(Path(setup.directory) / "trace" / "network.1.rows")
+        self._epoll = select.epoll()
+        self._on: dict[int, Callable[[], None]] = {}
+        self._listener = socket.socket(socket.AF_UNIX)
+        self._listener.bind(setup.clients)
+        self._listener.listen(1000)
+        self._listener.setblocking(False)
+        self._watch(self._listener.fileno(), self._on_connection)
+        self._watch(line.fileno(), self._on_orders)
+
+    def run(self) -> None:
+        """Until the harness is gone."""
+        poll, on, due, clock = self._epoll.poll, self._on, self._due, time.monotonic_ns
+        while True:
+            before_ns = clock()
+            events = poll(max(0.0, (due[0][0] - before_ns) / 1e9) if due else -1, EVENTS_AT_ONCE)
+            now_ns = clock()
+            self._arrived_ns = now_ns if now_ns - before_ns > BLOCKED_NS else self._looked_ns
+            self._looked_ns = now_ns
+            for fd, _ in events:
+                if fd in on:
+                    on[fd]()
+            while due and due[0][0] <= clock():
+                _, _, act, arguments = heapq.heappop(due)
+                act(*arguments)
+
+    def look_after(self, load_pid: int) -> None:
+        """Tell when the load's process ends."""
+        ended = os.pidfd_open(load_pid)
+
+        def on_end() -> None:
+            self._ignore(ended)
+            _, status = os.waitpid(load_pid, 0)
+            self._tell("load_ended", os.waitstatus_to_exitcode(status), 0)
+
+        self._watch(ended, on_end)
+
+    def close(self) -> None:
+        """Nothing is left behind."""
+        for program in self.nodes.values():
+            with suppress(ProcessLookupError):
+                os.killpg(program.process.pid, signal.SIGKILL)
+        self._trace.write(self._rows)
+
+    def _watch(self, fd: int, act: Callable[[], None]) -> None:
+        self._on[fd] = act
+        self._epoll.register(fd, select.EPOLLIN)
+
+    def _ignore(self, fd: int) -> None:
+        if self._on.pop(fd, None) is not None:
+            self._epoll.unregister(fd)
+
+    def _at(self, time_ns: int, act: Callable[..., None], *arguments: Any) -> None:
+        self._number += 1
+        heapq.heappush(self._due, (time_ns, self._number, act, arguments))
+
+    # -- orders -------------------------------------------------------------------------------------------------------
+
+    def _tell(self, *notice: Any) -> None:
+        self.line.put(_pack(notice))
+
+    def _on_orders(self) -> None:
+        word, number, *rest = msgspec.msgpack.decode(self.line.get())
+        result: Any = {}
+        if word == "start":
+            self._start(*rest)
+        elif word == "began":
+            for program in self.nodes.values():
+                program.log.started_ns = rest[0]
+        elif word == "add_links":
+            result = self.links.add(msgspec.convert(rest[0], list[LinkRule]))
+        elif word == "remove_links":
+            result = self.links.remove(rest[0])
+        elif word == "links_so_far":
+            result = self.links.so_far(rest[0])
+        elif word == "counters":
+            overflowed = sum(program.overflowed for program in self.nodes.values())
+            result = {"messages": self.counts | {"overflowed": overflowed}, "own_delay_ms": self.own_delay.told()}
+        if "untouched" in result and not self.counts["between_nodes"]:
+            result[NOBODY_TALKS] = "the nodes have not sent one another any message so far"
+        self._tell("answer", number, result)
+
+    # -- nodes --------------------------------------------------------------------------------------------------------
+
+    def _start(self, number: int, incarnation: int, started_ns: int) -> None:
+        name = self.names[number]
+        log = Path(self.setup.directory) / "logs" / f"{name}.{incarnation}.log"
+        try:
+            program = Program(number, name, incarnation, self.setting.command, log, started_ns)
+        except OSError as error:
+            foreign = "it was built for another system or processor" if error.errno == errno.ENOEXEC else error.strerror
+            self._tell("failed", number, incarnation, f"{self.setting.command[0]} cannot be started: {foreign}")
+            return
+        self.nodes[number] = program
+        self._watch(program.output, lambda: self._on_output(program))
+        self._watch(program.log.fileno(), lambda: self._on_log(program))
+        self._watch(program.ended, lambda: self._on_end(program))
+        self._tell("started", number, incarnation, program.process.pid)
+        self._give(program, self._line(HOST, name, init_body(name, self.names)))
+        self._await_reading(program)
+
+    def _on_log(self, program: Program) -> None:
+        if program.log.read() is None:
+            self._ignore(program.log.fileno())
+
+    def _on_end(self, program: Program) -> None:
+        for _ in range(LAST_WORDS):
+            self._on_output(program)
+        for fd in (program.output, program.log.fileno(), program.ended):
+            self._ignore(fd)
+        with suppress(ProcessLookupError):  # what it started and left behind
+            os.killpg(program.process.pid, signal.SIGKILL)
+        program.close()
+        if self.nodes.get(program.number) is program:
+            del self.nodes[program.number]
+        for client in [one for one in self.clients.values() if one.node == program.number]:
+            self._hang_up(client)  # whoever waits for an answer learns that none will come
+        self._tell("exited", program.number, program.incarnation, program.process.returncode)
+
+    def _mistake(self, program: Program, kind: str, text: str) -> None:
+        if self.setting.one_mistake and kind in BAD_LINES:
+            program.unheard = True
+        if (program.number, kind) not in self.told:
+            self.told.add((program.number, kind))
+            program.say(f"host: mistake: {text}")
+            self._tell("mistake", program.number, program.incarnation, kind, text)
+
+    def _give(self, program: Program, line: bytes) -> None:
+        if self._log_received:
+            self._log("recv", line)
+        if program.give(line):
+            self._at(time.monotonic_ns() + program.look_ns, self._give_more, program)
+
+    def _give_more(self, program: Program) -> None:
+        if self.nodes.get(program.number) is program and program.give_more():
+            self._at(time.monotonic_ns() + program.look_ns, self._give_more, program)
+
+    # -- messages -----------------------------------------------------------------------------------------------------
+
+    def _line(self, source: str, dest: str, body: bytes | msgspec.Raw) -> bytes:
+        """A message that is sent now, as a node reads it."""
+        self._messages += 1
+        line = line_of(self._messages, source, dest, body)
+        if self._log_sent:
+            self._log("send", line)
+        return line
+
+    def _log_arrived(self, message: Envelope) -> None:
+        """Sent and received in one, by whom no node is."""
+        if self._log_sent or self._log_received:
+            line = self._line(message.src, message.dest, message.body)
+            if self._log_received:
+                self._log("recv", line)
+
+    def _log(self, verb: str, line: bytes) -> None:
+        with (Path(self.setup.directory) / "logs" / MESSAGES_LOG).open("ab") as file:
+            file.write(b"%b %b" % (verb.encode(), line))
+
+    def _on_output(self, program: Program) -> None:
+        lines = program.lines()
+        if lines is None:
+            self._ignore(program.output)
+            return
+        if lines and program.early is not None:
+            self._bring_early(program)
+        for line in lines:
+            if program.unheard or not line.strip():
+                continue
+            try:
+                message = read_envelope(line)
+                head = read_head(message.body)
+            except msgspec.DecodeError:
+                self._mistake(program, *why_wrong(line))
+                continue
+            self._on_message(program, message, head.type, head.in_reply_to)
+        if len(program.rest) > LONGEST_LINE:
+            self._mistake(program, "newline", "16 MB without a newline: every message must end with one")
+            program.rest = b""
+
+    def _on_message(self, program: Program, message: Envelope, kind: str, in_reply_to: int | None) -> None:
+        source, dest = program.name, message.dest
+        if message.src != source and not is_client(message.src):  # it may hand on what a client asked
+            self._mistake(program, "src", f"src is {message.src!r}; it sends under its own name, {source!r}")
+        if dest in self.numbers:
+            self.counts["between_nodes"] += 1
+            line = self._line(message.src, dest, message.body)
+            self._carry(program.number, self.numbers[dest], kind, line)
+        elif dest in SERVICES:
+            self.counts["with_services"] += 1
+            self._log_arrived(message)
+            self._at(
+                self._arrived_ns + self.latencies.next_ns(source, dest), self._ask_service, source, dest, message.body
+            )
+        elif dest in self.clients:
+            self.counts["with_clients"] += 1
+            self._log_arrived(message)
+            self._answer(self.clients[dest], bytes(message.body))
+            self.own_delay.add(time.monotonic_ns() - self._arrived_ns)
+        elif dest == HOST:
+            self._on_answer(program, kind, in_reply_to, message.body)
+        elif not is_client(dest):  # one that has given up is no mistake
+            there = f"there are {self.names[0]} to {self.names[-1]}, {', '.join(SERVICES)} and clients"
+            self._mistake(program, "dest", f"it sent to {dest!r}, and nobody has that name: {there}")
+
+    def _carry(self, source: int, target: int, kind: str, line: bytes) -> None:
+        """From node to node."""
+        sent_ns = self._arrived_ns
+        latency_ns = self.latencies.next_ns(self.names[source], self.names[target])
+        fate = self.links.fate(source, target, sent_ns) if source != target else UNTOUCHED
+        if not fate:
+            self.counts["lost"] += 1
+            self._record(source, target, kind, sent_ns, sent_ns + latency_ns, "lost")
+        for extra_ns in fate:
+            due_ns = sent_ns + latency_ns + extra_ns
+            if due_ns > self._looked_ns:
+                self._at(due_ns, self._deliver, source, target, kind, line, sent_ns, due_ns)
+            else:
+                self._deliver(source, target, kind, line, sent_ns, due_ns)
+
+    def _deliver(self, source: int, target: int, kind: str, line: bytes, sent_ns: int, due_ns: int) -> None:
+        program = self.nodes.get(target)
+        if program is None:
+            self.counts["undeliverable"] += 1
+            self._record(source, target, kind, sent_ns, due_ns, "lost")
+            return
+        if program.early is not None:
+            program.early.append((source, target, kind, line, sent_ns))
+            return
+        self._give(program, line)
+        now_ns = time.monotonic_ns()
+        self.own_delay.add(now_ns - due_ns)
+        self._record(source, target, kind, sent_ns, now_ns, "delivered")
+
+    def _await_reading(self, program: Program) -> None:
+        """Who says nothing although it has read ``init`` may be waiting for the others."""
+        if program.early is None or self.nodes.get(program.number) is not program:
+            return
+        wait_ns, then = (SPEAKS_NS, self._bring_early) if program.has_read() else (READS_NS, self._await_reading)
+        self._at(time.monotonic_ns() + wait_ns, then, program)
+
+    def _bring_early(self, program: Program) -> None:
+        """What others sent to a node before it had said anything."""
+        early, program.early = program.early or [], None
+        now_ns = time.monotonic_ns()
+        for message in early:
+            self._deliver(*message, now_ns)
+
+    def _record(self, source: int, target: int, kind: str, sent_ns: int, time_ns: int, fate: str) -> None:
+        if self._rows_left <= 0:
+            return
+        self._rows_left -= 1
+        names = self.names
+        extra = {"name": kind, "source": names[source], "target": names[target], "sent_ns": sent_ns, "fate": fate}
+        self._rows.append(AgentEvent(time_ns, "message", extra=extra))
+        if not self._rows_left:
+            self._rows.append(AgentEvent(time_ns, "bounded", extra=MESSAGES_KEPT))
+        if len(self._rows) >= ROWS_AT_ONCE:
+            self._trace.write(self._rows)
+            self._rows.clear()
+
+    def _ask_service(self, caller: str, service: str, body: msgspec.Raw) -> None:
+        asked = msgspec.json.decode(body)
+        answer = self.services.ask(service, caller, asked)
+        self.counts["with_services"] += 1
+        due_ns = time.monotonic_ns() + self.latencies.next_ns(service, caller)
+        line = self._line(service, caller, encode(answer))
+        self._at(due_ns, self._bring, self.numbers[caller], line)
+
+    def _bring(self, target: int, line: bytes) -> None:
+        if target in self.nodes:
+            self._give(self.nodes[target], line)
+
+    def _on_answer(self, program: Program, kind: str, in_reply_to: int | None, body: msgspec.Raw) -> None:
+        """To what the host asked: ``init``, then ``topology``."""
+        if program.ready or (program.initialized and (kind, in_reply_to) == ("init_ok", INIT_ID)):
+            answered = {INIT_ID: "init", TOPOLOGY_ID: "topology"}.get(in_reply_to or 0, "nothing")
+            self._mistake(program, "again", f"{kind} came again: {answered} had been answered")
+            return
+        asked, msg_id = ("topology", TOPOLOGY_ID) if program.initialized else ("init", INIT_ID)
+        if (kind, in_reply_to) != (f"{asked}_ok", msg_id):
+            wanted = f'type "{asked}_ok" and the msg_id of the request, {msg_id}, as in_reply_to'
+            answer = f"type {kind!r} and in_reply_to {in_reply_to}"
+            self._mistake(program, "init", f"{asked} was answered with {answer}; it wants {wanted}")
+            return
+        if asked == "topology" and (more := sorted(set(msgspec.json.decode(body)) - ENVELOPE)):
+            self._mistake(program, "answer", f"{kind} has no fields of its own; it came with {', '.join(more)}")
+        program.initialized = True
+        if asked == "init" and self.setting.workload == "broadcast":
+            advice = encode({"type": "topology", "msg_id": TOPOLOGY_ID, "topology": self.neighbours})
+            self._give(program, self._line(HOST, program.name, advice))
+            return
+        program.ready = True
+        self._tell("ready", program.number, program.incarnation)
+
+    # -- clients ------------------------------------------------------------------------------------------------------
+
+    def _on_connection(self) -> None:
+        connection, _ = self._listener.accept()
+        self._client_number += 1
+        client = Client(connection, f"c{self._client_number}")
+        self.clients[client.name] = client
+        self._watch(connection.fileno(), lambda: self._on_client(client))
+
+    def _on_client(self, client: Client) -> None:
+        try:
+            data = client.connection.recv(1 << 16, socket.MSG_DONTWAIT)
+        except BlockingIOError:
+            return
+        except OSError:
+            data = b""
+        if not data:
+            self._hang_up(client)
+            return
+        *lines, client.rest = (client.rest + data).split(b"\n")
+        for line in lines:
+            if client.node < 0:
+                client.node = int(line)
+                continue
+            program = self.nodes.get(client.node)
+            if line[:1] == REMARK:
+                if program is not None:
+                    self._mistake(program, "value", line[1:].decode())
+                continue
+            self.counts["with_clients"] += 1
+            if program is None or not program.ready:
+                code, why = (
+                    (NO_SUCH_NODE, "it is down") if program is None else (UNAVAILABLE, "it has not answered init yet")
+                )
+                asked = read_head(line).msg_id
+                self._answer(client, encode({"type": "error", "in_reply_to": asked, "code": code, "text": why}))
+                continue
+            self._give(program, self._line(client.name, program.name, line))
+            self.own_delay.add(time.monotonic_ns() - self._arrived_ns)
+
+    def _answer(self, client: Client, body: bytes) -> None:
+        with suppress(OSError):  # it has given up
+            client.connection.sendall(body + b"\n")
+
+    def _hang_up(self, client: Client) -> None:
+        self._ignore(client.connection.fileno())
+        client.connection.close()
+        self.clients.pop(client.name, None)
+
+
+def load_process(setup: Setup, line: SeqQueue) -> int:
+    """A child that carries the load when it is told the name of the workload. Returns its pid."""
+    host = os.getpid()
+    pid = os.fork()
+    if pid:
+        return pid
+    code = 1
+    try:
+        die_with_parent()
+        if os.getppid() == host:
+            log = os.open(Path(setup.directory) / "logs" / "clients.log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
+            os.dup2(log, 1)
+            os.dup2(log, 2)
+            name_this_process("clients")
+            with suppress(EOFError):
+                carry_load(line, setup.plan, setup.cluster, line.get().decode(), setup.directory)
+            code = 0
+    finally:
+        sys.stderr.flush()
+        os._exit(code)
+
+
+def be_served_first() -> None:
+    """Whenever this process has something to do it gets a processor, where that is allowed: all wait for it. Nodes do not
+    inherit that. Without it messages are late by what a busy machine gives to others."""
+    try:
+        os.sched_setscheduler(0, os.SCHED_RR | os.SCHED_RESET_ON_FORK, os.sched_param(1))
+    except OSError:
+        with suppress(OSError):  # only root may
+            os.nice(-PREFERRED)
+
+
+def main() -> None:
+    """``host.py CONTROL_FD LOAD_FD``"""
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    line, load = (SeqQueue.from_fd(int(word)) for word in sys.argv[1:3])
+    setup: Setup = pickle.loads(line.get())
+    gc.collect()
+    gc.freeze()
+    load_pid = load_process(setup, load)
+    load.close()
+    be_served_first()
+    host = Host(line, setup)
+    host.look_after(load_pid)
+    try:
+        with suppress(EOFError):
+            host.run()
+    finally:
+        host.close()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,172 @@
+"""A running Maelstrom node: its process, and its ends of the pipes.
+
+Some programs read one line each time that something can be read, and do not see a second one that came with it. So a line is
+written when the last one was taken. Only what has fallen far behind gets as much as its pipe holds.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import re
+import struct
+import subprocess
+import termios
+from collections import deque
+from pathlib import Path
+
+from harness.backends.boxes.namespaces import die_with_parent
+from harness.backends.output import NodeOutput, last_lines
+
+FAR_BEHIND = 1000
+"""Lines."""
+MOST_WAITING = 100_000
+"""Lines for a program that does not read, a stopped one perhaps; more are lost."""
+FIRST_LOOK_NS, LAST_LOOK_NS = 200_000, 5_000_000
+"""How soon a pipe is looked at again that the program has not emptied."""
+LAST_WORDS = 16
+"""Pieces of its output that are read when it is gone; something that it started may go on printing."""
+SAID_LINES = 5
+LOOKED_AT = 200
+"""Lines at the end of its log."""
+_PLACE = re.compile(r"\s+(at |\.\.\. \d+ more)")
+_NOTHING = bytes(struct.calcsize("i"))
+"""What the kernel answers for an empty pipe."""
+
+
+class Program:
+    """One incarnation of a node. Raises OSError if it cannot be started."""
+
+    def __init__(
+        self, number: int, name: str, incarnation: int, command: tuple[str, ...], log: Path, since_ns: int
+    ) -> None:
+        self.number, self.name, self.incarnation = number, name, incarnation
+        self.initialized = False
+        """It has answered ``init``."""
+        self.ready = False
+        """It has answered ``init``, and what was asked of it next."""
+        self.early: list[tuple[int, int, str, bytes, int]] | None = []
+        """Messages of other nodes that wait for its first word; None: it has spoken."""
+        self.unheard = False
+        """What it writes is nobody's business any more."""
+        said, say = os.pipe2(os.O_CLOEXEC)
+        try:
+            self.process = subprocess.Popen(
+                command,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=say,
+                bufsize=0,
+                process_group=0,
+                preexec_fn=_begin,
+                env=environment(),
+            )
+        except OSError:
+            os.close(said)
+            raise
+        finally:
+            os.close(say)
+        assert self.process.stdin is not None and self.process.stdout is not None
+        self.input, self.output = self.process.stdin.fileno(), self.process.stdout.fileno()
+        os.set_blocking(self.input, False)
+        os.set_blocking(self.output, False)
+        self.log = NodeOutput(said, log, {}, since_ns)
+        self.ended = os.pidfd_open(self.process.pid)
+        self.rest = b""
+        """Of a line that has not ended."""
+        self.waiting: deque[bytes] = deque()
+        self.look_ns = 0
+        """How long to wait until the next look at its pipe."""
+        self.overflowed = 0
+
+    def give(self, line: bytes) -> bool:
+        """Write a line, or keep it for later; whether ``give_more`` must be called after ``look_ns``."""
+        if self.waiting:
+            if len(self.waiting) < MOST_WAITING:
+                self.waiting.append(line)
+            else:
+                self.overflowed += 1
+            return False
+        rest = self._write(line) if self.has_read() else line
+        if not rest:
+            return False
+        self.waiting.append(rest)
+        self.look_ns = FIRST_LOOK_NS
+        return True
+
+    def give_more(self) -> bool:
+        """The same, for what waits."""
+        waiting = self.waiting
+        if not self.has_read() and len(waiting) <= FAR_BEHIND:
+            self.look_ns = min(2 * self.look_ns, LAST_LOOK_NS)
+            return True
+        self.look_ns = FIRST_LOOK_NS
+        while waiting:
+            waiting[0] = self._write(waiting[0])
+            if waiting[0]:
+                break
+            waiting.popleft()
+            if len(waiting) <= FAR_BEHIND:
+                break
+        return bool(waiting)
+
+    def lines(self) -> list[bytes] | None:
+        """What it has written; None: it will write nothing any more."""
+        try:
+            data = os.read(self.output, 1 << 18)
+        except BlockingIOError:
+            return []
+        if not data:
+            return None
+        *lines, self.rest = (self.rest + data).split(b"\n")
+        return lines
+
+    def close(self) -> None:
+        """When it is gone."""
+        self.process.wait()
+        for _ in range(LAST_WORDS):
+            if self.log.read() is None:
+                break
+        self.log.close()
+        os.close(self.ended)
+        for pipe in (self.process.stdin, self.process.stdout):
+            assert pipe is not None
+            pipe.close()
+
+    def say(self, text: str) -> None:
+        """Into its log."""
+        self.log.note(text)
+
+    def has_read(self) -> bool:
+        """Whether it has taken all that was written to it."""
+        try:
+            return fcntl.ioctl(self.input, termios.FIONREAD, _NOTHING) == _NOTHING
+        except OSError:
+            return True
+
+    def _write(self, line: bytes) -> bytes:
+        """What the pipe did not take."""
+        try:
+            return line[os.write(self.input, line) :]
+        except BlockingIOError:
+            return line
+        except BrokenPipeError:
+            return b""  # it has ended, or reads no more
+
+
+def said_last(log: Path) -> list[str]:
+    """What a program that ended said last, without the places in its code: Java and JavaScript list many behind the reason."""
+    lines = last_lines(log, LOOKED_AT)
+    return ([line for line in lines if not _PLACE.match(line)] or lines)[-SAID_LINES:]
+
+
+def environment() -> dict[str, str]:
+    """Without what hides on one machine that a program does not flush its output, and lets it fail on all others."""
+    return {name: value for name, value in os.environ.items() if name != "PYTHONUNBUFFERED"}
+
+
+def _begin() -> None:
+    die_with_parent()
+    preferred = os.getpriority(os.PRIO_PROCESS, 0)
+    if preferred < 0:  # that is for the host alone
+        os.nice(-preferred)

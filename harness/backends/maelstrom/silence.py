@@ -1,0 +1,89 @@
+"""Why a program does not answer ``init``, found out while its user waits.
+
+A program that has read the message, does nothing and has written nothing most likely keeps its answer in a buffer. Then a copy
+of it whose input ends behind ``init`` writes it: programs empty their buffers when they end.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import time
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+import psutil
+
+from harness.backends.maelstrom.program import environment
+
+IDLE_S = 1.0
+"""So long a program must have done nothing before a copy is tried."""
+COPY_S = 3.0
+BUSY_SHARE = 0.05
+"""Of a processor: a program that uses more is not idle."""
+
+
+class Stillness:
+    """Whether a program does nothing. Who only waits for a processor, or a disk, does something."""
+
+    def __init__(self) -> None:
+        self._who = ""
+        self._since_s = 0.0
+        self._used_s = 0.0
+        self.idle_s = 0.0
+        """How long the one that was looked at last has done nothing."""
+        self.used_s = 0.0
+        """Processor time that it has used in all."""
+
+    def look(self, who: str, processes: Iterable[psutil.Process]) -> bool:
+        """True once the one that was looked at last, too, has been idle for ``IDLE_S``."""
+        used_s, at_work = 0.0, who != self._who
+        for process in processes:
+            with suppress(psutil.Error):
+                times = process.cpu_times()
+                used_s += times.user + times.system
+                at_work |= is_at_work(process.pid)
+        now_s = time.monotonic()
+        if at_work or used_s - self._used_s > BUSY_SHARE * max(now_s - self._since_s, IDLE_S):
+            self._who, self._since_s, self._used_s = who, now_s, used_s
+        self.used_s, self.idle_s = used_s, now_s - self._since_s
+        return self.idle_s > IDLE_S
+
+
+def is_at_work(pid: int) -> bool:
+    """Whether one of its threads runs, or waits for a processor or a disk. The first one of a JVM always sleeps."""
+    for thread in Path(f"/proc/{pid}/task").glob("*/stat"):
+        with suppress(OSError):  # it has ended
+            if thread.read_text(errors="replace").rpartition(")")[2].split()[0] in ("R", "D"):
+                return True
+    return False
+
+
+def why_silent(command: Sequence[str], init: bytes, starts_s: float = 0.0) -> str:
+    """What a copy of the program tells that gets ``init`` and then the end of its input; empty if that tells nothing.
+    ``starts_s``: how long the program itself was busy when it began."""
+    with subprocess.Popen(
+        command,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.DEVNULL,
+        process_group=0,
+        env=environment(),
+    ) as copy:
+        try:
+            said, _ = copy.communicate(init, COPY_S + 2 * starts_s)
+        except subprocess.TimeoutExpired:
+            return ""
+        finally:
+            with suppress(ProcessLookupError):
+                os.killpg(copy.pid, signal.SIGKILL)
+    if b"init_ok" not in said:
+        return ""
+    if not said.endswith(b"\n"):
+        return "its answer to init does not end with a newline: every message must"
+    return (
+        "it answers init only when its input ends: flush standard output after each message "
+        "(Python: print(…, flush=True), Ruby: STDOUT.flush)"
+    )

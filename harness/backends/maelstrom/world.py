@@ -1,0 +1,319 @@
+"""Maelstrom nodes behind the nemesis's port, with their clients.
+
+Faults of processes reach a node with all that it started. Faults of links are faults of single messages; the host says what
+becomes of each. There are no disks and no clocks of ours here.
+"""
+
+from __future__ import annotations
+
+import pickle
+import queue
+import select
+import shutil
+import subprocess
+import tempfile
+import time
+from collections import deque
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import psutil
+
+from harness.backends.maelstrom.host import Setup, init_body
+from harness.backends.maelstrom.program import said_last
+from harness.backends.maelstrom.silence import Stillness, why_silent
+from harness.backends.process_world import Member, Note, ProcessWorld, WatchedEvent, WorldError
+from harness.backends.same_code import python
+from harness.backends.with_load import Helper, WithLoad
+from harness.maelstrom.messages import BAD_LINES, HOST, line_of
+from harness.maelstrom.setting import read_setting
+from harness.systems.maelstrom import CLIENTS
+from harness.systems.system import Cluster, Node, System, functions_of
+from nemesis.faults import KINDS, Parameter
+from nemesis.plan import Plan, encode_plan, members
+from nemesis.port import Evidence, NotSupported
+from nemesis.processes import Tree
+from paxos_impl.process.mailbox import SeqQueue
+
+ANSWER_S = 30.0
+DEATH_S = 10.0
+STARTED_S = 30.0
+LOOK_S = 0.25
+"""How often programs are looked at that have not answered ``init``."""
+IDLE_MAX_S = 10.0
+"""So long a program may do nothing without that answer. Maelstrom waits so long for all, even for who is busy starting."""
+START_MAX_S = 300.0
+"""For who is busy: 25 virtual machines on a small computer need minutes."""
+NOT_HERE = "Maelstrom nodes are ordinary processes: their disks, clocks and memory are not ours"
+UNSUPPORTED = {
+    kind.name: NOT_HERE
+    for kind in KINDS.values()
+    if kind.device in ("disk", "clock", "memory", "members") or kind.name == "power"
+}
+SILENT = "it has not answered init with init_ok"
+
+
+class Family(Tree):
+    """A program and all that it started."""
+
+    def members(self) -> list[psutil.Process]:
+        return [self.process, *super().members()]
+
+    def kill(self) -> None:
+        self.signal(psutil.Process.kill)
+
+
+class MaelstromWorld(WithLoad, ProcessWorld[Member]):
+    """Implements ``nemesis.port.World``."""
+
+    switch_log = "host.log"
+    nodes_listen = False
+
+    def __init__(self, plan: Plan, system: System, directory: Path, data: Path, note: Note) -> None:
+        self.plan, self.system = plan, system
+        self.unsupported = UNSUPPORTED
+        self._place = Path(tempfile.mkdtemp(prefix="torture-"))  # the path of a socket must be short
+        clients = str(self._place / "clients")
+        names = members(plan.cluster)
+        self.cluster = Cluster(tuple(Node(name, number, clients, data) for number, (name, _) in enumerate(names)))
+        super().__init__(directory.resolve(), [Member(place, *who) for place, who in enumerate(names)], note)
+        setting = read_setting(system.arguments)
+        self._one_mistake = setting.one_mistake
+        self.offered = functions_of(CLIENTS[setting.workload])
+        """Functions of the clients."""
+        self.nodes = {name: SILENT for name, _ in names}
+        """Node -> ready, or why it is not."""
+        self._watched: frozenset[str] = frozenset()
+        self._host: subprocess.Popen[bytes] | None = None
+        self._control: SeqQueue | None = None
+        self._calls = 0
+        self._heard: deque[list[Any]] = deque()
+
+    # -- life of the run ----------------------------------------------------------------------------------------------
+
+    def start(self) -> None:
+        """Start the host and all nodes. Raises WorldError."""
+        logs = self.directory / "logs"
+        logs.mkdir(parents=True, exist_ok=True)
+        (self.directory / "trace").mkdir(exist_ok=True)
+        (near, far), (load, far_load) = SeqQueue.pair(), SeqQueue.pair()
+        with (logs / self.switch_log).open("wb") as log:
+            fds = (far.fileno(), far_load.fileno())
+            command = [*python("harness.backends.maelstrom.host"), *map(str, fds)]
+            self._host = subprocess.Popen(
+                command, pass_fds=fds, stdin=subprocess.DEVNULL, stdout=log, stderr=log, process_group=0
+            )
+        far.close()
+        far_load.close()
+        self._control, self._load = near, Helper(0, load)
+        clients = self.cluster.nodes[0].address
+        setup = Setup(encode_plan(self.plan), str(self.directory), clients, self.cluster, self.started_ns)
+        near.put(pickle.dumps(setup), timeout=ANSWER_S)
+        evidence = self.restart([member.id for member in self._members])
+        if errors := [seen["error"] for seen in evidence.values() if "error" in seen]:
+            raise WorldError(errors[0])
+        self._await_answers()
+
+    def _await_answers(self) -> None:
+        """Until all nodes are ready, or one has ended. Raises WorldError as soon as it is clear that one will never answer."""
+        began_s = time.monotonic()
+        stillness, tried = Stillness(), False
+        while not self._wait(self._answered_or_ended, LOOK_S):
+            if wrong := next((name for name, state in self.nodes.items() if state not in ("ready", SILENT)), None):
+                raise WorldError(f"{wrong}: {self.nodes[wrong]}")
+            waited_s = time.monotonic() - began_s
+            silent = next(one for one in self._members if self.nodes[one.name] != "ready")
+            still = isinstance(silent.victim, Family) and stillness.look(silent.name, silent.victim.members())
+            if still and not tried:
+                tried = True
+                command = self.system.command(self.cluster.nodes[silent.id], self.cluster)
+                names = [member.name for member in self._members]
+                init = line_of(0, HOST, silent.name, init_body(silent.name, names))
+                if why := why_silent(command, init, waited_s - stillness.idle_s):
+                    raise WorldError(f"{silent.name}: {why}")
+            busy = stillness.used_s > self.system.start_timeout_s or waited_s > START_MAX_S
+            if busy or stillness.idle_s > IDLE_MAX_S:
+                does = "is still busy" if busy else "waits for something, or did not flush its answer"
+                raise WorldError(
+                    f"{silent.name}: {waited_s:.0f} s after its start {SILENT} and {does}; see {self.directory / 'logs'}"
+                )
+
+    def heal_everything(self, broken: frozenset[int] = frozenset(), faults: Collection[int] = frozenset()) -> Evidence:
+        """Ends when those that were started anew are ready, too, as at the beginning. Who never will be is found by what its
+        clients then miss."""
+        evidence = super().heal_everything(broken, faults)
+        with suppress(WorldError):
+            self._await_answers()
+        return evidence
+
+    def _answered_or_ended(self) -> bool:
+        return set(self.nodes.values()) == {"ready"} or not all(member.alive for member in self._members)
+
+    def close(self) -> None:
+        """Kill what is left and wait until everything is gone. Idempotent."""
+        self._faults.heal()
+        for member in self._members:
+            if member.victim is not None:
+                member.victim.kill()
+        if self._control is not None:
+            self._control.close()  # the host ends, and what it started
+            self._control = None
+        if self._load is not None:
+            self._load.queue.close()
+            self._load = None
+        if self._host is not None:
+            try:
+                self._host.wait(DEATH_S)
+            except subprocess.TimeoutExpired:
+                self._host.kill()
+                self._host.wait()
+            self._host = None
+        shutil.rmtree(self._place, ignore_errors=True)
+
+    def ask_nodes(self) -> None:
+        """The host tells who is ready."""
+
+    def start_clients(self, workload: str) -> None:
+        assert self._load is not None
+        self._load.queue.put(workload.encode())
+
+    def stop_agents(self) -> None:
+        """Maelstrom programs end when nothing more comes, or are killed."""
+        self.kill([member.id for member in self._members])
+
+    @property
+    def started_ns(self) -> int:
+        """When the time of the run began, by the monotonic clock."""
+        return self._started_ns
+
+    @started_ns.setter
+    def started_ns(self, value: int) -> None:
+        self._started_ns = value
+        if getattr(self, "_control", None) is not None:
+            self._call("began", value)
+
+    # -- the host -----------------------------------------------------------------------------------------------------
+
+    def _call(self, word: str, *arguments: Any) -> Evidence:
+        """An order to the host, answered. Raises WorldError."""
+        self._calls += 1
+        until_s = time.monotonic() + ANSWER_S
+        assert self._control is not None
+        try:
+            self._control.put(msgspec.msgpack.encode([word, self._calls, *arguments]), timeout=ANSWER_S)
+            while True:
+                notice = msgspec.msgpack.decode(self._control.get(timeout=max(0.0, until_s - time.monotonic())))
+                if notice[0] == "answer":
+                    result: Evidence = notice[2]
+                    return result
+                self._heard.append(notice)
+        except (queue.Empty, queue.Full, EOFError):
+            log = self.directory / "logs" / self.switch_log
+            raise WorldError(f"the host of the nodes is gone or stuck; see {log}") from None
+
+    def listen(self, timeout_s: float = 0.0) -> None:
+        if self._control is None:
+            return
+        sources = [self._control] if self._load is None else [self._control, self._load.queue]
+        if not self._heard:
+            select.select(sources, [], [], timeout_s)
+        try:
+            while True:
+                self._heard.append(msgspec.msgpack.decode(self._control.get(block=False)))
+        except queue.Empty:
+            pass
+        except EOFError:
+            raise WorldError(
+                f"the host of the nodes has died; see {self.directory / 'logs' / self.switch_log}"
+            ) from None
+        while self._heard:
+            self._on_notice(*self._heard.popleft())
+        self.hear_load()
+
+    def _on_notice(self, word: str, number: int, incarnation: int, *rest: Any) -> None:
+        if word == "load_ended":
+            assert self._load is not None
+            self._load.exit_code = number
+            return
+        member = self._members[number]
+        if incarnation != member.incarnation:
+            return
+        if word == "started":
+            try:
+                member.victim = Family(member.name, rest[0])
+            except psutil.NoSuchProcess:
+                return  # it ended at once; the notice of that follows
+            if "started" in self._watched:
+                self.events.append(WatchedEvent(number, "started", 0, incarnation))
+        elif word == "failed":
+            member.alive, self.nodes[member.name] = False, rest[0]
+        elif word == "ready":
+            self.nodes[member.name] = "ready"
+        elif word == "mistake":
+            self.note("mistake", (member.name,), {"kind": rest[0], "text": rest[1]})
+            unheard = self._one_mistake and rest[0] in BAD_LINES and self.nodes[member.name] != "ready"
+            if rest[0] == "init" or unheard:
+                self.nodes[member.name] = rest[1]
+        elif word == "exited":
+            member.alive, member.victim, member.exit_code = False, None, rest[0]
+            self.nodes[member.name] = SILENT
+            if not member.expected_to_die:
+                said = said_last(self.directory / "logs" / f"{member.name}.{incarnation}.log")
+                self.note("exit", (member.name,), {"code": member.exit_code, "said": "\n".join(said)})
+
+    # -- the port -----------------------------------------------------------------------------------------------------
+
+    def watch(self, kinds: Iterable[str]) -> None:
+        """Report these moments: started is the only one."""
+        self._watched = frozenset(kinds)
+
+    def go_on(self, event: WatchedEvent) -> None:
+        """Nobody waits."""
+
+    def leader(self) -> int | None:
+        """Nobody can tell."""
+        return None
+
+    def restart(self, agents: list[int]) -> Evidence:
+        """A new incarnation each: it knows nothing and gets ``init`` again."""
+        down = [self._members[one] for one in agents if not self._members[one].alive]
+        for member in down:
+            member.incarnation += 1
+            member.alive, member.expected_to_die, member.exit_code = True, False, None
+            self._call("start", member.id, member.incarnation, self.started_ns)
+        self._wait(lambda: not any(member.alive and member.victim is None for member in down), STARTED_S)
+        return {
+            member.name: {"incarnation": member.incarnation}
+            | ({"pid": member.victim.process.pid} if member.victim is not None else {"error": self.nodes[member.name]})
+            for member in down
+        }
+
+    def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:
+        raise NotSupported(NOT_HERE)
+
+    def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
+        raise NotSupported(NOT_HERE)
+
+    def heal_disk(self, fault: int, kind: str, agents: list[int]) -> Evidence:
+        return {}
+
+    def clock_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
+        raise NotSupported(NOT_HERE)
+
+    def heal_clock(self, fault: int, kind: str, agents: list[int]) -> Evidence:
+        return {}
+
+    # -- looked at from outside ---------------------------------------------------------------------------------------
+
+    def processes(self, name: str) -> list[int]:
+        """Those of a node's program."""
+        return [
+            process.pid for one in self._members if one.name == name and one.victim for process in one.victim.members()
+        ]
+
+    def disk_counts(self, name: str) -> dict[str, int] | None:
+        """Its disk is not ours."""
+        return None

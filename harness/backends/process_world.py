@@ -1,0 +1,241 @@
+"""What the worlds of real processes have in common, whoever wrote the program: signals, links, and healing at the end.
+
+A world says how its processes start, and what else can be faulted in them.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from collections.abc import Callable, Collection, Iterable
+from functools import partial
+from pathlib import Path
+from typing import Any, ClassVar, Generic, TypeVar
+
+import msgspec
+
+from harness.backends.real.switchboard import Line
+from harness.errors import HarnessFault
+from nemesis.faults import Parameter
+from nemesis.faults.members import MemberChange
+from nemesis.port import AgentView, Evidence, LinkRule, NotSupported
+from nemesis.processes import ProcessFaults, Victim
+
+Note = Callable[[str, tuple[str, ...], Evidence], None]
+"""(kind, names, evidence) of something nobody asked for."""
+Step = Callable[[str, Callable[[], Evidence]], None]
+"""Does one step of healing, and notes what came of it."""
+NO_OPERATOR = "only the members of this project's own Paxos can be changed"
+
+
+NO_MEMORY = "nobody can change an entry in the memory of a real process from outside; replay the plan in the simulator"
+
+
+class WorldError(HarnessFault):
+    """The harness's own processes failed; the run cannot go on. The text says which one and where to look."""
+
+
+class WatchedEvent(msgspec.Struct, frozen=True):
+    """An agent has come to a watched moment, and waits there until ``go_on``."""
+
+    agent: int
+    kind: str
+    slot: int
+    number: int
+
+
+class Member:
+    """One agent over all its incarnations."""
+
+    def __init__(self, id_: int, name: str, role: str) -> None:
+        self.id = id_
+        self.name = name
+        self.role = role
+        self.incarnation = 0
+        self.alive = False
+        """Its process was ordered and has not been reaped."""
+        self.victim: Victim | None = None
+        self.expected_to_die = False
+        self.exit_code: int | None = None
+
+    @property
+    def up(self) -> bool:
+        """Alive, and it has reported in."""
+        return self.alive and self.victim is not None
+
+
+AnyMember = TypeVar("AnyMember", bound=Member)
+
+
+class ProcessWorld(Generic[AnyMember]):
+    """Half of ``nemesis.port.World``. ``directory``: where the run is recorded."""
+
+    death_s: ClassVar[float] = 30.0
+    """Longest wait for a killed process to be reaped."""
+    switch_log: ClassVar[str]
+    """What the process that decides the fate of messages prints, below logs/."""
+
+    def __init__(self, directory: Path, members: list[AnyMember], note: Note) -> None:
+        self.directory = directory
+        self.note = note
+        self.events: deque[WatchedEvent] = deque()
+        self.started_ns = time.monotonic_ns()
+        self._members = members
+        self._faults = ProcessFaults()
+        self._links_on: set[int] = set()
+        self._line: Line | None = None
+
+    # -- said by each world -------------------------------------------------------------------------------------------
+
+    def listen(self, timeout_s: float = 0.0) -> None:
+        """Take in all that is reported, waiting up to ``timeout_s`` for the first report. Raises WorldError."""
+        raise NotImplementedError
+
+    def watch(self, kinds: Iterable[str]) -> None:
+        """Have these moments reported, and no others."""
+        raise NotImplementedError
+
+    def go_on(self, event: WatchedEvent) -> None:
+        raise NotImplementedError
+
+    def restart(self, agents: list[int]) -> Evidence:
+        raise NotImplementedError
+
+    def _let_die(self, members: list[AnyMember]) -> None:
+        """They are killed: answer whatever they wait for in the kernel."""
+
+    def _heal_devices(self, step: Step) -> None:
+        """Undo the faults of disks and clocks."""
+
+    def _may_restart(self, member: AnyMember) -> bool:
+        """Whether one that is down is started again at the end."""
+        return True
+
+    # -- processes ----------------------------------------------------------------------------------------------------
+
+    def now_ns(self) -> int:
+        return time.monotonic_ns() - self.started_ns
+
+    def agents(self) -> list[AgentView]:
+        self.listen()
+        return [
+            AgentView(member.id, member.name, member.role, member.up, self._votes(member)) for member in self._members
+        ]
+
+    def _votes(self, member: AnyMember) -> bool:
+        """Whether it counts for a quorum, if that can change."""
+        return True
+
+    def kill(self, agents: list[int]) -> Evidence:
+        mortal = [self._members[one] for one in agents if self._members[one].alive]
+        self._wait(lambda: all(member.victim or not member.alive for member in mortal), self.death_s)
+        for member in mortal:
+            member.expected_to_die = True
+        victims = [member.victim for member in mortal if member.victim is not None]
+        for victim in victims:
+            victim.kill()
+        self._let_die(mortal)
+        evidence = self._faults.kill(victims)
+        if not self._wait(lambda: not any(member.alive for member in mortal), self.death_s):
+            left = [member.name for member in mortal if member.alive]
+            raise WorldError(f"killed, but not reaped within {self.death_s:g} s: {', '.join(left)}")
+        return evidence
+
+    def pause(self, agents: list[int]) -> Evidence:
+        return self._faults.pause(self._victims(agents))
+
+    def resume(self, agents: list[int]) -> Evidence:
+        return self._faults.resume(self._victims(agents))
+
+    def slow(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
+        victims = self._victims(agents)
+        if kind == "stutter":
+            return self._faults.stutter(fault, victims, float(params["running"]), int(params["period_ns"]))
+        return self._faults.hog(fault, victims, int(params["hogs"]))
+
+    def unslow(self, fault: int, kind: str, agents: list[int]) -> Evidence:
+        return self._faults.end_stutter(fault) if kind == "stutter" else self._faults.end_hog(fault)
+
+    def damage_memory(self, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
+        raise NotSupported(NO_MEMORY)
+
+    def _victims(self, agents: Iterable[int]) -> list[Victim]:
+        self.listen()
+        return [victim for one in agents if (victim := self._members[one].victim) is not None]
+
+    def _wait(self, done: Callable[[], bool], timeout_s: float) -> bool:
+        until = time.monotonic() + timeout_s
+        while not done():
+            left = until - time.monotonic()
+            if left <= 0:
+                return False
+            self.listen(min(left, 0.1))
+        return True
+
+    # -- links --------------------------------------------------------------------------------------------------------
+
+    def add_links(self, rules: list[LinkRule]) -> Evidence:
+        self._links_on.update(rule.fault for rule in rules)
+        return self._call("add_links", rules)
+
+    def remove_links(self, fault: int) -> Evidence:
+        evidence = self._call("remove_links", fault)
+        self._links_on.discard(fault)
+        return evidence
+
+    def links_so_far(self, fault: int) -> Evidence:
+        return self._call("links_so_far", fault)
+
+    def network(self) -> Evidence:
+        """What was counted so far by the process that decides the fate of messages."""
+        return self._call("counters")
+
+    def _call(self, word: str, *arguments: Any) -> Evidence:
+        assert self._line is not None
+        try:
+            answer: Evidence = self._line.call(word, *arguments)
+        except (TimeoutError, EOFError) as error:
+            raise WorldError(f"{error}; see {self.directory / 'logs' / self.switch_log}") from error
+        return answer
+
+    # -- members ------------------------------------------------------------------------------------------------------
+
+    def change_members(self, fault: int, changes: list[MemberChange]) -> Evidence:
+        raise NotSupported(NO_OPERATOR)
+
+    def end_change(self, fault: int) -> Evidence:
+        return {}
+
+    # -- healing ------------------------------------------------------------------------------------------------------
+
+    def heal_everything(self, broken: frozenset[int] = frozenset(), faults: Collection[int] = frozenset()) -> Evidence:
+        """Undo whatever may still be on, whoever began it, and start all agents that are down and may be started.
+        ``broken``: agents that stay stopped or down; ``faults``: those whose link faults stay. Every step is tried; raises
+        WorldError with those that failed."""
+        evidence: Evidence = {}
+        failures: list[str] = []
+
+        def step(name: str, action: Callable[[], Evidence]) -> None:
+            try:
+                seen = action()
+                if seen:
+                    evidence[name] = seen
+            except (HarnessFault, NotSupported, OSError) as error:
+                failures.append(f"{name}: {error}")
+
+        self.watch(())
+        for event in self.events:
+            self.go_on(event)
+        self.events.clear()
+        step("processes", lambda: self._faults.heal(but=self._victims(broken)))
+        for fault in sorted(self._links_on.difference(faults)):
+            step(f"links of faults[{fault}]", partial(self.remove_links, fault))
+        self._heal_devices(step)
+        step("restarted", lambda: self.restart([agent for agent in self._down() if agent not in broken]))
+        if failures:
+            raise WorldError("not everything could be healed: " + "; ".join(failures))
+        return evidence
+
+    def _down(self) -> list[int]:
+        self.listen()
+        return [member.id for member in self._members if not member.alive and self._may_restart(member)]

@@ -1,0 +1,95 @@
+"""The boxed world together with its clients: those that carry the load, and one that asks who is ready and who leads."""
+
+from __future__ import annotations
+
+import queue
+import time
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from harness.backends.boxes.world import BoxedWorld
+from harness.backends.process_world import Note, WatchedEvent
+from harness.backends.with_load import Helper, WithLoad, reports_of
+from harness.clients.foreign_process import ask_nodes, carry_load, replace_node
+from harness.systems.system import Node, System, replaces_nodes
+from nemesis.plan import Plan, encode_plan
+
+REPLACE_S = 10.0
+"""So long a system is asked again to replace a node."""
+END_S = 5.0
+"""After this the process that asks it must have ended."""
+
+
+class ServedWorld(WithLoad, BoxedWorld):
+    """What a run needs of a world: the nemesis's port, and orders to the clients."""
+
+    nodes_listen = True
+    """On addresses of their own, where clients connect."""
+
+    def __init__(self, plan: Plan, system: System, directory: Path, data: Path, note: Note) -> None:
+        super().__init__(plan, system, directory, data, note)
+        self.nodes: dict[str, str] = {}
+        """Node -> ready, refuses, or why it is not ready."""
+        self.offered: tuple[str, ...] = ()
+        """Functions of the system's clients; none: nobody could connect yet."""
+        self._leader: str | None = None
+        self._asker: Helper | None = None
+
+    def ask_nodes(self) -> None:
+        """From now on ``nodes``, ``offered`` and ``leader()`` are kept up to date."""
+        self._asker = self.run_in_clients_box(ask_nodes, encode_plan(self.plan), self.cluster)
+
+    def start_clients(self, workload: str) -> None:
+        self._load = self.run_in_clients_box(
+            carry_load, encode_plan(self.plan), self.cluster, workload, str(self.directory)
+        )
+
+    def listen(self, timeout_s: float = 0.0) -> None:
+        super().listen(timeout_s)
+        for report in reports_of(self._asker):
+            self._on_report(report)
+        self.hear_load()
+
+    def _on_report(self, report: dict[str, Any]) -> None:
+        self.nodes, self.offered = report["nodes"], tuple(report["offered"])
+        if report["leader"] != self._leader:
+            self._leader = report["leader"]
+            leader = self.leader()
+            if leader is not None:
+                self.note("leader", (self.cluster.nodes[leader].name,), {"asked_ns": time.monotonic_ns()})
+                if "leader" in self._watched:
+                    self.events.append(WatchedEvent(leader, "leader", 0, 0))
+
+    def leader(self) -> int | None:
+        """As the system told it last, if that node is up."""
+        for member in self._members:
+            if member.name == self._leader and member.up:
+                return member.id
+        return None
+
+    def _replace(self, node: Node) -> str:
+        if not replaces_nodes(self.system):
+            return ""
+        arguments = (encode_plan(self.plan), self.cluster, node, REPLACE_S)
+        helper = self.run_in_clients_box(replace_node, *arguments)
+        if not self._wait(lambda: not helper.alive(), REPLACE_S + END_S):
+            return f"replace() has not come back within {REPLACE_S + END_S:g} s"
+        try:
+            failure: str = msgspec.msgpack.decode(helper.queue.get(block=False))
+        except (queue.Empty, EOFError):
+            return f"the process that replaces it died; see {self.directory / 'logs'}"
+        return failure
+
+    # -- looked at from outside ---------------------------------------------------------------------------------------
+
+    def processes(self, name: str) -> list[int]:
+        """Those of a node's program."""
+        victims = [member.victim for member in self._members if member.name == name and member.victim is not None]
+        return [process.pid for victim in victims for process in victim.members()]
+
+    def disk_counts(self, name: str) -> dict[str, int] | None:
+        """What its program did to its folder; None where the disk is not ours."""
+        disk = next(member.disk for member in self._members if member.name == name)
+        return None if disk is None else disk.counts()

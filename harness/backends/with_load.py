@@ -1,0 +1,96 @@
+"""The process that carries the load of a program that is not ours, as the harness sees it.
+
+``harness/clients/foreign_process.py`` is that process.
+"""
+
+from __future__ import annotations
+
+import queue
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from harness.backends.process_world import WorldError
+from paxos_impl.process.mailbox import SeqQueue
+
+FINISH_S = 5.0
+"""Longest wait for the load's process to write down what it knows, and end."""
+
+
+class Helper:
+    """A process of Python beside the nodes. ``queue``: the near end of the one that its function got."""
+
+    def __init__(self, number: int, queue: SeqQueue) -> None:
+        self.number = number
+        self.queue = queue
+        self.pid: int | None = None
+        self.exit_code: int | None = None
+
+    def alive(self) -> bool:
+        return self.exit_code is None
+
+
+def reports_of(helper: Helper | None) -> Iterator[dict[str, Any]]:
+    """Those that are at hand."""
+    try:
+        while helper is not None:
+            yield msgspec.msgpack.decode(helper.queue.get(block=False))
+    except (queue.Empty, EOFError):
+        return
+
+
+class WithLoad:
+    """For a world: orders to the load's process, and what it reports."""
+
+    directory: Path
+    _wait: Callable[[Callable[[], bool], float], bool]
+    _load: Helper | None = None
+    _orders = 0
+    _told: dict[str, Any] = {}  # noqa: RUF012 (it is replaced, never changed)
+    """What it reported last."""
+
+    def clients_are_there(self) -> bool:
+        """Whether it has reported in."""
+        return bool(self._told)
+
+    def order_clients(self, word: str) -> None:
+        """start, mark, stop, read_back or finish."""
+        if self._load is None:
+            return
+        self._orders += 1
+        try:
+            self._load.queue.put(msgspec.msgpack.encode([word, self._orders]), timeout=1.0)
+        except (queue.Full, EOFError):
+            raise WorldError(f"the clients' process is gone or stuck; see {self.directory / 'logs'}") from None
+        if word == "finish":
+            load = self._load
+            self._wait(lambda: not load.alive(), FINISH_S)
+
+    def client_totals(self) -> dict[str, int] | None:
+        """Counts of the load; None until it has reported since it obeyed the last order."""
+        if self._told.get("order") != self._orders:
+            return None
+        return {name: count for name, count in self._told.items() if isinstance(count, int)}
+
+    def last_reads(self) -> dict[str, str]:
+        """Node -> answered, answers (some), refuses, asked, or why its last reader was not answered; nothing until it has
+        reported since the last order."""
+        if self._told.get("order") != self._orders:
+            return {}
+        found: dict[str, str] = self._told.get("read_back", {})
+        return found
+
+    def all_is_there(self) -> bool:
+        """Whether the last reads found at every node all that was acknowledged."""
+        return self._told.get("order") == self._orders and self._told.get("whole") is True
+
+    def hear_load(self) -> None:
+        """Take in its reports. Raises WorldError if it has died."""
+        for report in reports_of(self._load):
+            self._told = report
+        if self._load is not None and self._load.exit_code:
+            code = self._load.exit_code
+            self._load = None
+            raise WorldError(f"the clients' process died with code {code}; see {self.directory / 'logs'}")

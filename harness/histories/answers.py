@@ -1,0 +1,89 @@
+"""What a completion says of its operation: the value read, a compare-and-set that differed, the steps of a transaction."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from harness.checkers.linearizability.history import UNKNOWN, Op, show_value
+from harness.histories.events import READS, Event, Nothing, is_transaction
+
+ECHOES = frozenset({"write", "delete", "add", "enqueue", "append", "cas", "inc", "dec"})
+"""Functions whose completion repeats what was asked. Of all others, also those of a user's own model, its value is the answer,
+and what was asked stays as it was."""
+
+
+def take_answer(op: Op, event: Event, nothing: Nothing, completed_value: bool, note: Callable[[str], None]) -> str:
+    """Put the answer of a completion into its operation. Returns what is wrong with it, or nothing.
+
+    ``completed_value``: where it names another value than the invocation did, it is the one that counts (as in Jepsen's
+    histories).
+    """
+    f, value = op.f, event.value
+    if f == "read":
+        op.result = UNKNOWN if value is None and nothing == "unknown" else value
+        if op.value is not None and nothing == "unknown":
+            op.result = loose(value)
+        return ""
+    if f == "txn":
+        wrong = other_steps(op.value, value)
+        op.result = value
+        return wrong
+    if f == "drain" and not isinstance(value, (tuple, frozenset, type(None))):
+        value = () if str(value).startswith(":") else (value,)  # :exhausted, where each value came out by a dequeue
+    if f not in ECHOES:
+        op.result = None if op.key is not None and value == op.key else value
+        return ""
+    if f == "cas":
+        op.result = (False, event.seen) if event.applied is False else (True, None)
+    elif f == "append":
+        op.result = event.seen if isinstance(event.seen, int) else None
+    elif f in ("inc", "dec"):
+        op.result = None if value == op.value else value
+        return ""
+    else:
+        op.result = None
+    if value in (None, ()) or value == op.value:
+        return ""
+    if op.value is None:
+        op.value = value
+    elif completed_value and (f != "cas" or (isinstance(value, tuple) and len(value) == 2)):
+        told_late = isinstance(value, tuple) and len(value) == 2 and op.value == (None, value[1])  # [version value]
+        if not told_late:
+            note(f"{f} {show_value(op.value)} completes as {show_value(value)}; so it is taken")
+        op.value = value
+    return ""
+
+
+def other_steps(asked: Any, answered: Any) -> str:
+    """How the steps that a transaction answers differ from those it was asked for, if they do: function, key, value written."""
+    if not asked or not answered or not is_transaction(asked) or not is_transaction(answered):
+        return ""
+    if len(asked) != len(answered):
+        return f"{len(asked)} steps were asked for, {len(answered)} were answered"
+    for one, other in zip(asked, answered, strict=True):
+        reads = one[0] in READS
+        if (
+            one[1] != other[1]
+            or reads != (other[0] in READS)
+            or (not reads and one != other and _plain(one) != _plain(other))
+        ):
+            return f"the transaction was asked for {show_value(one)}, its answer is of {show_value(other)}"
+    return ""
+
+
+def _plain(step: tuple[Any, ...]) -> tuple[Any, ...]:
+    """``:w`` and ``write`` are one function."""
+    return (str(step[0]).removeprefix(":")[:1], *step[1:])
+
+
+def loose(steps: Any) -> Any:
+    """The steps of a transaction, where a read of nothing tells nothing."""
+    if not isinstance(steps, tuple):
+        return UNKNOWN if steps is None else steps
+    return tuple(
+        (step[0], step[1], UNKNOWN)
+        if isinstance(step, tuple) and len(step) == 3 and step[2] is None and step[0] in READS
+        else step
+        for step in steps
+    )

@@ -1,0 +1,165 @@
+"""What etcd's robustness tests report: ``client-*/operations.json``, requests with their call and return.
+
+A put is a write, a get a read, a delete a delete. A transaction that puts if a key is at a revision is a compare-and-set:
+what the key held at that revision is told by the answers. Of other transactions, each key is judged alone by what was done to
+it. Keys that hang on a lease may be gone once it is revoked. Reads of ranges, or of what was long ago, are left out.
+"""
+
+from __future__ import annotations
+
+import itertools
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, BinaryIO
+
+from harness.checkers.linearizability.history import UNKNOWN
+from harness.histories import native
+from harness.histories.events import Event
+from harness.histories.pairing import Block
+from harness.histories.task import Task
+
+_TELLS = re.compile(r'"Input"\s*:\s*\{\s*"Type"\s*:\s*"(txn|range|leaseGrant|leaseRevoke|defragment|compact)"')
+
+
+def tells(head: str) -> bool:
+    return _TELLS.search(head) is not None
+
+
+def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
+    task.clock = "time"
+    rows = list(native.rows_of_text([file.read()], task))
+    reader = _Requests([row for row, _ in rows])
+    left_out = 0
+    found: list[Event] = []
+    for place, (row, line) in enumerate(rows):
+        output = row.get("Output") or {}
+        lost = bool(output.get("Error") or output.get("ClientError") or output.get("Persisted"))
+        requests = reader.requests(row["Input"], output, lost=lost)
+        left_out += not requests
+        client = row.get("ClientId", row.get("ClientID", place))
+        for number, (f, key, asked, answer, more) in enumerate(requests):
+            process = f"{client}.{number}" if number else client
+            unknown = lost or more.get("may_happen", False)
+            found.append(Event("invoke", process, f, asked, line, row["Call"], key))
+            seen = more.get("seen", UNKNOWN)
+            type_ = "info" if unknown else "ok"
+            found.append(Event(type_, process, f, answer, line, row["Return"], key, more.get("applied"), seen))
+    if left_out:
+        task.note(f"{left_out} requests that read or change no single key are left out")
+    events = iter(found)
+    while some := list(itertools.islice(events, 10_000)):
+        yield Block(some)
+
+
+def _text(value: Any) -> Any:
+    """A value, or what stands for a long one: its hash."""
+    if isinstance(value, Mapping):
+        return value.get("Value") or (f"#{value['Hash']}" if value.get("Hash") else value.get("Value", ""))
+    return value
+
+
+def _operation(operation: Mapping[str, Any]) -> tuple[str, str, Any]:
+    """Function, key and value of a step of a transaction, of old reports and new ones."""
+    kind = str(operation.get("Type", "")).removesuffix("-operation")
+    part = operation.get(kind.capitalize()) or operation
+    if kind in ("range", "get"):
+        several = part.get("End") or part.get("WithPrefix")
+        return ("several" if several else "read"), part.get("Start", part.get("Key", "")), None
+    return {"put": "write", "delete": "delete"}.get(kind, "several"), part.get("Key", ""), _text(part.get("Value"))
+
+
+def _values(rows: list[Mapping[str, Any]]) -> dict[tuple[str, int], Any]:
+    """Key and revision -> what the key held from that revision on, as far as the answers tell."""
+    found: dict[tuple[str, int], Any] = {}
+    for row in rows:
+        output = row.get("Output") or {}
+        transaction = row["Input"].get("Txn") or {}
+        answer = output.get("Txn") or {}
+        steps = transaction.get("OperationsOnFailure" if answer.get("Failure") else "OperationsOnSuccess") or []
+        if output.get("Revision"):
+            for step in steps:
+                f, key, value = _operation(step)
+                if f == "write":
+                    found[key, output["Revision"]] = value
+        for pair in _pairs(output):
+            found[pair["Key"], pair["ModRevision"]] = _text(pair["Value"])
+    return found
+
+
+def _pairs(output: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
+    """What an answer tells of keys."""
+    yield from (output.get("Range") or {}).get("KVs") or ()
+    yield from _told((output.get("Txn") or {}).get("Results") or ())
+
+
+def _told(results: Iterable[Mapping[str, Any]]) -> Iterator[Mapping[str, Any]]:
+    for result in results:
+        yield from result.get("KVs") or (result.get("RangeResponse") or {}).get("KVs") or ()
+
+
+Request = tuple[str, str, Any, Any, dict[str, Any]]
+"""Function, key, what was asked, what was answered, and what else is known: of a compare-and-set whether it was ``applied`` and
+what it has ``seen``; whether it ``may_happen``, whatever the answer."""
+
+
+class _Requests:
+    def __init__(self, rows: list[Mapping[str, Any]]) -> None:
+        self.values = _values(rows)
+        self.leased: dict[Any, dict[str, None]] = {}
+        """Lease -> keys that were ever put under it."""
+        for row in rows:
+            for step in (row["Input"].get("Txn") or {}).get("OperationsOnSuccess") or ():
+                put = step.get("Put") or step
+                if put.get("LeaseID"):
+                    self.leased.setdefault(put["LeaseID"], {})[put.get("Key", "")] = None
+
+    def requests(self, asked: Mapping[str, Any], output: Mapping[str, Any], *, lost: bool) -> list[Request]:
+        """A request as operations on single keys."""
+        if asked.get("Range"):
+            part = asked["Range"]
+            if part.get("End") or part.get("Revision"):
+                return []  # several keys, or what a key held long ago
+            return [("read", part["Start"], None, _held(_pairs(output)), {})]
+        if asked.get("LeaseRevoke"):
+            keys = self.leased.get(asked["LeaseRevoke"].get("LeaseID"), {})
+            return [("delete", key, None, None, {"may_happen": True}) for key in keys]
+        transaction = asked.get("Txn") or {}
+        conditions = transaction.get("Conditions") or []
+        steps = transaction.get("OperationsOnSuccess") or []
+        otherwise = transaction.get("OperationsOnFailure") or []
+        answer = output.get("Txn") or {}
+        if len(conditions) == 1 and len(steps) == 1:
+            f, key, value = _operation(steps[0])
+            if conditions[0].get("Key") == key and f in ("write", "delete"):
+                return [self._compare_and_set(key, None if f == "delete" else value, conditions[0], otherwise, answer)]
+        if lost and conditions:
+            return _single((steps + otherwise), [], may_happen=True)
+        return _single(otherwise if answer.get("Failure") else steps, answer.get("Results") or [])
+
+    def _compare_and_set(
+        self, key: str, new: Any, condition: Mapping[str, Any], otherwise: list[Any], answer: Mapping[str, Any]
+    ) -> Request:
+        revision = condition.get("ExpectedRevision") or 0
+        expected = self.values.get((key, revision), f"revision {revision}") if revision else None
+        more: dict[str, Any] = {"applied": not answer.get("Failure")}
+        if answer.get("Failure") and len(otherwise) == 1 and _operation(otherwise[0])[:2] == ("read", key):
+            more["seen"] = _held(_told(answer.get("Results") or ()))
+        return "cas", key, (expected, new), (expected, new), more
+
+
+def _single(steps: list[Any], results: list[Any], *, may_happen: bool = False) -> list[Request]:
+    """What the steps of a transaction do to each key. Of several on one key, the last that changes it counts."""
+    found: dict[str, Request] = {}
+    for place, step in enumerate(steps):
+        f, key, value = _operation(step)
+        if f == "several" or (f == "read" and (key in found or place >= len(results))):
+            continue
+        answer = _held(_told(results[place : place + 1])) if f == "read" else value
+        found[key] = f, key, value, answer, {"may_happen": may_happen}
+    return list(found.values())
+
+
+def _held(pairs: Iterator[Mapping[str, Any]]) -> Any:
+    """What a key held, by the answer; None if it was not there."""
+    pair = next(pairs, None)
+    return None if pair is None else _text(pair["Value"])

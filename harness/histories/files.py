@@ -1,0 +1,185 @@
+"""Judge a history of any format: ``check_file``, which ``torture check FILE`` calls."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from harness.checkers.linearizability.check import Engine, Result, check, find_mistake
+from harness.checkers.linearizability.choice import settle
+from harness.checkers.linearizability.history import History, show
+from harness.checkers.linearizability.models import CasRegister, Model, Register
+from harness.checkers.linearizability.outcome import to_check_result
+from harness.checkers.linearizability.search import DEFAULT_CONFIGURATIONS, DEFAULT_STEPS
+from harness.checkers.linearizability.shrink import condensed
+from harness.histories import faults
+from harness.histories.events import Fails, Nothing
+from harness.histories.keys import LOOK_AT, begin, values_bear_keys
+from harness.histories.long_registers import Broken, judge_registers
+from harness.histories.meaning import (
+    ANY,
+    guess_model,
+    init_of,
+    loose_read,
+    make_model,
+    numbers_as_texts,
+    other_readings,
+    strange_transaction,
+)
+from harness.histories.order import Order
+from harness.histories.reader import FORMATS, Format, Given, Stream, read_history, sniff
+from harness.histories.source import GZIP, HEAD, Stored
+from harness.record.results import CheckResult, Verdict
+
+LOOK_INTO = HEAD
+__all__ = [
+    "FORMATS",
+    "GZIP",
+    "LOOK_AT",
+    "LOOK_INTO",
+    "Format",
+    "begin",
+    "check_file",
+    "read_history",
+    "sniff",
+    "values_bear_keys",
+]
+
+
+def check_file(
+    path: Path,
+    *,
+    format: Format = "auto",
+    model: str = "auto",
+    init: Any = None,
+    key_field: str | None = None,
+    fails: Fails | None = None,
+    nothing: Nothing | None = None,
+    engine: Engine = "auto",
+    steps: int = DEFAULT_STEPS,
+    configurations: int = DEFAULT_CONFIGURATIONS,
+    fields: Mapping[str, str] | None = None,
+    names: Mapping[str, str] | None = None,
+    order: Order = "auto",
+    encoding: str | None = None,
+    level: str | None = None,
+) -> CheckResult:
+    """Is the history in a file linearizable? PASS, FAIL with the operations that force it, or INCONCLUSIVE.
+
+    ``init``: the first value of every key; ``ANY``: not known. ``nothing``: what reading nothing means; None: what it means to
+    the tools of the format. Raises FormatError or OSError for a file that cannot be read, ValueError for a model that is
+    unknown or does not know the history's functions. ``level``: the isolation level that transactions must keep.
+    """
+    given = Given(format, key_field, fails, nothing or "strict", dict(fields or {}), dict(names or {}), order)
+    asked = _Asked(model, init, nothing, engine, steps, configurations, level)
+    with Stored(Path(path), encoding) as stored:
+        stream = Stream(stored, given)
+        if model in ("auto", Register.name) and engine == "auto" and order == "auto" and not level and init != ANY:
+            quick = judge_registers(stream, init, guessed=model == "auto")
+            if isinstance(quick, CheckResult):
+                return quick
+            if quick is not None and nothing in (None, "strict"):
+                told = _told_by_part(quick, stream, asked)
+                if told is not None:
+                    return told
+        history = stream.history()
+    return _judged(history, stream, asked)
+
+
+class _Asked(NamedTuple):
+    """How a history is to be judged: the options of ``check_file``."""
+
+    model: str
+    init: Any
+    nothing: Nothing | None
+    engine: Engine
+    steps: int
+    configurations: int
+    level: str | None
+
+
+def _told_by_part(broken: Broken, stream: Stream, asked: _Asked) -> CheckResult | None:
+    """FAIL, if the part is judged without any assumption, which the rest of the history might contradict."""
+    notes = list(broken.part.notes)
+    result = _judged(broken.part, stream, asked)
+    if result.verdict is not Verdict.FAIL or result.stats.get("notes", []) != notes:
+        return None
+    if any("legal_if" in violation.details for violation in result.violations):
+        return None
+    result.stats.update(broken.counts)
+    return result
+
+
+def _judged(history: History, stream: Stream, asked: _Asked) -> CheckResult:
+    model, init, nothing, engine, steps, configurations, level = asked
+    if not any(not op.pending for op in history.ops):
+        return _nothing_to_judge(history, model)
+    name = guess_model(history) if model == "auto" else model
+    chosen = make_model(name, init_of(name, init, history), level)
+    if chosen.functions:
+        strange = {op.f for op in history.ops} - chosen.functions
+        if strange:
+            raise ValueError(
+                f"the model {chosen.name} does not know {', '.join(sorted(strange))}; "
+                f"it knows {', '.join(sorted(chosen.functions))}; another name for one of these: --names ITS=OURS"
+            )
+    if name == "multi-register" and (odd := strange_transaction(history.ops)) is not None:
+        raise ValueError(
+            f"operation {odd.index}: the model multi-register expects the value [[f key value], …] "
+            f"with r, w or append as f, found {show(odd)}"
+        )
+    result = check(history, chosen, engine=engine, steps=steps, configurations=configurations)
+    if result.legal is False and nothing is None and stream.format.jepsen:
+        history, result = _as_not_known(history, chosen, result, engine, steps, configurations)
+    if result.legal is False and (alike := numbers_as_texts(history)) is not None:
+        again = check(alike, chosen, engine=engine, steps=steps, configurations=configurations)
+        history, result = alike, again
+    if model == "auto":
+        result = settle(history, name, result)
+    details: dict[str, Any] = {}
+    if result.legal is False:
+        result = condensed(history, chosen, result)
+        result.mistake = find_mistake(history, chosen, result)
+        readings = other_readings(history, chosen, result, init_given=init is not None)
+        if readings:
+            details["legal_if"] = readings
+    if model == "auto":
+        result.stats["model_guessed"] = True
+    during = faults.told(history.faults, history.ops)
+    if during is not None:
+        result.stats["faults"] = during
+    return to_check_result(result, history, chosen, details)
+
+
+def _nothing_to_judge(history: History, model: str) -> CheckResult:
+    """INCONCLUSIVE: a history in which nothing succeeded shows nothing."""
+    asked = len(history.ops) + len(history.failed)
+    sentence = "no operation of a client in it: nothing was judged"
+    if asked:
+        failed = f"{len(history.failed)} failed, {len(history.ops)} without an answer"
+        sentence = f"no operation succeeded ({failed}): nothing was judged"
+    return to_check_result(
+        Result(None, sentence, "none"), history, make_model("register" if model == "auto" else model)
+    )
+
+
+def _as_not_known(
+    history: History, model: Model, strict: Result, engine: Engine, steps: int, configurations: int
+) -> tuple[History, Result]:
+    """An illegal history of registers judged as Knossos does: who read nothing does not know the value."""
+    if type(model) not in (Register, CasRegister):
+        return history, strict
+    nothing = sum(op.f == "read" and op.result is None and not op.pending for op in history.ops)
+    if not nothing:
+        return history, strict
+    loose = History(
+        [loose_read(op) for op in history.ops], history.failed, history.times_are_ns, history.notes, history.faults
+    )
+    result = check(loose, model, engine=engine, steps=steps, configurations=configurations)
+    if result.legal:
+        loose.notes.append(
+            f"{nothing} reads found nothing; that counts as not known here, as to Knossos. "
+            f"Taken at its word (--nothing strict) the history is illegal: {strict.sentence}"
+        )
+    return loose, result

@@ -1,0 +1,108 @@
+"""The text of Jepsen's logs and of ``history.txt``: ``INFO  jepsen.util - 3<TAB>:invoke<TAB>:cas<TAB>[1 2]``, also as JSON.
+
+Other lines are skipped. Here ``:fail :cas`` means that it ran and found another value (which one is not told), and a value such
+as ``:timed-out`` stands for the one that was asked. Failed reads and writes did not happen, and nothing did that failed with an
+error behind its value (as newer versions write it).
+"""
+
+from __future__ import annotations
+
+import csv
+import itertools
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, BinaryIO
+
+import msgspec
+
+from harness.histories.edn import _TOKEN, _Bad, _Incomplete, parse
+from harness.histories.events import NEMESIS, Event, FormatError, frozen
+from harness.histories.pairing import Block
+from harness.histories.task import Task
+
+LINE = re.compile(r"(?:^|\s-\s|\s)(\d+|:?nemesis)\s+:(invoke|ok|fail|info)\s+:([\w-]+)(?:[ \t]+(.*?))?\s*$")
+_ROW = re.compile(r'"?(\d+|:?nemesis)(?:\.0+|E\+0+)?"?([;,\t|])"?:(?:invoke|ok|fail|info)\b')
+_CELL = re.compile(r'\t"(?=[^\t]*"")[^\t]+"\s*(?:\t|$)|^"')
+"""A cell in quotation marks, with those inside doubled; a text of Jepsen's has only the outer ones."""
+_COLOURS = re.compile(r"\x1b\[[\d;]*m")
+_NOT_WHOLE = re.compile(r"(?:jepsen\.util.*|^[^\t]*[\t;,]\"?):(?:invoke|ok|fail|info)\b")
+"""A line that should be an operation."""
+_HINT = ":hint"
+"""What some logs add behind a value, and is no error."""
+
+
+def tells(head: str) -> bool:
+    """Whether a line is an operation; or, if none is among the first ones, whether they speak of Jepsen."""
+    lines = [line for line in head.split("\n") if line.strip()]
+    if not lines:
+        return False
+    if is_json(lines[0]) or any(LINE.search(_plain(line)) for line in lines):
+        return True
+    return lines[0][0] not in '{[(#;^"' and "jepsen" in head
+
+
+def _plain(line: str) -> str:
+    """A line as Jepsen writes it, also if a spreadsheet saved it as a row of a table."""
+    row = _ROW.match(line)
+    if row is None or (row[2] == "\t" and not _CELL.search(line)):
+        return _COLOURS.sub("", line) if "\x1b" in line else line
+    return "\t".join([row[1], *next(csv.reader([line], delimiter=row[2]))[1:]])
+
+
+def is_json(line: str) -> bool:
+    """Whether it is a line of a log written as JSON."""
+    return line[:1] == "{" and '"message"' in line and ('"logger_name"' in line or '"level"' in line)
+
+
+def _message(line: str) -> str:
+    """What a line of a log says that is written as JSON."""
+    try:
+        found = msgspec.json.decode(line)
+    except msgspec.DecodeError:
+        return line
+    message: Any = found.get("message") if isinstance(found, dict) else None
+    return message if isinstance(message, str) else ""
+
+
+def events(file: BinaryIO, path: Path | str, notes: list[str]) -> Iterator[Event]:
+    """The operations of clients in a log. Raises FormatError for a value that cannot be read."""
+    return (event for event in _events(file, Task(path, notes)) if event.process != NEMESIS)
+
+
+def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
+    found = _events(file, task)
+    while some := list(itertools.islice(found, 10_000)):
+        yield Block(some)
+
+
+def _events(file: BinaryIO, task: Task) -> Iterator[Event]:
+    for number, raw in enumerate(file, 1):
+        text = raw.decode(errors="replace")
+        if is_json(text):
+            text = _message(text)
+        found = LINE.search(_plain(text))
+        if found is None:
+            if _NOT_WHOLE.search(text):
+                if raw.endswith(b"\n"):
+                    raise FormatError(
+                        task.path, number, "expected process, type, function and value, with tabs between"
+                    )
+                task.notes.append(f"line {number}: the last operation is torn and left out")
+            continue
+        process, type_, f, value_text = found.groups()
+        if not process.isdigit():
+            yield Event("info", NEMESIS, f, None, number)
+            continue
+        value, error = None, False
+        if value_text:
+            tokens = _TOKEN.findall(value_text)
+            try:
+                value, end = parse(tokens, 0)
+                error = type_ == "fail" and end < len(tokens) and tokens[end] != _HINT
+            except (_Bad, _Incomplete):
+                if raw.endswith(b"\n"):
+                    raise FormatError(task.path, number, f"cannot read the value {value_text!r}") from None
+                task.notes.append(f"line {number}: the last operation is torn and left out")
+                continue
+        yield Event(type_, int(process), task.names[f], frozen(value), number, error=error)

@@ -1,0 +1,247 @@
+"""The quick way for long histories of registers that are only read and written: columns of numbers, no object an operation.
+
+It takes events as every format gives them, and says that a history is legal, in the words of the usual way, or which key
+breaks it: the usual way then judges the operations on that key alone. Whatever is rare (faults, answers that do not fit, orders
+that contradict each other) gives None: then the usual way reads the file again (``reader.py``, ``check.py``), and tells it.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Iterable
+from typing import Any, NamedTuple
+
+import numpy as np
+import numpy.typing
+
+from harness.checkers.linearizability.history import NEVER as PENDING
+from harness.checkers.linearizability.history import UNKNOWN, History, Op
+from harness.checkers.linearizability.models import Register
+from harness.checkers.linearizability.outcome import to_check_result
+from harness.checkers.linearizability.result import Result
+from harness.checkers.linearizability.zones import NEVER, READ, WRITE, Columns, ambiguous, check_columns
+from harness.histories.events import Event
+from harness.histories.keys import values_bear_keys
+from harness.histories.reader import KEYS_IN_VALUES, Stream, look
+from harness.histories.source import HEAD
+from harness.record.results import CheckResult
+
+Ints = np.typing.NDArray[np.int64]
+_TYPES = {"invoke": 0, "ok": 1, "fail": 2, "info": 3}
+_INVOKE, _OK, _FAIL, _INFO = range(4)
+
+
+class _Unusual(Exception):
+    """Something that the usual way must look at."""
+
+
+class Broken(NamedTuple):
+    """A history that is not legal."""
+
+    part: History
+    """The operations on one key that already is not."""
+    counts: dict[str, Any]
+    """How much there is of what in all."""
+
+
+def judge_registers(stream: Stream, init: Any, *, guessed: bool) -> CheckResult | Broken | None:
+    """PASS for a long legal history of registers, what breaks it for another, and None where the usual way must look.
+
+    ``init``: the first value of every key. ``guessed``: nobody said that these are registers.
+    """
+    if len(stream.stored.parts[0].head) < HEAD:
+        return None
+    try:
+        return _judged(stream, init, guessed)
+    except (_Unusual, TypeError, ValueError, OverflowError):
+        return None
+
+
+def _judged(stream: Stream, init: Any, guessed: bool) -> CheckResult | Broken | None:
+    first, blocks = look(stream.blocks())
+    pairs = stream.given.key_field == "value"
+    told = not pairs and stream.given.key_field is None and values_bear_keys(first)
+    table = _Table(pairs or told, stream.task.clock == "time")
+    for block in blocks:
+        table.add(block.events)
+    columns, counts = table.columns(init)
+    if counts["failed"] and stream.format.fails == "differed":
+        return None  # what failed may have happened after all
+    if len(ambiguous(columns)):
+        return None
+    notes = [*stream.task.notes, *([KEYS_IN_VALUES] if told else [])]
+    finding = check_columns(columns).finding
+    if finding is not None:
+        part = table.only(finding.key)
+        part.notes, part.times_are_ns = notes, stream.task.clock == "time" and stream.task.in_ns
+        return Broken(part, counts)
+    sentence = f"{counts['operations']} operations have a legal order (zones)"
+    result = Result(True, sentence, "zones", stats=counts | ({"model_guessed": True} if guessed else {}))
+    return to_check_result(result, History([], notes=notes), Register(init))
+
+
+def _numbers(found: Iterable[Any], count: int) -> Ints:
+    return np.fromiter(found, np.int64, count)
+
+
+def _numbered(values: list[Any]) -> tuple[Ints, dict[Any, int]]:
+    """Each value as a number, and value -> number."""
+    numbers = {value: number for number, value in enumerate(dict.fromkeys(values))}
+    return _numbers(map(numbers.__getitem__, values), len(values)), numbers
+
+
+class _Paired(NamedTuple):
+    """The operations: where they begin and end among the events, how, and on which key; and when each event was."""
+
+    invoked: Ints
+    ended: Ints
+    outcome: Ints
+    writes: Ints
+    keys: Ints
+    moments: Ints
+
+
+class _Table:
+    """The events of a history as columns."""
+
+    def __init__(self, in_values: bool, by_time: bool) -> None:
+        self.in_values, self.by_time = in_values, by_time
+        self.kinds: list[Ints] = []
+        self.writes: list[Any] = []
+        self.processes: list[Ints] = []
+        self.times: list[Ints | None] = []
+        self.indices: list[Ints | None] = []
+        self.keys: list[Any] = []
+        self.values: list[Any] = []
+
+    def add(self, events: list[Event]) -> None:
+        count = len(events)
+        functions = {event.f for event in events}
+        if not functions <= {"read", "write"}:
+            raise _Unusual
+        self.kinds.append(np.frombuffer(bytes([_TYPES[event.type] for event in events]), np.int8))
+        self.writes.append(np.frombuffer(bytes([event.f == "write" for event in events]), np.bool_))
+        self.processes.append(_numbers([event.process for event in events], count))
+        self.times.append(_rising([event.time for event in events]))
+        if not self.by_time:
+            self.indices.append(_rising([event.index for event in events]))
+        values = [event.value for event in events]
+        if self.in_values:
+            keys, values = map(list, zip(*values, strict=True))  # a pair each, or ValueError
+            self.keys += keys
+        else:
+            self.keys += [event.key for event in events]
+        self.values += values
+
+    def columns(self, init: Any) -> tuple[Columns, dict[str, Any]]:
+        """What the zones judge, and how much of what there is."""
+        kinds, processes = np.concatenate(self.kinds), np.concatenate(self.processes)
+        times = _whole(self.times)
+        _whole(self.indices)
+        if self.by_time and times is None:
+            raise _Unusual
+        moments = times if self.by_time and times is not None else np.arange(len(kinds))
+        invoked, ended = _pairs(kinds, processes)
+        values, value_of = _numbered(self.values)
+        if not {type(value) for value in value_of} <= {int, str, type(None)} or "" in value_of:
+            raise _Unusual
+        nothing = value_of.setdefault(None, len(value_of))
+        first = value_of.setdefault(init, len(value_of))
+        writes = np.concatenate(self.writes)[invoked]
+        completed = ended >= 0
+        told = np.where(completed, values[ended], nothing)
+        asked = values[invoked]
+        outcome = np.where(completed, kinds[ended], _INFO)
+        if (writes & (outcome == _OK) & (told != asked) & (told != nothing)).any():
+            raise _Unusual
+        if (
+            not (outcome == _OK).any()
+            or (writes != np.concatenate(self.writes)[np.where(completed, ended, invoked)]).any()
+        ):
+            raise _Unusual
+        happened = outcome != _FAIL
+        kept = happened & (writes | (outcome == _OK))
+        keys, key_of = _numbered([self.keys[at] for at in invoked.tolist()])
+        self.paired = _Paired(invoked, ended, outcome, writes, keys, moments)
+        value = np.where(writes, asked, told)[kept]
+        cluster, key_of_cluster, initial = _clusters(keys[kept], value, len(key_of), len(value_of), first)
+        call = moments[invoked][kept]
+        base = int(call.min())
+        columns = Columns(
+            kind=np.where(writes[kept], WRITE, READ).astype(np.int8),
+            cluster=cluster,
+            source=np.full(len(cluster), -1, np.int64),
+            call=call - base,
+            ret=np.where(outcome[kept] == _OK, moments[ended][kept] - base, NEVER),
+            key_of=key_of_cluster,
+            initial=initial,
+        )
+        counts = {
+            "operations": int(happened.sum()),
+            "failed": int((~happened).sum()),
+            "zones_operations": int(kept.sum()),
+            "keys": len(np.unique(keys[happened])),
+        }
+        return columns, counts
+
+    def only(self, key: int) -> History:
+        """The operations on one key, given by its number. ``columns`` comes before."""
+        paired = self.paired
+        history = History([], [])
+        processes = np.concatenate(self.processes)
+        at = np.flatnonzero(paired.keys == key)
+        rows = (column[at].tolist() for column in (paired.invoked, paired.ended, paired.outcome, paired.writes))
+        for begin, end, outcome, writes in zip(*rows, strict=True):
+            result = UNKNOWN if outcome != _OK else None if writes else self.values[end]
+            ret = PENDING if outcome == _INFO else int(paired.moments[end])
+            value = self.values[begin] if writes else None
+            process, call = int(processes[begin]), int(paired.moments[begin])
+            op = Op(begin, process, "write" if writes else "read", self.keys[begin], value, result, call, ret)
+            (history.failed if outcome == _FAIL else history.ops).append(op)
+        return history
+
+
+def _rising(numbers: list[Any]) -> Ints | None:
+    """Times or indices that rise, as they nearly always do; None if there are none."""
+    if numbers[0] is None and numbers.count(None) == len(numbers):
+        return None
+    found = _numbers(numbers, len(numbers))
+    if (found[1:] < found[:-1]).any():
+        raise _Unusual
+    return found
+
+
+def _whole(parts: list[Ints | None]) -> Ints | None:
+    """The parts of a column together; they must rise from one to the next, too."""
+    if all(part is None for part in parts):
+        return None
+    known = [part for part in parts if part is not None]
+    if len(known) < len(parts) or any(after[0] < before[-1] for before, after in itertools.pairwise(known)):
+        raise _Unusual
+    return np.concatenate(known)
+
+
+def _pairs(kinds: Ints, processes: Ints) -> tuple[Ints, Ints]:
+    """Where each operation was invoked, and where it ended; -1: never."""
+    few = processes.min() >= 0 and processes.max() < 1 << 15
+    order = np.argsort(processes.astype(np.int16) if few else processes, kind="stable")  # of short numbers in no time
+    sorted_kinds, sorted_processes = kinds[order], processes[order]
+    follows = np.append(sorted_processes[1:] == sorted_processes[:-1], False)
+    """Whether the next event is of the same client."""
+    invokes = sorted_kinds == _INVOKE
+    answered = invokes & follows & np.append(~invokes[1:], False)
+    if (invokes & follows & ~answered).any() or answered.sum() != (~invokes).sum():
+        raise _Unusual  # two in flight at once, or an end without a begin
+    ended = np.full(len(order), -1, np.int64)
+    ended[answered] = order[np.flatnonzero(answered) + 1]
+    at = np.argsort(order[invokes], kind="stable")
+    return order[invokes][at], ended[invokes][at]
+
+
+def _clusters(keys: Ints, values: Ints, key_count: int, value_count: int, first: int) -> tuple[Ints, Ints, Any]:
+    """Each operation's value of its key as one number; of these numbers the key, and whether it is the first value."""
+    starts = np.arange(key_count) * value_count + first
+    found, numbers = np.unique(np.concatenate((starts, keys * value_count + values)), return_inverse=True)
+    initial = np.zeros(len(found), np.bool_)
+    initial[numbers[:key_count]] = True
+    return numbers[key_count:], found // value_count, initial

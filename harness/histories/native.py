@@ -1,0 +1,345 @@
+"""JSON: lines of one event each, with the fields of ``NativeEvent`` (``schema()`` is its JSON schema), and what others write.
+
+Also read: an array of objects, or a map that holds one (``{"history": […]}``), objects over several lines, names with the colon
+of a keyword, fields by other names, and one object for a whole operation (``records.py``). What is neither of a client nor a
+call (a mark between phases) is left out.
+"""
+
+from __future__ import annotations
+
+import ast
+import itertools
+import json
+import re
+from codecs import BOM_UTF8
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Any, BinaryIO, Literal
+
+import msgspec
+
+from harness.checkers.linearizability.history import UNKNOWN
+from harness.histories import records
+from harness.histories.events import NEMESIS, NO_CLIENTS, TYPES, Event, FormatError, frozen, is_transaction, tidy
+from harness.histories.fields import SPELLED, Fields, note_unused, told_fields, without_unit
+from harness.histories.frozen_types import Frozen
+from harness.histories.pairing import Block
+from harness.histories.task import Task
+from harness.histories.times import scale_of, to_ns
+from harness.histories.unfolded import unfolded
+
+
+class NativeEvent(msgspec.Struct, omit_defaults=True):
+    """One event of a history: an invocation, or its completion."""
+
+    type: Literal["invoke", "ok", "fail", "info"]
+    """fail: surely did not happen; info: may have happened, now or later, or never."""
+    process: int | str
+    """The client; one operation in flight. ``nemesis`` is left out."""
+    f: str
+    """read, write, cas, delete, append, …: what the model knows."""
+    key: Any = None
+    value: Any = None
+    """Invoked: the value to write, [expected, new] of a cas. Completed: the value read, else the same."""
+    index: int | None = None
+    time_ns: int | None = None
+    """Just before the first send, or when the answer was read. Without it, the order of lines counts."""
+    intended_ns: int | None = None
+    """When the schedule wanted it sent."""
+    error: str | None = None
+    node: int | str | None = None
+    """Who answered."""
+    applied: bool | None = None
+    """Of a completed cas: whether it took place. A failed one is ``ok`` with ``applied: false`` and ``seen``."""
+    seen: Any = msgspec.UNSET
+    """What a failed cas found; the length of the list after an append."""
+
+
+def schema() -> dict[str, Any]:
+    """JSON schema of one line."""
+    return msgspec.json.schema(NativeEvent)
+
+
+def events(file: BinaryIO, path: Path | str, notes: list[str], key_field: str | None = None) -> Iterator[Event]:
+    """The operations of clients in a file of JSON. ``key_field``: which field holds the key, if any."""
+    for block in blocks(file, Task(path, notes, key_field=key_field)):
+        yield from (event for event in block.lined() if event.process != NEMESIS)
+
+
+PIECE = 1 << 18
+"""Small enough that its events stay in the cache of the processor while they are looked at."""
+LOOK_AT = 100
+"""Lines that tell what the fields are called."""
+EXAMPLE = '{"type": "invoke", "process": 0, "f": "read", "key": "x", "value": null, "time_ns": 12}'
+
+
+def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
+    """The events in a file of JSON. A torn last one is told in ``notes``; anything else that is bad raises FormatError."""
+    start = _lines(file)
+    head = b"".join(start).removeprefix(BOM_UTF8)
+    fields = _event_fields(head, task)
+    if fields is None:
+        yield from records.blocks(rows_of_text(itertools.chain([head], _pieces(file)), task), task)
+        return
+    task.clock = "time" if fields.names.get("time") == "time_ns" else "place"
+    decoder, quick = msgspec.json.Decoder(_struct(fields)), msgspec.json.Decoder(_struct(fields, plain=True))
+    cleaner = _Cleaner(task, fields, head)
+    line = 1
+    for piece in itertools.chain([head], _pieces(file)):
+        lines = piece.count(b"\n") + (not piece.endswith(b"\n"))
+        found = _decoded(piece, quick)
+        if len(found) == lines and cleaner.are_plain(found):
+            yield Block(found, line)
+        elif len(found := _decoded(piece, decoder)) == lines:
+            yield Block([event for number, event in enumerate(found, line) if cleaner.clean(event, number)])
+        else:  # an empty or a bad line is among them
+            yield Block(list(_one_by_one(piece, line, decoder, cleaner)))
+        line += lines
+
+
+def _decoded(piece: bytes, decoder: msgspec.json.Decoder[Any]) -> list[Event]:
+    """The events of whole lines; none if one of them is not as the decoder wants it."""
+    try:
+        return decoder.decode_lines(piece)
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        return []
+
+
+def _lines(file: BinaryIO) -> list[bytes]:
+    return list(itertools.islice(file, LOOK_AT))
+
+
+def _pieces(file: BinaryIO) -> Iterator[bytes]:
+    """What is left of a file, in whole lines."""
+    while piece := file.read(PIECE):
+        yield piece + file.readline()
+
+
+def _event_fields(head: bytes, task: Task) -> Fields | None:
+    """What the fields are called, if every line is one event; None: it must be looked at record by record."""
+    rows: list[dict[str, Any]] = []
+    for line in head.splitlines():
+        if not line.strip():
+            continue
+        try:
+            row = msgspec.json.decode(line)
+        except (msgspec.DecodeError, UnicodeDecodeError):
+            if not rows:
+                return None
+            continue  # told with its line by the one who reads on
+        if not isinstance(row, dict):
+            return None
+        rows.append(row)
+    if not rows or not any("type" in row for row in rows) or unfolded(rows, task.names, lambda _: None) != rows:
+        return None
+    given = dict(task.fields) | ({"key": task.key_field} if task.key_field else {})
+    if given:
+        try:
+            fields = told_fields(rows, given)
+        except ValueError as error:
+            raise FormatError(task.path, 1, str(error)) from None
+    else:
+        fields = told_fields(rows)
+    types = {tidy(row["type"]).removeprefix(":").lower() for row in rows if "type" in row}
+    plain = fields.names.get("type") == "type" and types <= set(TYPES)
+    if not plain or fields.whole_operations or fields.names.keys() & _RECORDS:
+        return None
+    note_unused(fields, rows, task.note)
+    return fields
+
+
+_RECORDS = frozenset({"result", "expected", "new", "id", "ok", "duration"})
+"""Roles of fields that only ``records`` knows."""
+
+
+def _struct(fields: Fields, *, plain: bool = False) -> type[msgspec.Struct]:
+    """An ``Event`` that is read from JSON, with the names that its fields have in this file.
+
+    ``plain``: only as every format gives it, so that nobody need look at it again.
+    """
+    kinds = {"type": Literal["invoke", "ok", "fail", "info"], "process": int, "f": str, "value": Frozen, "key": Frozen}
+    kinds |= {"time": int | None, "index": int | None, "applied": bool | None, "seen": Frozen} if plain else {}
+    defaults = {"type": "", "f": "", "line": 0, "seen": UNKNOWN}
+    names = Event.__struct_fields__
+    columns: list[Any] = [(name, kinds.get(name, Any) if plain else Any, defaults.get(name)) for name in names]
+    if plain:
+        columns[0] = ("type", kinds["type"])  # it must be there
+    return msgspec.defstruct(
+        "JsonEvent",
+        columns,
+        rename={name: fields.names.get(name, f"({name})") for name in names},
+        gc=False,
+    )
+
+
+class _Cleaner:
+    """Makes of what stood in the file events as every format gives them; most are so already."""
+
+    def __init__(self, task: Task, fields: Fields, head: bytes) -> None:
+        self.task = task
+        times = re.findall(rb'"%s"\s*:\s*"?([^",}\s]+)' % re.escape(fields.names.get("time", "time").encode()), head)
+        self.scale = scale_of([time.decode(errors="replace") for time in times], fields.units.get("time"))
+
+    def are_plain(self, events: list[Event]) -> bool:
+        """Whether nothing is to be done for events of the plain types."""
+        names = self.task.names
+        return self.scale == 1 and all(f and names[f] == f for f in {event.f for event in events})
+
+    def clean(self, row: Event, line: int) -> bool:
+        """Make it an event; whether it is one of a client or the nemesis."""
+        process, task = row.process, self.task
+        row.type = tidy(row.type).removeprefix(":").lower()
+        if process is None and not row.f and row.type == "info":
+            return False
+        if isinstance(process, str):
+            row.process = NEMESIS if process in NO_CLIENTS else int(process) if process.isdecimal() else process
+        elif isinstance(process, float) and process.is_integer():
+            row.process = int(process)
+        row.line = line
+        if row.type not in _TYPES:
+            what = f"unknown type {row.type!r}; expected one of {', '.join(TYPES)}, as in {EXAMPLE}"
+            raise FormatError(task.path, line, what)
+        row.value, row.key = frozen(row.value), frozen(row.key)
+        if row.seen is not UNKNOWN:
+            row.seen = frozen(row.seen)
+        row.f = task.names[row.f] if row.f else ("txn" if is_transaction(row.value) else "")
+        if not row.f:
+            raise FormatError(task.path, line, f"the event has no f; expected an object such as {EXAMPLE}")
+        if type(row.index) is not int:
+            row.index = None
+        if row.time is not None:
+            row.time = self.time(row.time, line)
+        return True
+
+    def time(self, value: Any, line: int) -> int:
+        try:
+            if self.scale == 1 and scale_of([value]) > 1:
+                raise ValueError(
+                    f"{value} has a fraction, but times before it have none; say the unit: --fields time_s=…"
+                )
+            return to_ns(value, self.scale)
+        except ValueError as error:
+            raise FormatError(self.task.path, line, str(error)) from None
+
+
+_TYPES = frozenset(TYPES)
+
+
+def _one_by_one(piece: bytes, line: int, decoder: msgspec.json.Decoder[Any], cleaner: _Cleaner) -> Iterator[Event]:
+    """The events of lines among which there are empty or bad ones."""
+    task = cleaner.task
+    for number, text in enumerate(piece.splitlines(keepends=True), line):
+        if not text.strip():
+            continue
+        try:
+            row = decoder.decode(text)
+        except (msgspec.DecodeError, UnicodeDecodeError) as error:
+            if not text.endswith(b"\n"):
+                task.notes.append(f"line {number}: torn and left out")
+                return
+            raise FormatError(task.path, number, f"{error}; expected an object such as {EXAMPLE}") from None
+        if cleaner.clean(row, number):
+            yield row
+
+
+_BETWEEN = re.compile(r"(?:[\s,\[\]]|//[^\n]*(?:\n|$)|#[^\n]*(?:\n|$))*")
+"""What stands between objects; lines of remarks too, as people add them."""
+
+
+def rows_of_text(pieces: Iterable[bytes], task: Task) -> Iterator[records.Row]:
+    """Every record in a text of JSON: one a line, in arrays, in maps that hold one, over several lines."""
+    data = b"".join(pieces)
+    try:
+        text = data.decode()
+    except UnicodeDecodeError as error:
+        raise FormatError(task.path, 1 + data.count(b"\n", 0, error.start), "expected UTF-8 text") from None
+    if PYTHON.match(text):
+        yield from _of_python(text, task)
+        return
+    decoder = json.JSONDecoder()
+    at = counted = 0
+    line = 1
+    while True:
+        between = _BETWEEN.match(text, at)
+        at = at if between is None else between.end()
+        if at == len(text):
+            return
+        line += text.count("\n", counted, at)
+        counted = at
+        try:
+            found, at = decoder.raw_decode(text, at)
+        except json.JSONDecodeError as error:
+            if error.pos >= len(text.rstrip()) or error.msg.startswith("Unterminated string"):
+                task.notes.append(f"line {line}: the last operation is torn and left out")
+                return
+            bad = line + text.count("\n", counted, error.pos)
+            raise FormatError(task.path, bad, f"{error.msg}; expected an object such as {EXAMPLE}") from None
+        for record in _nested(found):
+            if not isinstance(record, dict):
+                raise FormatError(
+                    task.path, line, f"expected an object such as {EXAMPLE}, found {json.dumps(record)[:60]}"
+                )
+            yield record, line
+
+
+PYTHON = re.compile(r"[\s\[]*\{\s*'[^'\n]*'\s*:")
+"""How records begin that a Python program printed: names in single quotation marks."""
+
+
+def _of_python(text: str, task: Task) -> Iterator[records.Row]:
+    """Records as Python prints them, one a line or all in a list."""
+    lines = [(text, 1)] if text.lstrip()[0] == "[" else [(line, at) for at, line in enumerate(text.split("\n"), 1)]
+    for one, line in lines:
+        if not one.strip():
+            continue
+        try:
+            found = ast.literal_eval(one.strip().rstrip(","))
+        except (ValueError, SyntaxError, MemoryError, RecursionError) as error:
+            bad = line + (getattr(error, "lineno", None) or 1) - 1
+            what = "expected a record as Python prints it, of plain values; better write it with json.dumps"
+            raise FormatError(task.path, bad, what) from None
+        for record in found if isinstance(found, list) else [found]:
+            if not isinstance(record, dict):
+                raise FormatError(task.path, line, f"expected an object such as {EXAMPLE}, found {record!r}"[:200])
+            for inner in _nested(record):
+                yield inner, line
+
+
+def _nested(found: Any) -> list[Any]:
+    """The records in a map that holds an array of them, or one for each client; else the one that it is."""
+    if not isinstance(found, dict) or "type" in found:
+        return [found]
+    lists = {name: value for name, value in found.items() if isinstance(value, list) and _of_records(name, value)}
+    if _has(found, "call", "ret") and not any(
+        _has(value[0].keys() - {"t"}, "call", "ret", "time") for value in lists.values() if value
+    ):
+        return [found]  # a transaction, and its steps
+    if not lists:
+        maps = {name: value for name, value in found.items() if isinstance(value, dict)}
+        inner = next((value for name, value in maps.items() if name in _WHOLE), None)
+        if inner is not None:
+            return _nested(inner)
+        if _has(found, "f"):
+            return [found]
+        return next((records for value in maps.values() if (records := _nested(value)) != [value]), [found])
+    whole = next((name for name in lists if name in _WHOLE), None)
+    alike = {frozenset(value[0]) for value in lists.values() if value}
+    if whole is None and len(lists) > 1 and len(alike) == 1:
+        return [{"client": name, **record} for name, value in lists.items() for record in value]
+    client = {name: value for name, value in found.items() if _has([name], "process")}
+    if not client and "id" in found:
+        client = {"client": found["id"]}
+    return [{**client, **record} for one in lists[whole or next(iter(lists))] for record in _nested(one)]
+
+
+def _has(names: Iterable[str], *roles: str) -> bool:
+    """Whether one of these fields is, by its name, of one of the roles."""
+    return any(SPELLED.get(without_unit(name)[0]) in roles for name in names)
+
+
+_WHOLE = ("history", "operations", "ops", "events")
+"""Names of what holds a history."""
+
+
+def _of_records(name: str, value: list[Any]) -> bool:
+    return all(isinstance(record, dict) for record in value) if value else name in _WHOLE

@@ -1,0 +1,316 @@
+"""From events to operations: who completes what, with which answer, and when. The same for every format."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Any, Literal, NamedTuple
+
+from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, show_value
+from harness.histories.answers import ECHOES, other_steps, take_answer
+from harness.histories.events import KNOWN_FUNCTIONS, MOST_NOTES, NEMESIS, Event, Fails, FormatError, Nothing
+from harness.histories.faults import Faults
+
+Clock = Literal["place", "time"]
+"""What tells when an event was: its place among the others, or its time."""
+LOCKS = frozenset({"acquire", "release"})
+
+
+class Block(NamedTuple):
+    """Events that follow each other."""
+
+    events: list[Event]
+    line: int = 0
+    """Of the first, if there is one a line; 0: each tells its own."""
+
+    def lined(self) -> list[Event]:
+        """The events, each of which tells its line."""
+        if self.line:
+            for line, event in enumerate(self.events, self.line):
+                event.line = line
+        return self.events
+
+
+class Reading(NamedTuple):
+    """How events are to be understood."""
+
+    path: Path | str
+    fails: Fails
+    nothing: Nothing = "strict"
+    clock: Clock = "place"
+    key_in_value: bool = False
+    """Values are ``[key value]``."""
+    completed_value: bool = False
+    """Where a completion names another value than the invocation did, it is the one that counts (as in Jepsen's histories)."""
+    locks_by_name: bool = True
+    """What is acquired and released is named by the value."""
+
+
+class Pairing:
+    """Takes events in the order of each client, and gives the history.
+
+    An operation that never completes, or whose client invokes another one before, stays pending; one that ended in info may
+    still complete. Raises FormatError for a completion without an invocation, and for times that are missing or run backwards.
+    """
+
+    def __init__(self, reading: Reading) -> None:
+        self.reading = reading
+        self.history = History([], [], reading.clock == "time")
+        self.faults = Faults()
+        self._open: dict[Any, Op] = {}
+        self._crashed: dict[Any, Op] = {}
+        self._rank = 0
+        self._named_locks = False
+        self._block = Block([])
+
+    def feed(self, block: Block) -> None:
+        """This loop runs once an event: what is rare stands elsewhere."""
+        self._block = block
+        in_value = self.reading.key_in_value
+        in_flight, ops = self._open, self.history.ops
+        finish = in_flight.pop
+        add = ops.append
+        rank = self._rank
+        for event, at in zip(block.events, self._times(block.events), strict=True):
+            process = event.process
+            if event.type == "invoke":
+                if process in in_flight:
+                    self.note(event, f"client {process} invokes while an operation is in flight")
+                f, key, value = event.f, event.key, event.value
+                if in_value:
+                    key, value = value if value.__class__ is tuple and len(value) == 2 else self._split(event)
+                if f == "read":
+                    if value.__class__ is not tuple:
+                        value = None
+                elif f in LOCKS:
+                    key, value = self._lock(key, value)
+                op = in_flight[process] = Op(rank, process, f, key, value, UNKNOWN, at, NEVER)
+                add(op)
+            else:
+                found = finish(process, None)
+                if found is None or event.type != "ok" or found.f != event.f or at < found.call:
+                    self._finish(event, found, at)
+                else:
+                    found.ret = at
+                    value = event.value
+                    if in_value:
+                        if value.__class__ is not tuple or len(value) != 2:
+                            self._keyed_answer(found, event)
+                            rank += 1
+                            continue
+                        value = event.value = value[1]
+                    if found.f == "read" and value is not None:
+                        found.result = value
+                    elif found.f == "write" and value == found.value:
+                        found.result = None
+                    else:
+                        self._answer(found, event)
+            rank += 1
+        self._rank = rank
+
+    def _times(self, events: list[Event]) -> Iterable[int]:
+        """When each event was, by the clock that counts."""
+        clock = self.reading.clock
+        if clock == "place":
+            return range(self._rank, self._rank + len(events))
+        times = [event.time for event in events]
+        if None in times:
+            what = "no time_ns, but earlier lines have it: give it in all lines or in none"
+            raise self.error(events[times.index(None)], what)
+        return times  # type: ignore[return-value]
+
+    def _finish(self, event: Event, found: Op | None, at: int) -> None:
+        """A completion that is no plain ``ok`` of what is in flight."""
+        process, type_ = event.process, event.type
+        if process == NEMESIS:
+            if found is not None:
+                self._open[process] = found
+            self.faults.add(event, at)
+            return
+        if found is None:
+            found = self._late(event, self._crashed.pop(process, None))
+            if found is None:
+                return
+        if found.f != event.f:
+            raise self.error(event, f"client {process} completes {event.f}, but it had invoked {found.f}")
+        if type_ == "info":
+            self._crashed[process] = found
+            return
+        if at < found.call:
+            raise self.error(event, f"client {process} completes {event.f} at {at}, before it began at {found.call}")
+        if type_ == "ok":
+            found.ret = at
+            if self.reading.key_in_value:
+                self._keyed_answer(found, event)
+            else:
+                self._answer(found, event)
+        elif self.reading.fails == "differed" and not event.error and event.f != "read":
+            if isinstance(event.value, str) and event.value[:1] == ":" and event.value != found.value:
+                self.note(event, f"{event.f} failed with {event.value}; it counts as unknown")
+                return
+            found.ret = at
+            if event.f == "cas":
+                found.result = (False, event.seen)
+            else:
+                self.history.failed.append(found)
+        else:
+            found.ret = at
+            self.history.failed.append(found)
+
+    def _answer(self, op: Op, event: Event) -> None:
+        reading = self.reading
+        wrong = take_answer(op, event, reading.nothing, reading.completed_value, lambda text: self.note(event, text))
+        if wrong:
+            raise self.error(event, f"the answer does not fit the question: {wrong}")
+
+    def _keyed_answer(self, op: Op, event: Event) -> None:
+        if event.value is not None or event.f == "read":
+            if event.f == "read" and isinstance(event.value, tuple) and len(event.value) != 2:
+                self.note(event, "the answer names no key; so it is all that was read")
+            else:
+                event.value = self._split(event)[1]
+        self._answer(op, event)
+
+    def _late(self, event: Event, crashed: Op | None) -> Op | None:
+        """What a completion belongs to whose client has nothing in flight: to the operation that ended in info before."""
+        if crashed is not None and crashed.f == event.f:
+            if event.type != "info":
+                self.note(event, f"{event.f} of client {event.process} ends after it had ended in info")
+            return crashed
+        if event.type == "info":
+            if isinstance(event.process, int):
+                self.note(event, f"{event.f} of {event.process} ends without having begun; left out")
+            return None
+        hint = (
+            ""
+            if event.f in KNOWN_FUNCTIONS
+            else f"; if {event.f} is no operation, leave it out: --names {event.f}=ignore"
+        )
+        what = f"{event.type} {event.f} of client {event.process}, which has no operation in flight{hint}"
+        raise self.error(event, what)
+
+    def _split(self, event: Event) -> tuple[Any, Any]:
+        """``[key value]`` apart; of a compare-and-set, also ``[key expected new]``."""
+        value = event.value
+        if value.__class__ is tuple:
+            if len(value) == 2:
+                return value
+            if len(value) == 3 and event.f == "cas":
+                return value[0], value[1:]
+        raise self.error(event, f"expected [key value] as the value, found {show_value(value)}")
+
+    def _lock(self, key: Any, value: Any) -> tuple[Any, Any]:
+        """The name of a lock is its key: the value itself, or what a map holds as ``lock`` or ``name``."""
+        if key is not None or value is None or not self.reading.locks_by_name:
+            return key, value
+        if isinstance(value, str):
+            self._named_locks = True
+            return value, None
+        if isinstance(value, tuple) and all(isinstance(pair, tuple) and len(pair) == 2 for pair in value):
+            for name, inner in value:
+                if name in (":lock", "lock", ":name", "name"):
+                    return inner, tuple(pair for pair in value if pair[0] != name) or None
+        return key, value
+
+    def line(self, event: Event) -> int:
+        """Of an event of the block at hand."""
+        if not self._block.line:
+            return event.line
+        place = next((at for at, other in enumerate(self._block.events) if other is event), 0)
+        return self._block.line + place
+
+    def error(self, event: Event, what: str) -> FormatError:
+        return FormatError(self.reading.path, self.line(event), what)
+
+    def note(self, event: Event, text: str) -> None:
+        notes = self.history.notes
+        if len(notes) < MOST_NOTES:
+            notes.append(f"line {self.line(event)}: {text}")
+        elif len(notes) == MOST_NOTES:
+            notes.append("and so on")
+
+    def finished(self) -> History:
+        history = self.history
+        history.faults = self.faults.windows()
+        if self._named_locks:
+            history.notes.append("what is acquired and released is named by its value: each such lock is judged alone")
+        if history.failed:
+            gone = {id(op) for op in history.failed}
+            history.ops = [op for op in history.ops if id(op) not in gone]
+        if self.reading.clock != "place":
+            history.ops.sort(key=lambda op: op.call)
+        return history
+
+
+def _asked_for(asked: Event, event: Event) -> bool:
+    """Whether a completion may be that of an invocation, by its function and what it repeats of the question."""
+    if asked.f != event.f:
+        return False
+    if event.f == "txn":
+        return bool(event.value) and not other_steps(asked.value, event.value)
+    return event.f not in ECHOES or event.value in (None, asked.value)
+
+
+def _whose(event: Event, in_flight: list[tuple[int, Event]], path: Path | str) -> int:
+    """Which operation in flight an event without a client completes: the only one, or the only one that asked for it."""
+    fitting = in_flight
+    if len(in_flight) > 1:
+        fitting = [one for one in in_flight if _asked_for(one[1], event)]
+    if len(fitting) == 1:
+        found = fitting[0]
+        in_flight.remove(found)
+        return found[0]
+    what = "nothing is in flight that it could complete" if not in_flight else "several operations are in flight"
+    raise FormatError(path, event.line, f"{what}, and no event names its process")
+
+
+def of_one_client(events: Iterable[Event], path: Path | str, notes: list[str]) -> Iterator[Event]:
+    """Leave out events without a process, unless none has one: then all are of one client.
+
+    Transactions that overlap are told apart by their steps. Raises FormatError if nobody could tell what an event completes.
+    """
+    nameless: list[Event] = []
+    events = iter(events)
+    for event in events:
+        if event.process is not None and event.process != NEMESIS:
+            yield event
+            break
+        nameless.append(event)
+    else:
+        faults = [event for event in nameless if event.process == NEMESIS]
+        nameless = [event for event in nameless if event.process != NEMESIS]
+        if nameless:
+            notes.append("no operation names its process; all are read as of one client")
+        in_flight: list[tuple[int, Event]] = []
+        free: list[int] = []
+        for event in nameless:
+            if event.type == "invoke":
+                in_flight.append((free.pop() if free else len(in_flight), event))
+                event.process = in_flight[-1][0]
+            else:
+                event.process = _whose(event, in_flight, path)
+                free.append(event.process)
+            yield event
+        yield from faults
+        return
+    yield from (event for event in events if event.process is not None)
+
+
+def collect(
+    events: Iterable[Event],
+    path: Path | str,
+    *,
+    fails: Fails,
+    nothing: Nothing = "strict",
+    times: bool = False,
+    key_in_value: bool = False,
+    completed_value: bool = False,
+) -> History:
+    """The operations of events that follow each other; ``times``: ordered by their times (ns) instead of their place."""
+    clock: Clock = "time" if times else "place"
+    pairing = Pairing(Reading(path, fails, nothing, clock, key_in_value, completed_value))
+    events = iter(events)
+    while some := list(itertools.islice(events, 10_000)):
+        pairing.feed(Block(some))
+    return pairing.finished()

@@ -1,0 +1,37 @@
+"""Records that a program logged: lines such as ``12:00:01 INFO {"type": "invoke", …}``. What stands in front is cut off."""
+
+from __future__ import annotations
+
+import io
+import re
+from collections.abc import Iterator
+from typing import BinaryIO
+
+from harness.histories import jepsen_edn, native
+from harness.histories.pairing import Block
+from harness.histories.task import Task
+
+_FRONT = r'^[^{"#\n]*[A-Za-z0-9][^{"#\n]*'
+_JSON = re.compile(_FRONT + r'(\{\s*"[^"]+"\s*:.*\})\s*$', re.MULTILINE)
+_EDN = re.compile(_FRONT + r"(\{\s*:[\w-]+ .*\})\s*$", re.MULTILINE)
+_EVENT = re.compile(r'"?:?\b(type|f|op|operation|start|call)\b"?', re.IGNORECASE)
+
+
+def tells(head: str) -> bool:
+    return _pattern(head) is not None
+
+
+def _pattern(head: str) -> re.Pattern[str] | None:
+    for pattern in (_JSON, _EDN):
+        found = pattern.findall(head)
+        if found and all(_EVENT.search(record) for record in found[:20]):
+            return pattern
+    return None
+
+
+def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
+    text = file.read().decode(errors="replace")
+    pattern = _pattern(text[: 1 << 16]) or _JSON
+    records = [found[1] if (found := pattern.match(line)) else "" for line in text.split("\n")]
+    task.note("records are taken out of the lines of a log; other lines are left out")
+    yield from (native if pattern is _JSON else jepsen_edn).blocks(io.BytesIO("\n".join(records).encode()), task)

@@ -1,0 +1,227 @@
+"""Read a history of any format: tell the format, pair the events, and look twice where their order is in doubt."""
+
+from __future__ import annotations
+
+import itertools
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
+from typing import Literal, NamedTuple
+
+from harness.checkers.linearizability.history import History
+from harness.histories.completions import with_invocations
+from harness.histories.events import IGNORED, NEMESIS, Event, Fails, FormatError, FunctionNames, Nothing
+from harness.histories.keys import begin, values_bear_keys
+from harness.histories.order import Order, Tally, settled
+from harness.histories.pairing import Block, Clock, Pairing, Reading, of_one_client
+from harness.histories.registry import FORMATS as READERS
+from harness.histories.source import Part, Stored
+from harness.histories.task import Task
+
+Format = Literal["auto", "native", "edn", "jepsen-log", "table", "log", "etcd-report"]
+FORMATS = tuple(READERS)
+
+
+def sniff(path: Path) -> Format:
+    """The format of a file, by how it begins. Raises FormatError if it is none."""
+    with Stored(path) as stored:
+        return told_format(stored.parts[0])
+
+
+_PAGE = re.compile(r"\s*<(!doctype|html|svg|\?xml)", re.IGNORECASE)
+_YAML = re.compile(r"\s*(---\s+)?(\w+:\s*\n\s*)?-\s+(\{\s*)?[\w\"']+:\s")
+_FROM_YAML = "python3 -c 'import json, sys, yaml; print(json.dumps(yaml.safe_load(sys.stdin)))' < ITS.yaml > ITS.json"
+
+
+def told_format(part: Part) -> Format:
+    head = part.head.decode(errors="replace")
+    if not head.strip():
+        raise FormatError(part.name, 1, f"the file is empty; expected a history ({', '.join(FORMATS)})")
+    for name, reader in READERS.items():
+        if reader.tells(head):
+            return name  # type: ignore[return-value]
+    number, line = next((number, line) for number, line in enumerate(head.split("\n"), 1) if line.strip())
+    if _PAGE.match(head):
+        what = (
+            "this is a page, as Porcupine and Jepsen draw them, and no history; name the file that it was drawn from "
+            "(client-*/operations.json of etcd's robustness tests, history.edn of Jepsen)"
+        )
+        raise FormatError(part.name, number, what)
+    if _YAML.match(head):
+        raise FormatError(part.name, number, f"this is YAML, which is not read; make it JSON: {_FROM_YAML}")
+    what = f"expected a history ({', '.join(FORMATS)}), found {line.strip()[:60]!r}"
+    if max(map(line.count, ",;\t")) >= 2:
+        what += "; if it is a table, name its columns in a first line, such as client,op,key,value,start,end"
+    raise FormatError(part.name, number, what)
+
+
+def read_history(
+    path: Path | str,
+    *,
+    format: Format = "auto",
+    key_field: str | None = None,
+    fails: Fails | None = None,
+    nothing: Nothing = "strict",
+    fields: Mapping[str, str] | None = None,
+    names: Mapping[str, str] | None = None,
+    order: Order = "auto",
+    encoding: str | None = None,
+) -> History:
+    """The operations in a file, a folder of Jepsen's store, or an archive.
+
+    ``key_field``: the field that holds the key; ``value``: each value is ``[key value]``; None: ``key`` if there is one.
+    ``fails``: what a failed compare-and-set means; by default what the format means by it. ``fields``: role -> name of the
+    field, ``names``: function in the file -> function of the model, where they cannot be guessed. ``order``: what tells which
+    event came first, if time, index and lines contradict each other. Raises FormatError, OSError.
+    """
+    given = Given(format, key_field, fails, nothing, dict(fields or {}), dict(names or {}), order)
+    with Stored(Path(path), encoding) as stored:
+        return Stream(stored, given).history()
+
+
+class Given(NamedTuple):
+    """What the user says of a file."""
+
+    format: Format
+    key_field: str | None
+    fails: Fails | None
+    nothing: Nothing
+    fields: dict[str, str]
+    names: dict[str, str]
+    order: Order
+
+
+KEYS_IN_VALUES = "every value is [key value], as in Jepsen's independent tests; read so (--key-field names another)"
+
+
+class Stream:
+    """The events of what is stored, as often as they are needed, and the history that they make."""
+
+    def __init__(self, stored: Stored, given: Given) -> None:
+        if given.format == "auto":
+            given = given._replace(format=told_format(stored.parts[0]))
+        self.stored, self.given = stored, given
+        self.format = READERS[given.format]
+        self.key_in_value = given.key_field == "value"
+        self.task = self.new_task()
+
+    def new_task(self) -> Task:
+        given = self.given
+        field = None if given.key_field == "value" else given.key_field
+        return Task(self.stored.name, [], FunctionNames(given.names), given.fields, field, given.fails)
+
+    def blocks(self) -> Iterator[Block]:
+        """All events, from the first on."""
+        self.task = task = self.new_task()
+        parts = (self.format.blocks(part.open(), task) for part in self.stored.parts)
+        blocks: Iterator[Block] = itertools.chain.from_iterable(parts)
+        if IGNORED in self.given.names.values():
+            blocks = (Block([event for event in block.lined() if event.f != IGNORED]) for block in blocks)
+        return of_clients(with_invocations(blocks, task), task, strict=not self.format.jepsen)
+
+    def history(self) -> History:
+        first, blocks = look(self.blocks())
+        task, given = self.task, self.given
+        if not any(event.process != NEMESIS for event in first) and (task.notes or given.format == "jepsen-log"):
+            raise FormatError(task.path, 1, f"no operation of a client in it (read as {given.format})")
+        bears_keys = given.key_field is None and bool(first) and values_bear_keys(first)
+        self.key_in_value = self.key_in_value or bears_keys
+        clock = task.clock
+        if given.order != "auto":
+            clock, history = self.in_order(None)
+        else:
+            tally = Tally()
+            try:
+                history = self.paired(tally.watch(blocks) if clock == "place" else blocks, clock)
+            except FormatError as error:
+                clock, history = self.in_order(error)
+            else:
+                if clock == "place" and tally.contradicts:
+                    if tally.lines_hold:
+                        self.task.note(tally.told_for_lines())
+                    else:
+                        clock, history = self.in_order(None)
+        if bears_keys:
+            self.task.note(KEYS_IN_VALUES)
+        self.expect_keys(history)
+        history.notes = self.task.notes + history.notes
+        history.times_are_ns = clock == "time" and self.task.in_ns
+        if any(str(name).removeprefix(":").lower() == "broadcast" for name in self.task.names):
+            history.told_model = "stale-set"
+        return history
+
+    def paired(self, blocks: Iterable[Block], clock: Clock) -> History:
+        jepsen, given = self.format.jepsen, self.given
+        fails = given.fails or self.format.fails
+        pairing = Pairing(Reading(self.task.path, fails, given.nothing, clock, self.key_in_value, jepsen))
+        for block in blocks:
+            pairing.feed(block)
+        return pairing.finished()
+
+    def in_order(self, wrong: FormatError | None) -> tuple[Clock, History]:
+        """Read again, and put the events in order first. ``wrong``: what was found as they stood; it is told if order is not
+        the reason."""
+        tally = Tally()
+        events = [event for block in tally.watch(self.blocks()) for event in block.lined()]
+        if wrong is not None and not tally.contradicts:
+            raise wrong
+        clock, events = settled(events, tally, self.given.order, self.task.notes)
+        try:
+            return clock, self.paired([Block(events)], clock)
+        except FormatError as error:
+            raise wrong or error from None
+
+    def expect_keys(self, history: History) -> None:
+        """Taken for one key, the operations of many would hardly ever be legal."""
+        field = self.given.key_field
+        every = (*history.ops, *history.failed)
+        if field and field != "value" and every and all(op.key is None for op in every):
+            what = f"no operation has a field {field!r} that could hold its key (read as {self.given.format})"
+            raise FormatError(self.task.path, 1, what)
+
+
+def look(blocks: Iterator[Block]) -> tuple[list[Event], Iterator[Block]]:
+    """The first events, and all of the blocks still."""
+    taken: list[Block] = []
+
+    def events() -> Iterator[Event]:
+        for block in blocks:
+            taken.append(block)
+            yield from block.events
+
+    first = begin(events())
+    return first, itertools.chain(taken, blocks)
+
+
+def of_clients(blocks: Iterable[Block], task: Task, *, strict: bool = False) -> Iterator[Block]:
+    """Leave out events without a process, unless none has one: then all are of one client.
+
+    ``strict``: only marks between phases may be left out. Raises FormatError.
+    """
+    named = False
+    held: list[Event] = []
+    for block in blocks:
+        if None not in [event.process for event in block.events]:
+            named = named or any(event.process != NEMESIS for event in block.events)
+        else:
+            block = Block(block.lined())
+            named = named or any(event.process not in (None, NEMESIS) for event in block.events)
+            if named:
+                if strict:
+                    _expect_clients(block.events, task)
+                block = Block([event for event in block.events if event.process is not None])
+        if named:
+            if strict:
+                _expect_clients(held, task)
+            held.clear()
+            yield block
+        else:
+            held += block.lined()
+    if not named and held:
+        yield Block(list(of_one_client(held, task.path, task.notes)))
+
+
+def _expect_clients(events: list[Event], task: Task) -> None:
+    nameless = next((event for event in events if event.process is None and event.type != "info"), None)
+    if nameless is not None:
+        raise FormatError(task.path, nameless.line, f"the {nameless.type} of {nameless.f} names no client; others do")

@@ -1,0 +1,316 @@
+"""Where a history comes from: a file, a folder of Jepsen's store, or an archive of one. The one place that unpacks and decodes.
+
+What it opens reads as UTF-8 with ``\\n`` between the lines and no byte-order mark, whatever was stored: UTF-16 and UTF-32 with
+or without a mark (as PowerShell and Windows save text), lines that end in CR or CRLF, gzip, bzip2, xz, zip, tar. Text that is
+no Unicode needs ``encoding``: a code page cannot be told from the bytes.
+"""
+
+from __future__ import annotations
+
+import bz2
+import codecs
+import gzip
+import io
+import itertools
+import lzma
+import re
+import tarfile
+import zipfile
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path, PurePosixPath
+from typing import IO, Any, BinaryIO, cast
+
+from harness.histories.events import FormatError
+
+HEAD = 1 << 16
+"""Bytes by which encodings and formats are told."""
+PIECE = 1 << 20
+JEPSEN_BINARY = b"JEPSEN"
+"""How Jepsen's own binary file, test.jepsen, begins."""
+MARKS = (
+    (codecs.BOM_UTF8, "utf-8"),
+    (codecs.BOM_UTF32_LE, "utf-32-le"),
+    (codecs.BOM_UTF32_BE, "utf-32-be"),
+    (codecs.BOM_UTF16_LE, "utf-16-le"),
+    (codecs.BOM_UTF16_BE, "utf-16-be"),
+)
+GZIP = b"\x1f\x8b"
+PACKERS: dict[bytes, Callable[[Any], Any]] = {GZIP: gzip.open, b"BZh": bz2.open, b"\xfd7zXZ": lzma.open}
+"""What a packed file begins with -> what unpacks it."""
+REFUSED = {
+    JEPSEN_BINARY: "this is Jepsen's binary file; name the history.edn that lies beside it",
+    b"\x28\xb5\x2f\xfd": "it is packed with zstd; unpack it first: zstd -dc FILE | torture check -",
+    b"7z\xbc\xaf\x27\x1c": "it is packed with 7-Zip; unpack it first",
+    b"\xd0\xcf\x11\xe0": "this is a workbook of Excel; save the sheet as CSV UTF-8",
+    b"SQLite format 3\0": "this is a database of SQLite; export the table as CSV or JSON",
+    b"PAR1": "this is a file of Parquet; export the table as CSV or JSON lines",
+    b"%PDF": "this is a PDF, no history",
+}
+"""What a file that is no text begins with -> what it is, and what to do."""
+HISTORIES = (
+    "history.edn",
+    "history.json",
+    "history.jsonl",
+    "history.txt",
+    "jepsen.log",
+    "jepsen.log.json",
+    "operations.json",
+)
+"""Names of the files of a stored test that hold its history, the best first."""
+BINARIES = ("test.jepsen", "test.fressian")
+"""What Jepsen stores beside them, and only Jepsen reads."""
+_SUFFIXES = (".edn", ".json", ".jsonl", ".ndjson", ".csv", ".tsv", ".txt", ".log")
+_NOT_HISTORIES = frozenset({"results", "test", "plan", "env", "package", "readme", "options", "watch", "config"})
+"""Names, without what follows the first dot, of files that lie beside histories."""
+
+
+class Part:
+    """One file of text: how to open it, as often as need be."""
+
+    def __init__(self, name: str, opened: Callable[[], IO[bytes]], encoding: str | None, files: ExitStack) -> None:
+        self.name, self._opened, self._files = name, opened, files
+        with self._raw() as file:
+            head = file.read(HEAD)
+        self._mark, self.encoding = told_encoding(head, encoding)
+        self._recoded = self.encoding != "utf-8" or b"\r" in head or b"```" in head[:100]
+        with self.open() as text:
+            self.head = text.read(HEAD)
+
+    def _raw(self) -> IO[bytes]:
+        """The bytes as they were before they were packed, be it twice."""
+        file = self._files.enter_context(self._opened())
+        for _ in range(3):
+            begin = file.read(6)
+            file.seek(0)
+            packer = next((packer for magic, packer in PACKERS.items() if begin.startswith(magic)), None)
+            if packer is None:
+                break
+            file = self._files.enter_context(packer(file))
+        return file
+
+    def open(self) -> BinaryIO:
+        """The text from its begin, as UTF-8 with plain ends of lines."""
+        file = self._raw()
+        file.seek(self._mark)
+        if not self._recoded:
+            return cast("BinaryIO", file)
+        return cast("BinaryIO", io.BufferedReader(_Recoded(file, self.encoding, self.name), PIECE))
+
+
+_FENCE = re.compile(rb"^```\w*$", re.MULTILINE)
+"""What stands around a text that was copied out of Markdown."""
+
+
+class _Recoded(io.RawIOBase):
+    """Bytes of any encoding, read as UTF-8; CRLF and CR become LF."""
+
+    def __init__(self, file: IO[bytes], encoding: str, name: str) -> None:
+        self._file = file
+        self._left = b""
+        self._pieces = self._recode(encoding, name)
+
+    def _recode(self, encoding: str, name: str) -> Iterator[bytes]:
+        if encoding == "utf-8":  # whatever is wrong with it is told by the one who reads it, with its line
+            held = b""
+            while piece := self._file.read(PIECE):
+                piece = held + piece
+                held = b"\r" if piece.endswith(b"\r") else b""
+                yield _FENCE.sub(b"", piece.removesuffix(held).replace(b"\r\n", b"\n").replace(b"\r", b"\n"))
+            if held:
+                yield b"\n"
+            return
+        decoder = io.IncrementalNewlineDecoder(codecs.getincrementaldecoder(encoding)(), translate=True)
+        line = 1
+        while True:
+            piece = self._file.read(PIECE)
+            try:
+                text = decoder.decode(piece, final=not piece)
+            except UnicodeDecodeError as error:
+                raise FormatError(name, line, f"not all of it is {encoding}: {error.reason}") from None
+            line += text.count("\n")
+            if text:
+                yield _FENCE.sub(b"", text.encode("utf-8", "replace"))
+            if not piece:
+                return
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: bytearray) -> int:  # type: ignore[override]
+        while not self._left:
+            piece = next(self._pieces, None)
+            if piece is None:
+                return 0
+            self._left = piece
+        count = min(len(buffer), len(self._left))
+        buffer[:count] = self._left[:count]
+        self._left = self._left[count:]
+        return count
+
+    def close(self) -> None:
+        self._file.close()
+        super().close()
+
+
+def told_encoding(head: bytes, encoding: str | None = None) -> tuple[int, str]:
+    """How many bytes a byte-order mark takes, and the encoding: by the mark, or by the zeros between letters."""
+    for mark, name in MARKS:
+        if head.startswith(mark):
+            return len(mark), name
+    if encoding is not None:
+        try:
+            return 0, codecs.lookup(encoding).name
+        except LookupError:
+            raise ValueError(
+                f"--encoding {encoding}: no such encoding; common ones are cp1252, latin-1, gb18030"
+            ) from None
+    sample = head[:1000]
+    if b"\0" in sample and len(sample) > 3:
+        even, odd = sample[0::2].count(0), sample[1::2].count(0)
+        half = len(sample) // 2
+        if odd > 0.6 * half and even < 0.1 * half:
+            return 0, "utf-16-le"
+        if even > 0.6 * half and odd < 0.1 * half:
+            return 0, "utf-16-be"
+    return 0, "utf-8"
+
+
+def is_history_folder(path: Path) -> bool:
+    """Whether a folder holds a history of another tool, and no run of this harness."""
+    if not path.is_dir() or any((path / name).exists() for name in ("plan.json", "campaign.json")):
+        return False
+    if any(path.glob("*/plan.json")) or any(path.glob("*/*/plan.json")):
+        return False
+    files = itertools.islice((file for file in path.rglob("*") if file.is_file()), 10_000)
+    return any(_plain(file.name) in HISTORIES or file.name in BINARIES for file in files)
+
+
+class Stored:
+    """The files of text that together are the history at a path, while it is open. Raises FormatError if there is none, or more
+    than one."""
+
+    def __init__(self, path: Path, encoding: str | None = None) -> None:
+        self.path, self.encoding = path, encoding
+        self._files = ExitStack()
+        try:
+            self.parts = self._parts()
+        except BaseException:
+            self._files.close()
+            raise
+
+    def __enter__(self) -> Stored:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._files.close()
+
+    @property
+    def name(self) -> str:
+        """As messages name it."""
+        return self.parts[0].name if len(self.parts) == 1 else str(self.path)
+
+    def _parts(self) -> list[Part]:
+        path = self.path
+        if path.is_dir():
+            files = {str(file.relative_to(path)): file for file in sorted(path.rglob("*")) if file.is_file()}
+            return [
+                self._part(str(files[name]), _opener(files[name])) for name in chosen(list(files), path, "the folder")
+            ]
+        with path.open("rb") as file:
+            head = file.read(512)
+        _refuse(path, head)
+        if head.startswith(b"PK\x03\x04"):
+            return self._of_zip()
+        if _is_tar(path):
+            return self._of_tar()
+        part = self._part(str(path), _opener(path))
+        _refuse(path, part.head)
+        return [part]
+
+    def _part(self, name: str, opened: Callable[[], IO[bytes]]) -> Part:
+        return Part(name, opened, self.encoding, self._files)
+
+    def _of_zip(self) -> list[Part]:
+        path = self.path
+        try:
+            archive = self._files.enter_context(zipfile.ZipFile(path))
+            names = [item.filename for item in archive.infolist() if not item.is_dir()]
+            if "[Content_Types].xml" in names:
+                raise FormatError(path, 1, "this is a workbook or another document of Office; save it as CSV UTF-8")
+            return [
+                self._part(f"{path}/{name}", partial(archive.open, name)) for name in chosen(names, path, "the archive")
+            ]
+        except (zipfile.BadZipFile, RuntimeError, NotImplementedError) as error:
+            raise FormatError(path, 1, f"the zip cannot be read: {error}") from None
+
+    def _of_tar(self) -> list[Part]:
+        path = self.path
+        try:
+            archive = self._files.enter_context(tarfile.open(path))  # noqa: SIM115
+            names = [item.name for item in archive.getmembers() if item.isfile()]
+            return [
+                self._part(f"{path}/{name}", lambda name=name: cast("IO[bytes]", archive.extractfile(name)))  # type: ignore[misc]
+                for name in chosen(names, path, "the archive")
+            ]
+        except (tarfile.TarError, EOFError, OSError) as error:
+            raise FormatError(path, 1, f"the archive cannot be read: {error}") from None
+
+
+def _opener(path: Path) -> Callable[[], IO[bytes]]:
+    return lambda: path.open("rb")
+
+
+def _refuse(path: Path | str, head: bytes) -> None:
+    for magic, why in REFUSED.items():
+        if head.startswith(magic):
+            raise FormatError(path, 1, why)
+
+
+def _is_tar(path: Path) -> bool:
+    try:
+        return tarfile.is_tarfile(path)
+    except (OSError, EOFError):
+        return False
+
+
+_CLIENT = re.compile(r"(?:^|/)client-\d+/operations\.json$")
+"""Where the reports of etcd's robustness tests keep what a client did."""
+
+
+def chosen(names: list[str], path: Path, what: str) -> list[str]:
+    """Which files of a folder or archive are the history: Jepsen's own names first, the one nearest to the top."""
+    names = [
+        name for name in names if not any(part.startswith((".", "__MACOSX")) for part in PurePosixPath(name).parts)
+    ]
+    clients = [name for name in names if _CLIENT.search(name)]
+    if clients:
+        tests = {_CLIENT.split(name)[0] for name in clients}
+        return _only(sorted(tests), path, what) and clients
+    for wanted in HISTORIES:
+        found = [name for name in names if _plain(name) == wanted]
+        if found:
+            least = min(name.count("/") for name in found)
+            return _only([name for name in found if name.count("/") == least], path, what)
+    texts = [name for name in names if PurePosixPath(_plain(name)).suffix in _SUFFIXES]
+    texts = [name for name in texts if _plain(name).split(".")[0] not in _NOT_HISTORIES]
+    if texts:
+        return _only(texts, path, what)
+    if any(_plain(name) in BINARIES for name in names):
+        raise FormatError(path, 1, f"{what} has only Jepsen's binary file, which cannot be read; add its history.edn")
+    if len(names) == 1:
+        return names
+    raise FormatError(path, 1, f"{what} holds no history; expected {', '.join(HISTORIES[:5])} or the like")
+
+
+def _plain(name: str) -> str:
+    """The name of a file in small letters, without its folder and what packing adds."""
+    return re.sub(r"\.(gz|bz2|xz)$", "", PurePosixPath(name).name.lower())
+
+
+def _only(names: list[str], path: Path, what: str) -> list[str]:
+    if len(names) > 1:
+        shown = ", ".join(names[:3]) + (", …" if len(names) > 3 else "")
+        raise FormatError(path, 1, f"{what} holds {len(names)} histories ({shown}); name one of them")
+    return names

@@ -1,0 +1,150 @@
+"""Tables: CSV, TSV and what spreadsheets make of them. One row an event, or one a whole operation (``records.py``).
+
+Understood: commas, semicolons, tabs and bars between the cells, ``sep=;`` in front, a title above the names of the columns,
+empty rows and columns, quoted cells, decimal commas, lists as JSON or EDN in a cell.
+"""
+
+from __future__ import annotations
+
+import csv
+import io
+import re
+from collections.abc import Iterator
+from typing import Any, BinaryIO
+
+import msgspec
+
+from harness.histories import edn, records
+from harness.histories.events import FormatError, tidy
+from harness.histories.fields import ROLES, without_unit
+from harness.histories.pairing import Block
+from harness.histories.task import Task
+from harness.histories.times import UNITS
+
+SEPARATORS = (",", ";", "\t", "|")
+LOOK_AT = 30
+"""Lines among which the names of the columns must stand."""
+_KNOWN = frozenset(name for names in ROLES.values() for name in names.split()) | frozenset(ROLES)
+_RULE = re.compile(r"\s*(:?-{2,}:?)?\s*$")
+"""A cell of the line that Markdown draws below the names of the columns."""
+_INTEGER = re.compile(r"[+-]?(0|[1-9]\d{0,17})$")
+_DECIMAL = re.compile(r"[+-]?\d+(\.(\d+))?([eE][+-]\d+)?$")
+
+
+def header(text: str, task: Task | None = None) -> tuple[int, str] | None:
+    """In which line (from 0) the names of the columns stand, and what separates them; None: in none of the first lines."""
+    lines = text.splitlines()[:LOOK_AT]
+    given = {str(name).lower() for name in task.fields.values()} if task else set()
+    best: tuple[int, int, str] | None = None
+    for at, line in enumerate(lines):
+        for separator in SEPARATORS:
+            if separator not in line:
+                continue
+            try:
+                cells = [cell.strip() for cell in next(csv.reader([line], delimiter=separator))]
+            except csv.Error:
+                continue
+            known = {cell for cell in cells if without_unit(cell)[0] in _KNOWN or cell.lower() in given}
+            if len(known) >= 3 and (best is None or len(known) > best[0]):
+                best = len(known), at, separator
+    return _of_strangers(lines) if best is None else best[1:]
+
+
+_NAME = re.compile(r"[^\W\d][\w .()/-]*$")
+
+
+def _of_strangers(lines: list[str]) -> tuple[int, str] | None:
+    """The first line, if it holds names that nobody knows, above a row of as many cells; what they mean is asked later."""
+    rows = [line for line in lines if line.strip()]
+    for separator in SEPARATORS:
+        if len(rows) > 1 and rows[0].count(separator) == rows[1].count(separator) >= 2:
+            names = [name.strip(' "') for name in rows[0].split(separator)]
+            if all(map(_NAME.match, names)):
+                return lines.index(rows[0]), separator
+    return None
+
+
+def tells(head: str) -> bool:
+    return header(head) is not None
+
+
+def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
+    yield from records.blocks(_rows(file, task), task)
+
+
+def _rows(file: BinaryIO, task: Task) -> Iterator[records.Row]:
+    data = file.read()
+    try:
+        text = data.decode()
+    except UnicodeDecodeError as error:
+        line = 1 + data.count(b"\n", 0, error.start)
+        what = "expected UTF-8 text; save it as CSV UTF-8, or name its code page: --encoding cp1252"
+        raise FormatError(task.path, line, what) from None
+    found = header(text, task)
+    if found is None:
+        what = "expected the names of the columns, such as client,op,key,value,start,end; the first line may name them"
+        raise FormatError(task.path, 1, what)
+    at, separator = found
+    start = sum(len(line) + 1 for line in text.split("\n")[:at])
+    reader = csv.reader(io.StringIO(text[start:]), delimiter=separator)
+    names = [name.strip() for name in next(reader)]
+    line = at + reader.line_num
+    twice = next((name for name in names if name and names.count(name) > 1), None)
+    if twice is not None:
+        raise FormatError(task.path, at + 1, f"two columns are called {twice!r}; rename one")
+    while True:
+        begun = line + 1
+        try:
+            cells = next(reader, None)
+        except csv.Error as error:
+            raise FormatError(task.path, at + reader.line_num, f"the row cannot be read: {error}") from None
+        if cells is None:
+            return
+        line = at + reader.line_num
+        if all(cell.strip().lower() in records.NOTHING for cell in cells):
+            continue
+        if all(_RULE.match(cell) for cell in cells):
+            continue
+        if line == at + 2 and _are_units(cells):
+            names = [f"{name}_{_unit(cell)}" if _unit(cell) else name for name, cell in zip(names, cells, strict=False)]
+            continue
+        if len(cells) > len(names) and any(cell.strip() for cell in cells[len(names) :]):
+            what = f"{len(cells)} cells in {len(names)} columns; one that holds {separator!r} must stand in quotation marks"
+            raise FormatError(task.path, begun, what)
+        if [cell.strip() for cell in cells] == names:
+            continue  # files put together repeat their heading
+        try:
+            yield {name: cell_value(cell) for name, cell in zip(names, cells, strict=False) if name}, begun
+        except ValueError as error:
+            raise FormatError(task.path, begun, str(error)) from None
+
+
+def _unit(cell: str) -> str:
+    return cell.strip("()[] ").lower()
+
+
+def _are_units(cells: list[str]) -> bool:
+    """Whether a row tells the units of the columns: ``,,,ms,ms``"""
+    return all(_unit(cell) in UNITS or _unit(cell) in records.NOTHING for cell in cells)
+
+
+def cell_value(cell: str) -> Any:
+    """What a cell holds: a number, a list, nothing, or else its text. Raises ValueError for a number that was rounded."""
+    text = tidy(cell)
+    if text.lower() in records.NOTHING:
+        return None
+    if _INTEGER.match(text):
+        return int(text)
+    number = _DECIMAL.match(text)
+    if number is not None:
+        if number[3] and len(number[2] or "") >= 4 and int(number[3][1:]) > len(number[2]):
+            raise ValueError(f"a spreadsheet has rounded {text}; save the column as whole numbers or text")
+        return float(text)
+    if text[0] in "[{(":
+        try:
+            return msgspec.json.decode(text)
+        except msgspec.DecodeError:
+            return edn.read_value(text)
+    if text in ("true", "false", "TRUE", "FALSE", "True", "False"):
+        return text.lower() == "true"
+    return text

@@ -1,0 +1,200 @@
+"""Faults of a disk, as a program sees them, and the moments at which the power can be cut."""
+
+from __future__ import annotations
+
+import errno
+import mmap
+import os
+import signal
+import time
+from pathlib import Path
+
+import pytest
+
+from harness.backends.boxes.disk.control import DiskGone
+from harness.backends.boxes.disk.plain_folder import STORE, take_in
+from tests.harness.backends.boxes.disk.conftest import Disk, inside, names
+from tests.harness.backends.boxes.disk.test_operations import refused
+
+
+def append_and_sync(times: int, sync: bool = True) -> None:
+    file = os.open("log", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+    for number in range(times):
+        os.write(file, b"%d" % number)
+        if sync:
+            os.fdatasync(file)
+    os._exit(0)
+
+
+@inside
+def test_the_power_is_cut_between_a_write_and_its_sync(tmp_path: Path) -> None:
+    disk = Disk(tmp_path)
+    disk.control.watch(["appended", "synced", "leader"])
+    program = disk.program(lambda: append_and_sync(9))
+    seen = []
+    while not seen or seen[-1] != ("appended", 3):
+        disk.control.go_on()
+        event = disk.next_event()
+        seen.append((event.kind, event.number))
+        assert event.file == "log"
+    assert seen == [("appended", 1), ("synced", 1), ("appended", 2), ("synced", 2), ("appended", 3)]
+    assert disk.cut_power(program)["lost_bytes"] == 1
+    assert (disk.folder / "log").read_bytes() == b"01"
+
+
+@inside
+def test_a_killed_program_loses_nothing(tmp_path: Path) -> None:
+    """The machine goes on, and so does its memory of what was written."""
+    disk = Disk(tmp_path)
+    disk.control.watch(["appended"])
+    program = disk.program(lambda: append_and_sync(9, sync=False))
+    disk.next_event()
+    os.kill(program, signal.SIGKILL)
+    disk.control.let_go()
+    os.waitpid(program, 0)
+    disk.control.watch([])
+    assert (disk.folder / "log").read_bytes() == b"0"
+
+
+@inside
+def test_a_killed_program_leaves_what_it_wrote_through_a_mapping(tmp_path: Path) -> None:
+    disk = Disk(tmp_path)
+    (disk.folder / "data").write_bytes(bytes(4096))
+    ready, said = os.pipe()
+
+    def program() -> None:
+        file = os.open("data", os.O_RDWR)
+        memory = mmap.mmap(file, 4096)
+        memory[:3] = b"abc"
+        os.write(said, b".")
+        signal.pause()
+
+    disk.control.watch(["appended"])
+    pid = disk.program(program)
+    os.read(ready, 1)
+    os.kill(pid, signal.SIGKILL)
+    disk.control.let_go()
+    os.waitpid(pid, 0)
+    assert (disk.folder / "data").read_bytes()[:3] == b"abc"
+
+
+@inside
+def test_a_full_disk(tmp_path: Path) -> None:
+    disk = Disk(tmp_path)
+    (disk.folder / "log").write_bytes(b"there")
+    disk.control.set_full(True)
+    with (disk.folder / "log").open("r+b", buffering=0) as log:
+        log.write(b"THERE")
+        with refused(errno.ENOSPC):
+            log.write(b"more")
+    with refused(errno.ENOSPC):
+        (disk.folder / "new").mkdir()
+    assert os.statvfs(disk.folder).f_bavail == 0
+    assert disk.control.counts()["appends_refused"] == 2
+    disk.control.set_full(False)
+    (disk.folder / "new").mkdir()
+
+
+@inside
+def test_a_failed_sync_is_told_once_and_its_bytes_are_gone(tmp_path: Path) -> None:
+    """The next sync succeeds: who just tries again has lost them."""
+    disk = Disk(tmp_path)
+    file = os.open(disk.folder / "log", os.O_RDWR | os.O_CREAT)
+    os.write(file, b"a" * 4096)
+    os.fsync(file)
+    os.write(file, b"b" * 4096)
+    disk.control.sync_error(True)
+    with refused(errno.EIO):
+        os.fsync(file)
+    os.fsync(file)
+    assert (disk.folder / "log").read_bytes() == b"a" * 4096
+    os.write(file, b"c" * 4096)
+    os.fsync(file)
+    os.close(file)
+    disk.control.power_cut("kept", "")
+    assert (disk.folder / "log").read_bytes() == b"a" * 4096 + bytes(4096) + b"c" * 4096
+
+
+@inside
+def test_slow_syncs_hold_up_nobody_else(tmp_path: Path) -> None:
+    disk = Disk(tmp_path)
+    disk.control.slow_sync(3600 * 10**9)
+    program = disk.program(lambda: append_and_sync(1))
+    while not disk.control.counts()["syncs_slowed"]:
+        time.sleep(0.001)
+    assert (disk.folder / "log").read_bytes() == b"0"
+    os.kill(program, signal.SIGKILL)
+    disk.control.let_go()
+    os.waitpid(program, 0)
+    disk.control.slow_sync(1)
+    file = os.open(disk.folder / "log", os.O_RDWR)
+    os.fsync(file)
+    assert disk.control.counts()["syncs"] == 2
+
+
+@inside
+def test_damage_hits_what_was_synced(tmp_path: Path) -> None:
+    disk = Disk(tmp_path)
+    assert disk.control.corrupt("x") == {"nothing_to_damage": True}
+    for name in ("old", "new"):
+        with (disk.folder / name).open("wb", buffering=0) as file:
+            for _ in range(3):
+                file.write(b"\0" * 1000)
+                os.fsync(file)
+    for seed in range(10):
+        place = disk.control.corrupt(str(seed), newest=True)
+        assert place["file"] == "new" and 2000 <= place["byte"] < 3000
+    before = {path: path.read_bytes() for path in disk.folder.iterdir()}
+    place = disk.control.corrupt("x")
+    for path, content in before.items():
+        changed = [at for at, (one, two) in enumerate(zip(content, path.read_bytes(), strict=True)) if one != two]
+        assert changed == ([place["byte"]] if path.name == place["file"] else [])
+
+
+@inside
+def test_a_wiped_disk_is_empty_and_works(tmp_path: Path) -> None:
+    disk = Disk(tmp_path)
+    (disk.folder / "a" / "b").mkdir(parents=True)
+    (disk.folder / "a" / "b" / "log").write_bytes(b"123")
+    assert disk.control.wipe() == {"wiped_files": 1, "wiped_bytes": 3}
+    assert names(disk.folder) == []
+    (disk.folder / "a").write_bytes(b"again")
+    disk.control.close()
+    assert names(disk.backing) == ["a"]
+
+
+@inside
+def test_what_stood_in_the_folder_is_there_and_counts_as_synced(tmp_path: Path) -> None:
+    (tmp_path / "bytes" / "sub").mkdir(parents=True)
+    (tmp_path / "bytes" / "sub" / "settings").write_text("x = 1")
+    (tmp_path / "bytes" / "same").hardlink_to(tmp_path / "bytes" / "sub" / "settings")
+    disk = Disk(tmp_path)
+    disk.control.power_cut("lost", "")
+    assert (disk.folder / "sub" / "settings").read_text() == "x = 1"
+    assert (disk.folder / "same").stat().st_nlink == 2
+
+
+@inside
+def test_nobody_hangs_when_the_server_dies(tmp_path: Path) -> None:
+    disk = Disk(tmp_path)
+    disk.control.watch(["appended"])
+    program = disk.program(lambda: append_and_sync(1))
+    disk.next_event()
+    os.kill(disk.server, signal.SIGKILL)
+    _, status = os.waitpid(program, 0)
+    assert os.waitstatus_to_exitcode(status) == 1, "its write failed"
+    with pytest.raises(DiskGone):
+        disk.control.counts()
+    with pytest.raises(FileExistsError, match=STORE):
+        take_in(disk.backing, 0, 0)
+
+
+@inside
+def test_the_server_ends_with_the_harness(tmp_path: Path) -> None:
+    disk = Disk(tmp_path)
+    (disk.folder / "log").write_bytes(b"123")
+    os.close(disk.control.fileno())
+    assert os.waitpid(disk.server, 0)[1] == 0
+    assert (disk.backing / "log").read_bytes() == b"123"
+    with refused(errno.ENOTCONN):
+        names(disk.folder)

@@ -1,0 +1,49 @@
+"""A harness to be killed: ``python -m tests.harness.backends.boxes.endless_run FOLDER`` runs until then."""
+
+from __future__ import annotations
+
+import random
+import sys
+from pathlib import Path
+from typing import Any
+
+from harness.backends.boxes.world import BoxedWorld
+from harness.systems.system import Cluster, Node, System
+from nemesis.faults import Fault, fault_params
+from nemesis.plan import Cluster as PlannedCluster
+from nemesis.plan import Plan
+from tests.harness.backends.boxes import echo
+
+
+class Echo(System):
+    log_events = {"marked": r"^mark"}  # noqa: RUF012
+
+    def command(self, node: Node, cluster: Cluster) -> list[str]:
+        return [sys.executable, "-S", echo.__file__, node.address, "fork"]
+
+
+def torture(folder: Path) -> None:
+    plan = Plan(cluster=PlannedCluster(deployment="system", nodes=2))
+    world = BoxedWorld(plan, Echo(), folder, folder / "data", lambda *_: None)
+    world.start()
+    helper = world.run_in_clients_box(echo.answer_questions)
+    print("started", flush=True)
+    for number in range(10**9):
+        kind = random.choice(["pause", "stutter", "hog", "kill", "power", "slow_sync"])
+        params: Any = fault_params(Fault(kind, at_ns=0))
+        if kind == "pause":
+            world.pause([0])
+        elif kind in ("stutter", "hog"):
+            world.slow(number, kind, [0], params)
+        elif kind == "slow_sync":
+            world.disk_fault(number, kind, [0], params, number)
+        elif kind == "kill":
+            world.kill([0])
+        else:
+            world.power_cut([0], "torn", number)
+        assert helper.alive()
+        world.heal_everything()
+
+
+if __name__ == "__main__":
+    torture(Path(sys.argv[1]))

@@ -1,0 +1,81 @@
+"""Moments that triggers wait for: writes and syncs, at which the disk stands still, and lines of the program's output."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from pathlib import Path
+
+from harness.backends import output
+from harness.backends.process_world import WatchedEvent
+from harness.systems.system import Cluster, Node
+from tests.harness.backends.boxes.conftest import Echo, Running
+
+Start = Callable[..., Running]
+
+
+def next_event(run: Running) -> WatchedEvent:
+    assert run.world._wait(lambda: bool(run.world.events), 30)
+    return run.world.events.popleft()
+
+
+def test_power_fails_between_a_write_and_its_sync(start: Start) -> None:
+    run = start()
+    run.ask("n1", "keep old")
+    run.world.watch(["appended"])
+    assert run.ask("n1", "keep new", timeout_s=0.3) == "TimeoutError"
+    assert next_event(run).kind == "appended"
+    assert run.world.power_cut([0], "lost", 1)["n1"]["lost_bytes"] == len("new")
+    run.world.watch([])
+    run.world.restart([0])
+    assert run.ask("n1", "kept") == "old"
+
+
+def test_power_fails_behind_a_sync_that_nobody_heard_of(start: Start) -> None:
+    run = start()
+    run.world.watch(["synced"])
+    assert run.ask("n1", "keep new", timeout_s=0.3) == "TimeoutError"
+    run.world.go_on(next_event(run))  # the file is synced; now its name
+    assert next_event(run).kind == "synced"
+    run.world.power_cut([0], "lost", 1)
+    run.world.watch([])
+    run.world.restart([0])
+    assert run.ask("n1", "kept") == "new"
+
+
+def test_a_killed_program_does_not_wait_for_a_disk_that_stands_still(start: Start) -> None:
+    run = start()
+    run.world.watch(["appended"])
+    run.ask("n1", "jot this", timeout_s=0.3)
+    next_event(run)
+    assert run.world.kill([0])["n1"]["state"] == "gone"
+
+
+def test_a_line_of_the_output_is_a_moment(start: Start) -> None:
+    run = start(nodes=2)
+    run.world.watch(["said:marked"])
+    run.ask("n1", "say nothing of note")
+    run.ask("n2", "say mark my words")
+    event = next_event(run)
+    assert (event.agent, event.kind) == (1, "said:marked")
+    run.world.go_on(event)
+    assert not run.world.events
+
+
+def test_a_program_that_prints_without_end_fills_nothing(start: Start, tmp_path: Path) -> None:
+    class Flood(Echo):
+        def command(self, node: Node, cluster: Cluster) -> list[str]:
+            much = (
+                "yes a line of the usual length, as programs print them when they tell what they do | head -c 60000000"
+            )
+            return ["sh", "-c", f"echo first; {much}; echo; echo mark; echo last"]
+
+    run = start(system=Flood())
+    run.world.watch(["said:marked"])
+    assert next_event(run).kind == "said:marked"
+    assert run.world._wait(lambda: not run.world.agents()[0].up, 30)
+    kept = tmp_path / "logs" / "n1.1.log"
+    assert kept.stat().st_size < 2 * (output.FIRST_BYTES + output.LAST_BYTES)
+    assert run.world.last_lines("n1", 1) == ["last"]
+    with kept.open() as file:
+        assert re.fullmatch(r" +\d+\.\d{3} first\n", file.readline())

@@ -1,0 +1,97 @@
+"""Any program in boxes: started, asked, killed, restarted."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import psutil
+import pytest
+
+from harness.backends.boxes.world import NO_CLOCKS
+from nemesis.port import NotSupported
+from tests.harness.backends.boxes import echo
+from tests.harness.backends.boxes.conftest import Echo, Running
+
+Start = Callable[..., Running]
+
+
+def test_each_node_has_a_machine_of_its_own(start: Start) -> None:
+    run = start(nodes=3)
+    assert [(view.name, view.up) for view in run.world.agents()] == [("n1", True), ("n2", True), ("n3", True)]
+    assert run.ask("10.77.0.1", "who").split()[::2] == ["n1", "10.77.0.2"]
+    assert run.ask("n3", "who").split()[::3] == ["n3", "127.0.0.1"]
+
+
+def test_what_nodes_write_into_common_places_only_they_see(start: Start) -> None:
+    run = start(nodes=2)
+    assert run.ask("n1", "scratch one") == "one"
+    assert run.ask("n2", "scratch two") == "two"
+    run.world.kill([0])
+    run.world.restart([0])
+    assert run.ask("n1", "scratch more") == "onemore"
+    assert not Path(echo.SCRATCH).exists()
+
+
+def test_a_killed_program_is_refused_and_comes_back_with_its_disk(start: Start, notes: list[Any]) -> None:
+    run = start()
+    assert run.ask("n1", "jot this") == "done"
+    assert run.world.kill([0])["n1"]["state"] == "gone"
+    assert not run.world.agents()[0].up
+    assert run.ask("n1", "who", patience_s=0) == "ConnectionRefusedError"
+    assert run.world.restart([0])["n1"]["incarnation"] == 2
+    assert run.world.restart([0]) == {}
+    assert run.ask("n1", "kept") == "this"
+    assert notes == []
+
+
+def test_a_program_in_the_background_dies_with_all_it_started(start: Start, notes: list[Any]) -> None:
+    class Forking(Echo):
+        def command(self, *about: Any) -> list[str]:
+            return [*super().command(*about), "fork"]
+
+    run = start(system=Forking())
+    assert run.ask("n1", "who")
+    assert run.world._wait(lambda: bool(notes), 10)
+    assert [(kind, names) for kind, names, _ in notes] == [("background", ("n1",))]
+    tree = run.world._members[0].victim
+    assert tree is not None
+    members = tree.members()
+    assert len(members) >= 2
+    run.world.kill([0])
+    assert not any(process.is_running() and process.status() != psutil.STATUS_ZOMBIE for process in members)
+
+
+def test_a_program_that_ends_by_itself_is_noted_with_its_last_words(start: Start, notes: list[Any]) -> None:
+    class Failing(Echo):
+        def command(self, *about: Any) -> list[str]:
+            return ["sh", "-c", "echo no such option >&2; exit 3"]
+
+    run = start(system=Failing())
+    run.world._wait(lambda: bool(notes), 10)
+    assert notes == [("exit", ("n1",), {"code": 3, "said": "no such option"})]
+
+
+def test_a_bug_that_it_admits_is_found_above_a_stack_trace(start: Start, notes: list[Any]) -> None:
+    class Admitting(Echo):
+        bug_line = "BUG"
+
+        def command(self, *about: Any) -> list[str]:
+            return ["sh", "-c", "echo BUG: not locked; seq 20; exit 1"]
+
+    start(system=Admitting()).world._wait(lambda: bool(notes), 10)
+    assert notes[0][2]["bug"] == "BUG: not locked"
+
+
+def test_an_order_may_be_long(start: Start) -> None:
+    run = start()
+    helper = run.world.run_in_clients_box(echo.tell_length, "x" * 3_000_000)
+    assert helper.queue.get(timeout=30) == b"3000000"
+
+
+def test_clocks_are_told_as_not_supported(start: Start) -> None:
+    run = start()
+    assert run.world.unsupported["clock_jump"] == NO_CLOCKS
+    with pytest.raises(NotSupported, match="clock"):
+        run.world.clock_fault(0, "clock_jump", [0], {})

@@ -1,0 +1,60 @@
+"""What a program prints is kept with its times, and cannot fill the disk."""
+
+import os
+import time
+from pathlib import Path
+
+from harness.backends import output
+from harness.backends.output import NodeOutput, last_lines
+
+
+def opened(path: Path, **log_events: str) -> tuple[int, NodeOutput]:
+    read, write = os.pipe()
+    return write, NodeOutput(read, path, log_events, time.monotonic_ns() - 12_000_000_000)
+
+
+def test_each_line_has_the_time_of_the_run_and_may_be_an_event(tmp_path: Path) -> None:
+    write, kept = opened(tmp_path / "n1.log", elected=r"^became leader", ready="ready$")
+    os.write(write, b"hello\nbecame lea")
+    assert kept.read() == []
+    os.write(write, b"der at term 2\nready\nnot ready yet\nlast words")
+    assert kept.read() == ["elected", "ready"]
+    os.close(write)
+    assert kept.read() is None
+    kept.close()
+    assert last_lines(tmp_path / "n1.log", 3) == ["ready", "not ready yet", "last words"]
+    assert (tmp_path / "n1.log").read_text().startswith("   12.")
+
+
+def test_a_flood_keeps_its_first_and_its_newest_lines(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(output, "FIRST_BYTES", 2000)
+    monkeypatch.setattr(output, "LAST_BYTES", 2000)
+    write, kept = opened(tmp_path / "n1.log")
+    for number in range(5000):
+        os.write(write, b"line %d\n" % number)
+        kept.read()
+    text = (tmp_path / "n1.log").read_text()
+    assert len(text) < 6000
+    assert "line 0\n" in text
+    assert "left out here" in text
+    assert last_lines(tmp_path / "n1.log", 1) == ["line 4999"]
+
+
+def test_a_line_without_end_is_cut(tmp_path: Path) -> None:
+    write, kept = opened(tmp_path / "n1.log")
+    for _ in range(4):
+        os.write(write, b"x" * 30_000)
+        kept.read()
+    os.close(write)
+    kept.read()
+    kept.close()
+    assert (tmp_path / "n1.log").stat().st_size > 110_000
+
+
+def test_the_begin_of_the_load_is_marked_and_is_nobodys_last_word(tmp_path: Path) -> None:
+    write, kept = opened(tmp_path / "n1.log")
+    os.write(write, b"starting\n")
+    kept.read()
+    kept.started_ns = time.monotonic_ns()
+    assert "    0.000 -- here the load begins --" in (tmp_path / "n1.log").read_text()
+    assert last_lines(tmp_path / "n1.log", 1) == ["starting"]

@@ -1,0 +1,22 @@
+"""Agents run the code that was started."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from pathlib import Path
+
+from harness.backends.same_code import ROOT, python
+
+
+def test_a_folder_of_the_same_name_where_it_was_started_is_not_taken_for_it(tmp_path: Path) -> None:
+    for package in ("harness", "paxos_impl", "nemesis"):
+        (tmp_path / package).mkdir()
+        (tmp_path / package / "__init__.py").write_text("raise SystemExit('other code')")
+    plain = subprocess.run([sys.executable, "-m", "harness"], cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert "other code" in plain.stderr
+    command = [*python("harness"), "list", "checks"]
+    ours = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert (ours.returncode, ours.stderr) == (0, "")
+    assert "agreement" in ours.stdout
+    assert Path(ROOT, "harness", "worlds", "same_code.py").exists()
