@@ -30,10 +30,10 @@ from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op
 from harness.checkers.linearizability.models import CasRegister
 from harness.checkers.linearizability.witness import check_witness
 from harness.checkers.linearizability.zones import CAS, READ, WRITE, Columns, check_columns
-from harness.checkers.online.all_oracles import OnlineOracles
-from harness.checkers.recorded.agreement import disagreements
 from harness.histories.export import write_edn, write_native
 from harness.histories.files import read_history
+from harness.paxos.checkers.agreement import disagreements
+from harness.paxos.oracles.all_oracles import OnlineOracles
 from harness.record.rows import Command, Operation, RowWriter, read_rows
 
 

@@ -14,8 +14,8 @@ import msgspec
 
 from benchmarks.measure import Report, Table
 from benchmarks.peers import PeerFailed
-from harness.backends.simulated.world import SimulatedWorld
-from harness.mutation.matrix import plan_of
+from harness.paxos.backends.simulated.world import SimulatedWorld
+from harness.paxos.mutation.matrix import plan_of
 from harness.search.shrink import shrink
 from nemesis.plan import Plan, Plant
 from paxos_impl.mutants.registry import Mutant, all_mutants

@@ -20,8 +20,8 @@ import msgspec
 
 from benchmarks.measure import Report, Table, busy_share
 from benchmarks.peers import PeerFailed
-from harness.backends.lockstep.world import run_in_lockstep
-from harness.backends.simulated.world import SimulatedRun, SimulatedWorld
+from harness.paxos.backends.lockstep.world import run_in_lockstep
+from harness.paxos.backends.simulated.world import SimulatedRun, SimulatedWorld
 from harness.search.campaign import run_campaign, seeds
 from harness.search.pool import local_executor
 from nemesis.plan import SECOND, Plan, Workload

@@ -9,7 +9,7 @@ from pathlib import Path, PurePath
 
 import msgspec
 
-from harness.checkers.online.situations import SITUATIONS
+from harness.paxos.oracles.situations import SITUATIONS
 from nemesis.faults import KINDS, TARGET_CLASSES
 from reports.page import render, write_page
 from reports.wording import joined

@@ -14,7 +14,7 @@ from typing import Any, ClassVar, Generic, TypeVar
 
 import msgspec
 
-from harness.backends.real.switchboard import Line
+from harness.backends.switchboard import Line
 from harness.errors import HarnessFault
 from nemesis.faults import Parameter
 from nemesis.faults.members import MemberChange

@@ -12,16 +12,15 @@ from collections.abc import Callable
 
 from harness.checkers.case import Case
 from harness.checkers.outside import consistency, lost_writes, protocol, recovery, set_up, whole
-from harness.checkers.recorded import (
+from harness.checkers.recorded import availability, linearizable
+from harness.paxos.checkers import (
     agreement,
     applied_order,
-    availability,
     completeness,
     crashes,
     durability,
     exactly_once,
     invariants,
-    linearizable,
     liveness,
     local_reads,
     sessions,

@@ -19,7 +19,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from harness.checkers.recorded.liveness import TIMED_OUT
+from harness.paxos.checkers.liveness import TIMED_OUT
 from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, Operation, OperationType
 from harness.systems.system import Cluster, Refused, System
 from harness.workloads.workload import Request, Workload, ask

@@ -25,7 +25,7 @@ def command(rounds: int, directory: Path, as_json: bool) -> int:
 
     The prices go into a plan, as "costs". The simulator then lets size take time; see docs/plans.md.
     """
-    from harness.regression.costs import measure
+    from harness.paxos.costs import measure
 
     counter = Counter("rounds")
     found = measure(directory, rounds, lambda done: None if as_json else counter.show(done, rounds))

@@ -156,7 +156,7 @@ def _checks() -> list[dict[str, Any]]:
 
 
 def _situations() -> list[dict[str, Any]]:
-    from harness.checkers.online.situations import SITUATIONS
+    from harness.paxos.oracles.situations import SITUATIONS
 
     return [{"situation": name, "about": about} for name, about in SITUATIONS.items()]
 

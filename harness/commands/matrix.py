@@ -25,8 +25,8 @@ from harness.commands.options import Name, asked_for, emit, jobs_option, json_op
 from harness.errors import UserError
 
 if TYPE_CHECKING:
-    from harness.mutation.confirmation import Confirmation
-    from harness.mutation.matrix import MatrixResult
+    from harness.paxos.mutation.confirmation import Confirmation
+    from harness.paxos.mutation.matrix import MatrixResult
 
 RECORDED = Path("docs/kill-matrix.json")
 DOCUMENT = Path("docs/kill-matrix.md")
@@ -170,8 +170,8 @@ def _systems(
 
 def _gate(options: Options, names: list[str] | None, watch: Watch | None) -> int:
     """Every recorded bug is killed again."""
-    from harness.mutation.gate import gate
-    from harness.mutation.record import read_recorded
+    from harness.paxos.mutation.gate import gate
+    from harness.paxos.mutation.record import read_recorded
 
     result = gate(
         read_recorded(RECORDED),
@@ -190,8 +190,8 @@ def _gate(options: Options, names: list[str] | None, watch: Watch | None) -> int
 
 def _measure(options: Options, names: list[str] | None, watch: Watch | None) -> MatrixResult:
     """Run the trials that the state file does not hold yet."""
-    from harness.mutation import matrix
-    from harness.mutation.power import PORTFOLIO, RIVALS
+    from harness.paxos.mutation import matrix
+    from harness.paxos.mutation.power import PORTFOLIO, RIVALS
     from harness.search.pool import local_executor
 
     state = options.state
@@ -222,9 +222,9 @@ def _measure(options: Options, names: list[str] | None, watch: Watch | None) -> 
 
 def _report(result: MatrixResult, options: Options) -> int:
     """The table, the page, and what is written down."""
-    from harness.mutation.document import document
-    from harness.mutation.page import write_page
-    from harness.mutation.record import read_recorded, write_recorded
+    from harness.paxos.mutation.document import document
+    from harness.paxos.mutation.page import write_page
+    from harness.paxos.mutation.record import read_recorded, write_recorded
 
     mutants, state = options.mutants, options.state
     page = None
@@ -265,7 +265,7 @@ def _in_file(name: str, mutants: Path, known: list[str]) -> str:
 
 def _confirm(result: MatrixResult, options: Options) -> int:
     """0: every kill was confirmed in lockstep. 1: some were not. 3: there was no kill to confirm. 130: interrupted."""
-    from harness.mutation.confirmation import confirm_all, first_kills, table
+    from harness.paxos.mutation.confirmation import confirm_all, first_kills, table
     from harness.record.results import EXIT_INTERRUPTED
 
     def show(done: Confirmation, number: int, total: int) -> None:
@@ -290,7 +290,7 @@ def _confirm(result: MatrixResult, options: Options) -> int:
 
 def _compare(result: MatrixResult, options: Options) -> int:
     """The portfolio with its rivals."""
-    from harness.mutation.power import compare_all, exit_code
+    from harness.paxos.mutation.power import compare_all, exit_code
 
     compared = compare_all(result.trials)
     code = exit_code(compared)

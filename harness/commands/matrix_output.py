@@ -12,9 +12,9 @@ import click
 import msgspec
 
 if TYPE_CHECKING:
-    from harness.mutation.gate import GateResult
-    from harness.mutation.matrix import MatrixResult, MatrixRow, Round, Trial
-    from harness.mutation.power import PowerResult
+    from harness.paxos.mutation.gate import GateResult
+    from harness.paxos.mutation.matrix import MatrixResult, MatrixRow, Round, Trial
+    from harness.paxos.mutation.power import PowerResult
 
 PLAIN_EVERY_S = 10.0
 FEW = 100
@@ -158,8 +158,8 @@ def slips_in(trials: Sequence[Trial]) -> list[Trial]:
 
 def command_for(kill: Trial) -> str:
     """The command that runs the killing schedule and keeps it."""
-    from harness.mutation.aim import strategy_for
-    from harness.mutation.matrix import common_deployments
+    from harness.paxos.mutation.aim import strategy_for
+    from harness.paxos.mutation.matrix import common_deployments
     from paxos_impl.mutants.registry import find
 
     mutants = find(kill.mutant)
@@ -180,7 +180,7 @@ def fate(row: MatrixRow) -> str:
 
 def sentence_of(result: MatrixResult) -> str:
     """One sentence."""
-    from harness.mutation.matrix import is_equivalent
+    from harness.paxos.mutation.matrix import is_equivalent
     from paxos_impl.mutants.registry import find
 
     killed: dict[str, bool] = {}
@@ -230,7 +230,7 @@ def print_gate(result: GateResult) -> None:
 
 
 def print_power(results: Sequence[PowerResult]) -> None:
-    from harness.mutation.power import RIVALS, table
+    from harness.paxos.mutation.power import RIVALS, table
 
     for result in results:
         click.secho(RIVALS[result.rival], bold=True)
@@ -238,7 +238,7 @@ def print_power(results: Sequence[PowerResult]) -> None:
 
 
 def power_document(results: Sequence[PowerResult]) -> str:
-    from harness.mutation.power import RIVALS, table
+    from harness.paxos.mutation.power import RIVALS, table
 
     return (
         "# Power: the portfolio against a Jepsen-style nemesis\n\n"

@@ -238,8 +238,8 @@ def _plan(plan_file: Path | None, options: dict[str, Any]) -> Plan:
 
 def _mix_of(name: str) -> dict[str, float]:
     """What our own cluster is asked for in a workload of the list."""
+    from harness.paxos.workload import MIXES
     from harness.workloads.catalogue import find_workload
-    from harness.workloads.mixed import MIXES
 
     if name not in MIXES:
         find_workload(name)

@@ -97,9 +97,9 @@ def command(
 
     Failures are grouped by the rule they break. The first of each group is kept as a run directory with its report.
     """
+    from harness.paxos.confirm import confirm_in_lockstep
     from harness.runs.judgement import index_store, render_campaign
     from harness.search.campaign import HANG_S, run_campaign, seeds
-    from harness.search.confirm import confirm_in_lockstep
     from harness.search.dask_cluster import DaskExecutor, cluster_threads
     from nemesis.plan import Plan
     from nemesis.strategies.frame import Frame

@@ -11,8 +11,8 @@ from harness.documents.tables import fill
 from harness.known_bugs.page import document as real_bugs
 from harness.known_bugs.rows import read_rows
 from harness.known_bugs.state import State, read_lines
-from harness.mutation.document import document as kill_matrix
-from harness.mutation.record import read_recorded
+from harness.paxos.mutation.document import document as kill_matrix
+from harness.paxos.mutation.record import read_recorded
 from paxos_impl.rules import page as protocol
 
 DOCS = Path(__file__).parents[2] / "docs"

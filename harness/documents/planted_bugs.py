@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 
-from harness.mutation.document import origin
+from harness.paxos.mutation.document import origin
 from paxos_impl.mutants.registry import FAMILIES, all_mutants
 from paxos_impl.mutants.rules import RULE_METHODS
 from paxos_impl.mutants.waiting import PAIRS
@@ -53,7 +53,7 @@ One trial each tells what dies; `--trials 20` gives figures.
 
 Few plans of the portfolio have leases, changes of members, lost disks, checksums, epochs, MultiOps or a large state. If a bug
 overrides a method of such a rule, or uses one of its attributes, three of its four plans come from the strategy for that rule
-(`harness/mutation/aim.py`).
+(`harness/paxos/mutation/aim.py`).
 `--strategy together` has several of these rules in each plan.
 
 ## When a bug survives

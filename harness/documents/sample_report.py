@@ -11,9 +11,9 @@ import shutil
 import tempfile
 from pathlib import Path
 
+from harness.paxos.simulated_run import write_simulated_run
 from harness.record.store import write_environment
 from harness.runs.judgement import judge_run, render
-from harness.runs.simulated_run import write_simulated_run
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Cluster, Plan, Plant, Workload
 from paxos_impl.mutants.registry import find, hash_of

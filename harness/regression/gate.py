@@ -22,11 +22,11 @@ from typing import Any
 import msgspec
 
 from harness.errors import HarnessFault, UserError
+from harness.paxos.simulated_run import write_simulated_run
 from harness.record.figures import Figures, pooled
 from harness.record.store import new_run_directory, write_plan
 from harness.regression.decision import Broken, Comparison, GateResult, compare_virtual
 from harness.regression.measure import Measured, measure
-from harness.runs.simulated_run import write_simulated_run
 from harness.search.campaign import LITTLE_MEMORY
 from harness.search.pool import Pool, WorkerDied, local_executor
 from nemesis.plan import Plan, Plant, decode_plan

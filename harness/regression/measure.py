@@ -26,7 +26,7 @@ from nemesis.plan import Plan
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS
 
 if TYPE_CHECKING:
-    from harness.backends.simulated.world import SimulatedWorld
+    from harness.paxos.backends.simulated.world import SimulatedWorld
 
 HANG_S = 60.0
 
@@ -41,7 +41,7 @@ class Measured(msgspec.Struct, frozen=True):
 
 def measure(plan: Plan) -> Measured:
     """Simulate ``plan`` with all oracles."""
-    from harness.backends.simulated.world import SimulatedWorld
+    from harness.paxos.backends.simulated.world import SimulatedWorld
 
     world = SimulatedWorld(plan)
     messages = _count_messages(world)

@@ -26,12 +26,12 @@ import msgspec
 
 from harness.backends.linux import must_be_linux
 from harness.backends.memory import memory_directory
-from harness.backends.real.cluster import RealWorld
-from harness.checkers.recorded.liveness import SETTLED_TIMEOUTS
 from harness.errors import HarnessFault, UserError
+from harness.paxos.backends.real.cluster import RealWorld
+from harness.paxos.checkers.liveness import SETTLED_TIMEOUTS
+from harness.paxos.system import make_parts
 from harness.record.rows import FaultEvent, RowWriter
 from harness.record.store import environment, link_latest, new_run_directory, write_environment, write_plan
-from harness.systems.multi_paxos import make_parts
 from nemesis.conductor import Conductor
 from nemesis.patient_conductor import PatientConductor
 from nemesis.plan import MILLISECOND, SECOND, Plan, scaled, validate

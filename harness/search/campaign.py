@@ -27,11 +27,11 @@ from typing import Any
 
 import msgspec
 
-from harness.checkers.online.situations import SITUATIONS
 from harness.errors import HarnessFault, UserError
+from harness.paxos.oracles.situations import SITUATIONS
+from harness.paxos.simulated_run import write_simulated_run
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict
 from harness.record.store import environment, link_latest, new_run_directory, write_environment, write_plan
-from harness.runs.simulated_run import write_simulated_run
 from harness.search.pool import WORKER_BYTES as WORKER_BYTES
 from harness.search.pool import LocalExecutor as LocalExecutor
 from harness.search.pool import Pool, WorkerDied, call_apart
@@ -82,7 +82,7 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     cells: dict[str, int] = {}
     """``kind target`` -> how many faults of the plan; added up in campaign.json, not kept with each run."""
     situations: tuple[str, ...] = ()
-    """Those that came up, of ``harness.checkers.online.situations``; counted in campaign.json, not kept with each run."""
+    """Those that came up, of ``harness.paxos.oracles.situations``; counted in campaign.json, not kept with each run."""
 
 
 class FailureCluster(msgspec.Struct):
@@ -137,7 +137,7 @@ class CampaignResult(msgspec.Struct):
 
 def run_task(task: Task, hang_s: float = HANG_S) -> RunRow:
     """Run one schedule; whatever happens becomes a row. It hangs after ``hang_s`` seconds of real time."""
-    from harness.backends.simulated.world import simulate
+    from harness.paxos.backends.simulated.world import simulate
 
     plan = task.make_plan()
     try:
@@ -222,7 +222,7 @@ def code_hash() -> str:
 
 def notes_of(plan: Plan) -> list[Any]:
     """Everything that goes into a run's digest, in order."""
-    from harness.backends.simulated.world import SimulatedWorld
+    from harness.paxos.backends.simulated.world import SimulatedWorld
 
     world = SimulatedWorld(plan, keep_notes=True)
     world.run()

@@ -18,7 +18,7 @@ from harness.record.store import load_plan_or_run, read_environment
 from nemesis.plan import MILLISECOND, Plan
 
 if TYPE_CHECKING:
-    from harness.backends.simulated.world import SimulatedRun
+    from harness.paxos.backends.simulated.world import SimulatedRun
 
 REAL_ELECTION_NS = 200 * MILLISECOND
 """Lowest election timeout on free processes."""
@@ -122,13 +122,13 @@ def runner(world: str) -> Runner:
 
 
 def simulated(plan: Plan) -> Try:
-    from harness.backends.simulated.world import simulate
+    from harness.paxos.backends.simulated.world import simulate
 
     return _tried(simulate(plan))
 
 
 def lockstep(plan: Plan) -> Try:
-    from harness.backends.lockstep.world import run_in_lockstep
+    from harness.paxos.backends.lockstep.world import run_in_lockstep
 
     return _tried(run_in_lockstep(plan))
 
@@ -152,8 +152,8 @@ def free(plan: Plan) -> Try:
 
 def in_worker(plan: Plan) -> Try:
     """In a process of its own, for a plan over which a worker died or hung."""
+    from harness.paxos.system import make_parts
     from harness.search.campaign import Task, run_alone
-    from harness.systems.multi_paxos import make_parts
 
     make_parts(plan)  # that its planted bug cannot be found is no finding
     row = run_alone(Task(plan.strategy, plan.seed, plan=plan))

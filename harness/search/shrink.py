@@ -23,8 +23,8 @@ from typing import Any
 
 import msgspec
 
-from harness.backends.simulated.world import SimulatedWorld
 from harness.errors import NOT_THE_TESTED_CODE, UserError
+from harness.paxos.backends.simulated.world import SimulatedWorld
 from harness.search.time_limit import Hang, time_limit
 from nemesis.describe import describe
 from nemesis.draws import Draw, below, between, choice, sample, stream

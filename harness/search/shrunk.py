@@ -7,8 +7,8 @@ from pathlib import Path
 
 import msgspec
 
+from harness.paxos.simulated_run import write_simulated_run
 from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, ShrinkFacts
-from harness.runs.simulated_run import write_simulated_run
 from harness.search.shrink import ShrinkResult
 from nemesis.plan import encode_plan
 
@@ -46,7 +46,7 @@ def regression_test(result: ShrinkResult, plan_name: str) -> str:
 
 from pathlib import Path
 
-from harness.backends.simulated.world import simulate
+from harness.paxos.backends.simulated.world import simulate
 from nemesis.plan import load_plan
 
 

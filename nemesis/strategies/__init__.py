@@ -7,13 +7,17 @@ imported when first used. Equal seeds and frames give equal plans, on every mach
 from __future__ import annotations
 
 from importlib import import_module
+from pathlib import Path
 
 import msgspec
 
+from harness.moved import keep_old_paths
 from nemesis.plan import Plan, validate
 from nemesis.strategies.frame import Frame, as_can_be_served, room_for
 from nemesis.strategies.ways_of_reads import with_reads
 from nemesis.suggest import did_you_mean
+
+keep_old_paths()
 
 
 class Strategy(msgspec.Struct, frozen=True):
@@ -24,8 +28,14 @@ class Strategy(msgspec.Struct, frozen=True):
     """Share in the portfolio; 0: only when asked for by name."""
 
 
+def _module_of(name: str) -> str:
+    """A strategy that has no file here knows the built-in Paxos."""
+    here = Path(__file__).with_name(f"{name}.py").exists()
+    return f"{__name__ if here else 'harness.paxos.strategies'}.{name}"
+
+
 STRATEGIES: dict[str, Strategy] = {
-    name: Strategy(name, about, f"nemesis.strategies.{name}", weight)
+    name: Strategy(name, about, _module_of(name), weight)
     for name, about, weight in (
         ("calm", "no fault at all: what fails here fails by itself", 0.02),
         ("fast_uniform", "any kind of fault on any target, one about every election timeout", 0.1),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from benchmarks.shrink import first_failing
-from harness.backends.simulated.world import SimulatedWorld
+from harness.paxos.backends.simulated.world import SimulatedWorld
 from paxos_impl.mutants.registry import find
 
 

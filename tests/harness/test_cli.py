@@ -21,9 +21,9 @@ import pytest
 from harness.cli import COMMANDS, LazyGroup, main, torture
 from harness.commands import options
 from harness.errors import HarnessFault
-from harness.mutation.matrix import summarise
+from harness.paxos.mutation.matrix import summarise
+from harness.paxos.simulated_run import write_simulated_run
 from harness.runs.run import RunOutcome
-from harness.runs.simulated_run import write_simulated_run
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan, Plant, Workload, encode_plan, load_plan
 from paxos_impl.mutants.registry import find, hash_of
@@ -671,7 +671,7 @@ def test_of_ones_own_bugs_one_trial_each_is_run(
         seen.append(options["bases"])
         return summarise([])
 
-    monkeypatch.setattr("harness.mutation.matrix.run_matrix", run)
+    monkeypatch.setattr("harness.paxos.mutation.matrix.run_matrix", run)
     assert call("matrix", *given, "--json").code == 3
     assert seen == [trials]
 
@@ -705,7 +705,7 @@ def test_bugs_of_a_file_are_named_as_anywhere(
         seen.append(names)
         return summarise([])
 
-    monkeypatch.setattr("harness.mutation.matrix.run_matrix", run)
+    monkeypatch.setattr("harness.paxos.mutation.matrix.run_matrix", run)
     assert call("matrix", "--mutants", "bugs.py", "--ids", ids).code == 3
     assert seen == [measured]
     assert "unknown planted bug 'other.py:MINE'" in call("matrix", "--mutants", "bugs.py", "--ids", "other.py:MINE").err
@@ -771,7 +771,9 @@ def test_a_matrix_tells_each_round_and_what_dies_in_it(
 
 @pytest.mark.parametrize("how", ["--power", "--confirm", "--write"])
 def test_from_a_part_of_the_trials_nothing_is_concluded(call: Call, monkeypatch: pytest.MonkeyPatch, how: str) -> None:
-    monkeypatch.setattr("harness.mutation.matrix.run_matrix", lambda *args, **options: summarise([], interrupted=True))
+    monkeypatch.setattr(
+        "harness.paxos.mutation.matrix.run_matrix", lambda *args, **options: summarise([], interrupted=True)
+    )
     ended = call("matrix", "--ids", "P28", how, "--json")
     assert (ended.code, ended.json["interrupted"]) == (130, True)
     assert "nothing is compared, confirmed or written down" in ended.err
@@ -783,7 +785,7 @@ def test_an_interrupted_confirmation_ends_with_130_and_is_not_written_down(
     def interrupted(*args: object, **options: object) -> None:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("harness.mutation.confirmation.shrink", interrupted)
+    monkeypatch.setattr("harness.paxos.mutation.confirmation.shrink", interrupted)
     ended = call("matrix", "--ids", "P28", "--budget", 30, "--trials", 1, "--jobs", 1, "--confirm", "--write", "--json")
     assert (ended.code, ended.json["verdict"]) == (130, "INCONCLUSIVE")
     assert not Path("docs").exists()

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
+from harness.paxos.simulated_run import write_simulated_run
 from harness.pytest_plugin import QUIET
 from harness.record.results import read_results
-from harness.runs.simulated_run import write_simulated_run
 from nemesis.plan import MILLISECOND, Plan, Plant
 
 pytest_plugins = ["pytester"]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from harness.mutation.matrix import MatrixRow, Trial
+from harness.paxos.mutation.matrix import MatrixRow, Trial
 from paxos_impl.mutants.registry import find, hash_of
 
 

@@ -11,9 +11,10 @@ from itertools import pairwise
 import msgspec
 import pytest
 
-from harness.backends.simulated.world import simulate
-from harness.checkers.recorded.liveness import SETTLED_TIMEOUTS
-from harness.systems.multi_paxos import may_forget
+from harness.paxos.backends.simulated.world import simulate
+from harness.paxos.checkers.liveness import SETTLED_TIMEOUTS
+from harness.paxos.strategies.power_sweep import sweep
+from harness.paxos.system import may_forget
 from nemesis.checks import HIGHEST_MESSAGE_BYTES
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import (
@@ -31,7 +32,6 @@ from nemesis.plan import (
 from nemesis.strategies import STRATEGIES, UnknownStrategy, generate
 from nemesis.strategies.frame import Frame
 from nemesis.strategies.moves import KINDS_AND_WEIGHTS, unit
-from nemesis.strategies.power_sweep import sweep
 from nemesis.triggers import parse_trigger
 
 SHORT = ("coup", "legacy", "gaps", "schism", "hangover", "heir", "twins")

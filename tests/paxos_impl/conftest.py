@@ -12,9 +12,9 @@ from typing import Any, NamedTuple
 import msgspec
 import pytest
 
-from harness.backends.simulated.disk import SimulatedDisk
-from harness.checkers.online.all_oracles import OnlineOracles
-from harness.systems.multi_paxos import agents_playing, make_config
+from harness.paxos.backends.simulated.disk import SimulatedDisk
+from harness.paxos.oracles.all_oracles import OnlineOracles
+from harness.paxos.system import agents_playing, make_config
 from nemesis.plan import Cluster, Plan
 from paxos_impl.agent import Config
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, AnyMessage, Command, MembersReply, Reply, Request

@@ -7,7 +7,7 @@ from typing import Any, get_args
 import msgspec
 import pytest
 
-from harness.backends.simulated.disk import SimulatedDisk
+from harness.paxos.backends.simulated.disk import SimulatedDisk
 from paxos_impl.gate import Gate
 from paxos_impl.log import Log, RoundRecord
 from paxos_impl.messages import NO_OP, Accept, Accepted, AnyMessage, Command, Nack, Prepare, Promise, Request

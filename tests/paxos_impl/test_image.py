@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from harness.backends.simulated.disk import SimulatedDisk
+from harness.paxos.backends.simulated.disk import SimulatedDisk
 from nemesis.plan import Cluster
 from paxos_impl.image import ImageInPieces
 from paxos_impl.kv import KeyValueStore

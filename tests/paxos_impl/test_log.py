@@ -14,7 +14,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.backends.simulated.disk import UNSYNCED_MODES, SimulatedDisk
+from harness.paxos.backends.simulated.disk import UNSYNCED_MODES, SimulatedDisk
 from paxos_impl.log import (
     EMPTY_CHECKPOINT,
     HEAD_BYTES,

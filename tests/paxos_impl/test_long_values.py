@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from harness.backends.simulated.disk import SimulatedDisk
+from harness.paxos.backends.simulated.disk import SimulatedDisk
 from nemesis.plan import Cluster
 from paxos_impl.log import EMPTY_CHECKPOINT, PIECE_BYTES, Log, frame_in_pieces, is_large
 from paxos_impl.messages import Accept, CatchUp, Command, Learn

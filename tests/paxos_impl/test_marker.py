@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from harness.backends.simulated.disk import SimulatedDisk
+from harness.paxos.backends.simulated.disk import SimulatedDisk
 from paxos_impl.marker import FIRST_MARKER, Marker
 from paxos_impl.messages import Accepted, Command, HeartbeatReply, PreVote, PreVoteReply, Promise
 

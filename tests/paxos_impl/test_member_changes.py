@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from harness.checkers.online.electorate import Electorate
+from harness.paxos.oracles.electorate import Electorate
 from nemesis.plan import Cluster
 from paxos_impl.members import Change, Members
 from paxos_impl.messages import ChangeMembers, Command, MembersReply, PreVote, PreVoteReply

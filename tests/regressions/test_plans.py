@@ -8,8 +8,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from harness.backends.simulated.world import SimulatedWorld, simulate
-from harness.checkers.recorded.liveness import SETTLED_TIMEOUTS
+from harness.paxos.backends.simulated.world import SimulatedWorld, simulate
+from harness.paxos.checkers.liveness import SETTLED_TIMEOUTS
 from nemesis.faults import Fault
 from nemesis.plan import load_plan
 from paxos_impl.election import LEADING, MAX_BACKOFF

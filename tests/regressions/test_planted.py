@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.backends.simulated.world import SimulatedWorld, simulate
+from harness.paxos.backends.simulated.world import SimulatedWorld, simulate
 from nemesis.plan import Plan, load_plan
 from paxos_impl.mutants.registry import find, plant
 

@@ -23,7 +23,7 @@ from typing import Any
 import msgspec
 
 from harness.backends.boxes.network import CLIENTS_ADDRESS, MTU_BYTES
-from harness.backends.real.orders import SWITCHBOARD_ADDRESS
+from harness.backends.link_orders import SWITCHBOARD_ADDRESS
 from nemesis.links import CLIENTS, Links
 from nemesis.port import LinkRule
 from paxos_impl.process.mailbox import CONTROL_ADDRESS, SeqQueue, decode_control, encode_frames

@@ -56,9 +56,9 @@ from harness.backends.process_world import (
     WatchedEvent,
     WorldError,
 )
-from harness.backends.real.cluster import DEATH_S, START_S
-from harness.backends.real.switchboard import Line
+from harness.backends.switchboard import Line
 from harness.backends.with_load import Helper
+from harness.paxos.backends.real.cluster import DEATH_S, START_S
 from harness.systems.system import Cluster, Node, System
 from nemesis.faults import KINDS, Parameter
 from nemesis.plan import Plan, members

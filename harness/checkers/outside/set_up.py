@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 
 from harness.checkers.case import Call, Case
 from harness.checkers.outside.facts import note, notes
-from harness.checkers.recorded.liveness import TIMED_OUT
+from harness.paxos.checkers.liveness import TIMED_OUT
 from harness.record.results import CheckResult, Verdict
 
 NAME = "set-up"

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from harness.checkers.case import Case
-from harness.checkers.online.all_oracles import OnlineOracles
+from harness.paxos.oracles.all_oracles import OnlineOracles
 from harness.record.rows import AgentEvent, Command, FaultEvent, Operation, RecordedRun, RowWriter
 from nemesis.faults import Fault
 from nemesis.plan import Cluster, Plan

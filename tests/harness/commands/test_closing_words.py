@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from harness.commands.closing_words import words, worse
+from harness.paxos.simulated_run import write_simulated_run
 from harness.record.results import Results
-from harness.runs.simulated_run import write_simulated_run
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan
 

@@ -10,7 +10,7 @@ from click.testing import CliRunner
 
 from harness.cli import torture
 from harness.errors import UserError
-from harness.runs.simulated_run import write_simulated_run
+from harness.paxos.simulated_run import write_simulated_run
 from nemesis.plan import load_plan
 
 SAMPLE = Path(__file__).parents[3] / "docs" / "sample"

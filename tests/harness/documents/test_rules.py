@@ -12,7 +12,14 @@ ROOT = Path(__file__).parents[3]
 
 def test_every_rule_that_is_named_in_the_code_is_told_of() -> None:
     told = {name for _, _, rules in judges() for rule in rules for name in rule.names}
-    folders = ("checkers", "checkers/online", "checkers/recorded", "checkers/outside", "worlds/simulated")
+    folders = (
+        "checkers",
+        "checkers/recorded",
+        "checkers/outside",
+        "paxos/oracles",
+        "paxos/checkers",
+        "paxos/backends/simulated",
+    )
     sources = [path for folder in folders for path in (ROOT / "harness" / folder).glob("*.py")]
     named = {name for path in sources for name in re.findall(r'"([a-z0-9-]+/[a-z0-9-]+)"', path.read_text())}
     assert len(named) > 50

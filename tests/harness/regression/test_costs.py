@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.regression import costs
-from harness.regression.costs import PRICES, Load, fit, measure
+from harness.paxos import costs
+from harness.paxos.costs import PRICES, Load, fit, measure
 
 
 def load(messages: int, coded: float, commands: int, logged: float, state: float, prices: list[int]) -> Load:

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import msgspec
 
-from harness.backends.simulated.world import simulate
+from harness.paxos.backends.simulated.world import simulate
+from harness.paxos.simulated_run import write_simulated_run
 from harness.record.results import Verdict
 from harness.record.rows import RecordedRun
 from harness.runs.judgement import judge_run
-from harness.runs.simulated_run import write_simulated_run
 from nemesis.plan import Plan, Plant
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame

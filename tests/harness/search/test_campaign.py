@@ -14,10 +14,10 @@ import msgspec
 import psutil
 import pytest
 
-from harness.backends.simulated import world as simulated_world
-from harness.backends.simulated.network import SimulatedNetwork
-from harness.checkers.online.situations import SITUATIONS
 from harness.errors import HarnessFault, UserError
+from harness.paxos.backends.simulated import world as simulated_world
+from harness.paxos.backends.simulated.network import SimulatedNetwork
+from harness.paxos.oracles.situations import SITUATIONS
 from harness.record.results import Verdict, read_results
 from harness.record.store import read_environment
 from harness.search.campaign import (

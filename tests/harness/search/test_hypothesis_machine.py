@@ -7,7 +7,7 @@ import pytest
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
 
-from harness.search.hypothesis_machine import SMALL, ClusterMachine, SteppedWorld, machine_of
+from harness.paxos.hypothesis_machine import SMALL, ClusterMachine, SteppedWorld, machine_of
 from nemesis.plan import MILLISECOND, Cluster, Limits
 from paxos_impl.mutants.registry import find, plant
 

@@ -7,13 +7,13 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from harness.backends.simulated.world import simulate
 from harness.errors import UserError
+from harness.paxos.backends.simulated.world import simulate
+from harness.paxos.simulated_run import write_simulated_run
 from harness.record.results import Verdict
 from harness.record.store import write_environment, write_plan
 from harness.runs.judgement import judge_run
 from harness.runs.run import run_real
-from harness.runs.simulated_run import write_simulated_run
 from harness.search.campaign import Task, run_campaign
 from harness.search.replay import ReplayResult, Try, as_recorded, in_real_time, recorded, replay, replay_plan
 from nemesis.faults import Fault

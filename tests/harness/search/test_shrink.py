@@ -9,8 +9,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from harness.backends.simulated.world import SimulatedRun, simulate
 from harness.errors import UserError
+from harness.paxos.backends.simulated.world import SimulatedRun, simulate
 from harness.search.shrink import Attempt, Shrinker, ShrinkResult, _Observed, _telling, shrink
 from harness.search.shrunk import regression_test, write_shrunk
 from harness.search.time_limit import Hang

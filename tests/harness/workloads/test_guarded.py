@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from harness.mutation.trial import client_view
+from harness.paxos.mutation.trial import client_view
 from nemesis.plan import SECOND, Plan, Workload
 from paxos_impl.kv import KeyValueStore
 from paxos_impl.parts import CORRECT

@@ -7,11 +7,11 @@ from random import Random
 
 import pytest
 
-from harness.backends.simulated.world import SimulatedWorld
 from harness.checkers.case import pair
 from harness.checkers.linearizability.check import check
 from harness.checkers.recorded.linearizable import histories_of
-from harness.workloads.mixed import LONGEST_LIST, MIXES, Intent, MixedWorkload
+from harness.paxos.backends.simulated.world import SimulatedWorld
+from harness.paxos.workload import LONGEST_LIST, MIXES, Intent, MixedWorkload
 from nemesis.plan import DEFAULT_MIX, Plan, Workload
 from paxos_impl.mutants.registry import find, plant
 from paxos_impl.parts import CORRECT

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.backends.real.power import cut_power
+from harness.paxos.backends.real.power import cut_power
 from paxos_impl.log import Log, PromiseRecord
 from paxos_impl.process.files import RealFiles, read_disk_record
 from paxos_impl.process.panel import PANEL_BYTES, Panel, Word

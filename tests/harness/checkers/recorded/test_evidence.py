@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from harness.checkers.recorded import evidence
+from harness.paxos.simulated_run import write_simulated_run
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import FaultEvent
-from harness.runs.simulated_run import write_simulated_run
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan
 

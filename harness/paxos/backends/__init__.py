@@ -1,0 +1,1 @@
+"""The backends of the built-in Paxos: real processes, the simulator, and processes in lockstep with the simulator."""

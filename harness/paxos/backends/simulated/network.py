@@ -1,0 +1,98 @@
+"""The simulated network: when, how often and whether a message arrives.
+
+Injects: a latency with jitter on every link (which alone reorders messages), and the link faults of ``nemesis.links``:
+loss, duplicates, delay, reordering, one-way cuts, throttle. A message that is on its way when a partition begins still
+arrives, and so do messages that an agent sent before it was restarted. Does not inject: damaged messages, loss without
+a fault, a limit on the messages on their way.
+
+There is one random stream for each directed link, so that removing a fault leaves the other links as they were.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from heapq import heappush
+from math import floor
+from random import Random
+
+from harness.paxos.backends.simulated.loop import Act, EventLoop
+from nemesis.links import CLIENTS, UNTOUCHED, Link, Links
+from nemesis.plan import Plan
+from paxos_impl.messages import FIRST_CLIENT_ADDRESS, AnyMessage
+
+Sender = tuple[int, int]
+"""An address and the incarnation there."""
+Route = tuple[Callable[[], float], Link]
+"""The random stream of a link, and the name by which faults know it."""
+
+
+class SimulatedNetwork:
+    """``deliver(target, sender, message)`` is called when a message arrives."""
+
+    def __init__(self, plan: Plan, loop: EventLoop, deliver: Act) -> None:
+        self.loop = loop
+        self.deliver = deliver
+        self.links = Links(plan.seed)
+        self._rules_of = self.links.by_link
+        self.decisions = 0
+        """Messages for which it was decided whether and when they arrive."""
+        self.on_message: Callable[[int, int, AnyMessage, Sequence[int]], None] | None = None
+        """Called for every message with (source, target, message, arrival times), if messages are recorded. No time:
+        lost."""
+        self._latency_ns = plan.network.latency_ns
+        self._jitter_ns = float(plan.network.jitter_ns)  # it is only multiplied by floats
+        self._seed = plan.seed
+        self._routes: dict[int, dict[int, Route]] = {}
+        """By source and target."""
+
+    def quiet_at_ns(self) -> int:
+        """When the last message that is on its way now arrives. A heal is complete only then, since messages that a
+        fault held back still arrive."""
+        return max((entry[0] for entry in self.loop.queue if entry[2] == self.deliver), default=self.loop.now_ns)
+
+    def send(self, sender: Sender, target: int, message: AnyMessage) -> None:
+        self.decisions += 1
+        try:
+            draw, link = self._routes[sender[0]][target]
+        except KeyError:
+            draw, link = self._new_route(sender[0], target)
+        loop = self.loop
+        arrives_ns = loop.now_ns + self._latency_ns + floor(draw() * self._jitter_ns)
+        # The same as ``loop.at``, without the call: most events of a run are messages.
+        if self._rules_of and link in self._rules_of:
+            fate = self.links.fate(link[0], link[1], loop.now_ns)
+            for extra_ns in fate:
+                heappush(
+                    loop.queue, (arrives_ns + extra_ns, next(loop.sequence), self.deliver, target, sender, message)
+                )
+        else:
+            fate = UNTOUCHED
+            heappush(loop.queue, (arrives_ns, next(loop.sequence), self.deliver, target, sender, message))
+        if self.on_message is not None:
+            self.on_message(sender[0], target, message, arrivals(arrives_ns, fate))
+
+    def travel_ns(self, source: int, target: int) -> list[int]:
+        """How long each copy of a message that is sent now is on its way; none: it is lost."""
+        try:
+            draw, link = self._routes[source][target]
+        except KeyError:
+            draw, link = self._new_route(source, target)
+        return arrivals(self._latency_ns + floor(draw() * self._jitter_ns), self.links.fate(*link, self.loop.now_ns))
+
+    def _new_stream(self, source: int, target: int) -> Callable[[], float]:
+        return Random(f"{self._seed}/latency/{source}>{target}").random
+
+    def _new_route(self, source: int, target: int) -> Route:
+        link = (source, target)
+        if source >= FIRST_CLIENT_ADDRESS:
+            link = (CLIENTS, target)
+        elif target >= FIRST_CLIENT_ADDRESS:
+            link = (source, CLIENTS)
+        route = self._new_stream(source, target), link
+        self._routes.setdefault(source, {})[target] = route
+        return route
+
+
+def arrivals(first_ns: int, delays_ns: Sequence[int]) -> list[int]:
+    """When the copies of a message arrive that have these delays."""
+    return [first_ns + delay_ns for delay_ns in delays_ns]

@@ -1,0 +1,100 @@
+"""The processor of one simulated agent: what the agent does takes time, by its size.
+
+Only if the plan says what that costs (``plan.costs``). An agent has one core, as a real process has. The steps of the
+protocol happen when the core begins with them; messages leave one after the other when it has come so far; and what
+arrives meanwhile waits until it is done, and then comes all at once.
+Injects: time for messages received, sent and encoded, commands executed, bytes logged, state encoded for snapshots
+and checksums; a slow machine; other programs on the core. Does not inject: work of the clients, a core shared by agents.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from nemesis.plan import Costs
+from paxos_impl.agent import Trace
+from paxos_impl.learner import Learner
+from paxos_impl.marker import is_marker
+from paxos_impl.replica import Replica
+from paxos_impl.sessions import StateMachine
+
+if TYPE_CHECKING:
+    from harness.paxos.backends.simulated.process import SimulatedProcess
+    from paxos_impl.node import Node
+
+KB = 1000
+"""Bytes for which the plan names a price."""
+USUAL_STEP_NS = 1_000_000
+"""``step_costs_ns`` of a slowed agent count for work of this length."""
+
+
+class Processor:
+    """``free_ns``: when the core will be done with what it has begun."""
+
+    def __init__(self, costs: Costs, process: SimulatedProcess) -> None:
+        self.costs = costs
+        self.process = process
+        self.free_ns = 0
+        self.sync_waits = False
+        """A sync has ended meanwhile. It comes before further work, or a busy agent would never hear of it."""
+        self._owed_ns = 0.0
+        """Price of what was done since the core's time was last reckoned."""
+        self._node: Node | None = None
+        self._machine: StateMachine | None = None
+        self._coded_bytes = 0
+        self._logged_bytes = 0
+        self._synced_bytes = 0
+
+    def receive(self, size: int) -> None:
+        """A message of ``size`` bytes has come and will be decoded."""
+        self._owed_ns += self.costs.message_ns + self.costs.coding_ns_per_kb * size / KB
+
+    def counting(self, trace: Trace) -> Trace:
+        """The same trace, which also counts the commands that the agent executes."""
+
+        def counted(kind: str, ballot: Any = None, slot: int = 0, value: Any = None, extra: Any = None, /) -> None:
+            if kind == "applied":
+                self._owed_ns += self.costs.command_ns * len(value)
+            trace(kind, ballot, slot, value, extra)
+
+        return counted
+
+    def send(self, size: int, now_ns: int) -> int:
+        """A message leaves; ``size``: 0 if it was encoded already, for somebody else. Returns when."""
+        return self._take(self.costs.message_ns + self.costs.coding_ns_per_kb * size / KB, now_ns)
+
+    def work(self, node: Node, now_ns: int) -> None:
+        """A step has ended: the core begins with everything that the step did, except for sending."""
+        costs, disk = self.costs, self.process.disk
+        if node is not self._node:
+            self._begin(node, now_ns)
+        coded = 0 if self._machine is None else self._machine.coded_bytes
+        logged = disk.appended_bytes
+        owed_ns = self._owed_ns + costs.log_ns_per_kb * (logged - self._logged_bytes) / KB
+        owed_ns += costs.state_ns_per_kb * (coded - self._coded_bytes) / KB
+        self._coded_bytes, self._logged_bytes, self._owed_ns = coded, logged, 0.0
+        if owed_ns:
+            self._take(owed_ns, now_ns)
+
+    def sync(self, now_ns: int) -> int:
+        """A sync begins as soon as the core gets to it. Returns what that and its bytes add to its time."""
+        appended = self.process.disk.appended_bytes
+        size, self._synced_bytes = appended - self._synced_bytes, appended
+        return max(0, self.free_ns - now_ns) + int(self.costs.sync_ns_per_kb * size / KB)
+
+    def _begin(self, node: Node, now_ns: int) -> None:
+        """The agent has just started: it has read its files."""
+        self._node, self.free_ns, self.sync_waits = node, now_ns, False
+        agent = node.agent
+        learner = agent.learner if isinstance(agent, Replica) else agent
+        self._machine = learner.machine if isinstance(learner, Learner) else None
+        self._coded_bytes = 0
+        read = sum(len(file.data) for name, file in self.process.disk.files.items() if not is_marker(name))
+        self._owed_ns = self.costs.log_ns_per_kb * read / KB
+
+    def _take(self, work_ns: float, now_ns: int) -> int:
+        slower = self.costs.slower
+        if self.process.step_costs_ns:
+            slower *= 1 + max(self.process.step_costs_ns.values()) / USUAL_STEP_NS
+        self.free_ns = max(self.free_ns, now_ns) + int(work_ns * slower)
+        return self.free_ns

@@ -1,0 +1,325 @@
+"""Reports to the online checks which messages leave and reach an agent.
+
+Most of it is reported only while a run goes on. What an agent must not forget (promises, votes, durable snapshots) goes
+through ``observed``, which may record it too. The digest does not depend on any of this.
+
+A message may have been decided on earlier: it waits for syncs, and while its agent is stopped. Checks that depend on
+time get None if that may be long ago, or if the agent's clock is wrong (``SimulatedProcess.hold``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence, Set
+from typing import Any
+
+from harness.paxos.backends.simulated.loop import EventLoop
+from harness.paxos.backends.simulated.network import Sender
+from harness.paxos.backends.simulated.pages import PAGED, excess
+from harness.paxos.backends.simulated.process import SimulatedProcess
+from harness.paxos.oracles.heartbeats import DEAF_TIMEOUTS
+from harness.paxos.oracles.oracle import Handler, ignore
+from nemesis.plan import Plan
+from paxos_impl.messages import (
+    NO_BALLOT,
+    NO_BEAT,
+    Accept,
+    Accepted,
+    AnyMessage,
+    Applied,
+    CatchUp,
+    ChangeMembers,
+    FetchPage,
+    Heartbeat,
+    HeartbeatReply,
+    Learn,
+    LocalValue,
+    MembersReply,
+    Prepare,
+    PreVote,
+    PreVoteReply,
+    Promise,
+    Reply,
+    Request,
+    SnapshotPage,
+    StateChecksum,
+    Truncated,
+    Vote,
+)
+
+_UNASKED = frozenset({Applied, CatchUp})
+"""A learner sends these also if it hears nobody, so they do not show that it follows."""
+LONG_SYNC = 8
+"""A sync that takes more than this part of ``recent_ns`` delays what an agent sends."""
+
+
+def recent_ns(plan: Plan) -> int:
+    """For so long it matters what a leader has heard. A stop, a slow disk or a change of the clock excuses an agent for
+    the same time afterwards."""
+    return DEAF_TIMEOUTS * plan.timing.election_timeout_ns
+
+
+def long_sync_ns(plan: Plan) -> int:
+    """A sync that takes no longer than this delays nothing."""
+    return recent_ns(plan) // LONG_SYNC
+
+
+Said = Callable[[SimulatedProcess, int, Any], None]
+"""(who sends it, to whom, what)"""
+Heard = Callable[[SimulatedProcess, Sender, Any], None]
+Found = Callable[[str, str, tuple[str, ...]], None]
+"""(rule, sentence, names of agents)"""
+
+
+class SeenMessages:
+    """The messages of one run. ``leaves``: type of a message -> what to call when one leaves an agent."""
+
+    def __init__(
+        self,
+        plan: Plan,
+        loop: EventLoop,
+        processes: Sequence[SimulatedProcess],
+        handlers: Mapping[str, Handler],
+        observed: Callable[[str], Handler],
+        found: Found,
+        wanted: Set[str],
+        *,
+        judges: bool,
+        records: bool,
+    ) -> None:
+        """``handlers``: those of the checks, by kind of event; ``observed``: the same for what is recorded too;
+        ``found``: called for a page that is too long; ``wanted``: some kinds are reported only while they are in it. If
+        ``judges`` is false, only what is recorded is reported."""
+        self.loop = loop
+        self.processes = processes
+        self.page_bytes = plan.limits.page_bytes
+        self.recent_ns = recent_ns(plan)
+        self.long_sync_ns = long_sync_ns(plan)
+        self._handlers = handlers
+        self._judges = judges
+        self._learners = frozenset(process.id for process in processes if process.spec.role == "learner")
+        self._found = found
+        self._wanted = wanted
+        self._on_promise, self._on_vote = observed("told_promise"), observed("told_vote")
+        self._on_snapshot = observed("told_snapshot")
+        self._on_heard_vote: Handler = handlers.get("heard_vote", ignore)
+        self._on_confirmation: Handler = handlers.get("told_confirmation", ignore)
+        self.leaves: dict[type, Said] = {}
+        self._arrives: dict[type, Heard] = {}
+        if judges or records:
+            self.leaves |= {
+                Promise: self._report_promise,
+                Accepted: self._report_vote,
+                Vote: self._report_vote if records else self._report_vote_once,
+                HeartbeatReply: self._report_snapshot,
+            }
+        if judges:
+            self.leaves |= {
+                Heartbeat: self._report_heartbeat,
+                Prepare: self._report_prepare,
+                PreVote: self._report_pre_vote,
+                PreVoteReply: self._report_grant,
+                Reply: self._report_answer,
+                LocalValue: self._report_local_value,
+                Learn: self._report_learn,
+                SnapshotPage: self._report_page,
+                CatchUp: self._report_catch_up,
+                FetchPage: self._report_fetch,
+                MembersReply: self._report_change,
+            }
+            self._arrives |= {
+                Accept: self._hear_leader,
+                Heartbeat: self._hear_leader,
+                Learn: self._note_teller,
+                Request: self._hear_request,
+                Promise: self._hear_promise,
+                Accepted: self._hear_vote,
+                Vote: self._hear_vote,
+                CatchUp: self._hear_catch_up,
+                Truncated: self._hear_cut,
+                Applied: self._hear_applied,
+                SnapshotPage: self._hear_page,
+                ChangeMembers: self._hear_change,
+                StateChecksum: self._hear_checksum,
+            }
+            if "heard_snapshot" in handlers:
+                self._arrives[HeartbeatReply] = self._hear_snapshot
+
+    def _tell(
+        self,
+        kind: str,
+        process: SimulatedProcess,
+        ballot: Any = NO_BALLOT,
+        slot: int = 0,
+        value: Any = None,
+        extra: Any = None,
+    ) -> None:
+        handler: Handler = self._handlers.get(kind, ignore)
+        handler(process.id, process.incarnation, self.loop.now_ns, ballot, slot, value, extra)
+
+    def _means_it_now(self, process: SimulatedProcess) -> bool:
+        """Whether the agent decided on its message just now, by a clock that has been right for long enough."""
+        runs_true = process.clock_is_true or process.clock.rate == 1.0
+        return runs_true and self.loop.now_ns > process.held_until_ns + self.recent_ns
+
+    # -- what leaves ----------------------------------------------------------------------------------------------------
+
+    def _report_promise(self, process: SimulatedProcess, target: int, message: Promise) -> None:
+        """From now on the agent must not forget this promise."""
+        if self._judges:
+            self._must_fit(process, target, message)
+            self._tell("told_floor", process, message.ballot, message.floor)
+        told = [(vote.slot, vote.ballot, vote.chosen) for vote in message.votes]
+        extra = [message.last, told] if message.since == NO_BALLOT else [message.last, told, message.since]
+        now_ns = self.loop.now_ns
+        self._on_promise(process.id, process.incarnation, now_ns, message.ballot, message.start, None, extra)
+
+    def _report_vote(self, process: SimulatedProcess, target: int, message: Accepted | Vote) -> None:
+        now_ns = self.loop.now_ns
+        self._on_vote(process.id, process.incarnation, now_ns, message.ballot, message.slot, None, None)
+
+    def _report_vote_once(self, process: SimulatedProcess, target: int, message: Vote) -> None:
+        """The checks learn nothing from the same vote to one more learner."""
+        if message is not process.said:
+            process.said = message
+            self._report_vote(process, target, message)
+
+    def _report_snapshot(self, process: SimulatedProcess, target: int, message: HeartbeatReply) -> None:
+        now_ns = self.loop.now_ns
+        self._on_snapshot(process.id, process.incarnation, now_ns, message.ballot, message.durable, None, None)
+        if message.beat != NO_BEAT:
+            self._on_confirmation(process.id, process.incarnation, now_ns, message.ballot, 0, message.beat, None)
+
+    def _report_heartbeat(self, process: SimulatedProcess, target: int, message: Heartbeat) -> None:
+        if message is process.said:
+            return  # the same, to somebody else
+        process.said = message
+        heard = self._heard_lately(process) if self._means_it_now(process) else None
+        self._tell("told_heartbeat", process, message.ballot, message.commit, message.beat, [message.stable, heard])
+        self._report_what_is_wanted()
+
+    def _heard_lately(self, process: SimulatedProcess) -> list[int]:
+        since_ns = self.loop.now_ns - self.recent_ns
+        return [source for source, at_ns in process.heard_ns.items() if at_ns >= since_ns]
+
+    def _report_what_is_wanted(self) -> None:
+        """Accepts are sent most often. They are reported only while a check needs them."""
+        if "told_accept" in self._wanted:
+            self.leaves[Accept] = self._report_accept
+
+    def _report_prepare(self, process: SimulatedProcess, target: int, message: Prepare) -> None:
+        self._tell("told_prepare", process, message.ballot, message.slot)
+
+    def _report_pre_vote(self, process: SimulatedProcess, target: int, message: PreVote) -> None:
+        heard_ns = max(process.led_ns, process.held_until_ns) if self._means_it_now(process) else None
+        self._tell("told_pre_vote", process, message.ballot, extra=heard_ns)
+
+    def _report_grant(self, process: SimulatedProcess, target: int, message: PreVoteReply) -> None:
+        if message.granted:
+            led_by = process.led_by if self._means_it_now(process) else None
+            self._tell("told_grant", process, message.ballot, extra=led_by)
+
+    def _report_accept(self, process: SimulatedProcess, target: int, message: Accept) -> None:
+        kept_back = self.loop.now_ns <= process.held_until_ns  # by a stop, in the middle of a step
+        extra = (target, None if kept_back else message.commit)
+        self._tell("told_accept", process, message.ballot, message.slot, extra=extra)
+
+    def _report_catch_up(self, process: SimulatedProcess, target: int, message: CatchUp) -> None:
+        self._tell("told_catch_up", process, slot=message.slot, extra=(target, process.tellers))
+
+    def _report_fetch(self, process: SimulatedProcess, target: int, message: FetchPage) -> None:
+        question = (target, message.page) if self._means_it_now(process) else None
+        self._tell("told_fetch", process, slot=message.slot, extra=question)
+
+    def _report_learn(self, process: SimulatedProcess, target: int, message: Learn) -> None:
+        self._must_fit(process, target, message)
+        self._tell("told_learn", process, slot=message.slot)
+
+    def _report_page(self, process: SimulatedProcess, target: int, message: SnapshotPage) -> None:
+        self._must_fit(process, target, message)
+        self._tell("told_page", process, slot=message.slot, extra=target)
+
+    def _report_answer(self, process: SimulatedProcess, target: int, message: Reply) -> None:
+        self._tell("told_answer", process, value=message.status, extra=(message.client, message.seq))
+
+    def _report_local_value(self, process: SimulatedProcess, target: int, message: LocalValue) -> None:
+        self._tell("told_local_value", process, value="ok")
+
+    def _report_change(self, process: SimulatedProcess, target: int, message: MembersReply) -> None:
+        self._tell("told_change", process, value=message.status, extra=(message.client, message.seq))
+
+    def _must_fit(self, process: SimulatedProcess, target: int, message: PAGED) -> None:
+        bytes_over = excess(message, self.page_bytes)
+        if bytes_over:
+            what = f"a {type(message).__name__} that is {bytes_over} bytes longer than a page"
+            self._found("crash/page-too-long", f"{process.name} sent {what} may be", (process.name,))
+
+    # -- what arrives ---------------------------------------------------------------------------------------------------
+
+    def arrived(self, process: SimulatedProcess, sender: Sender, message: AnyMessage) -> None:
+        """The agent is about to handle the message."""
+        kind = type(message)
+        if kind not in _UNASKED:
+            process.heard_ns[sender[0]] = self.loop.now_ns
+        hear = self._arrives.get(kind)
+        if hear is not None:
+            hear(process, sender, message)
+
+    def _is_of_this_life(self, sender: Sender) -> bool:
+        """An agent that has heard from a node since its restart ignores what the node sent before."""
+        return sender[1] == self.processes[sender[0]].incarnation
+
+    def _hear_leader(self, process: SimulatedProcess, sender: Sender, message: Accept | Heartbeat) -> None:
+        process.led_ns = self.loop.now_ns
+        if sender[0] != process.teller:
+            self._note_teller(process, sender, message)
+        if sender == self.processes[sender[0]].sender:
+            process.led_by = (message.ballot, process.led_ns)
+
+    def _note_teller(self, process: SimulatedProcess, sender: Sender, message: Accept | Heartbeat | Learn) -> None:
+        """The peer that the agent asks first for what it misses may change now."""
+        if sender[0] != process.teller:
+            process.teller = sender[0]
+            process.tellers += 1
+
+    def _hear_request(self, process: SimulatedProcess, sender: Sender, message: Request) -> None:
+        self._tell("request", process, extra=(message.command.client, message.command.seq))
+
+    def _hear_change(self, process: SimulatedProcess, sender: Sender, message: ChangeMembers) -> None:
+        self._tell("heard_change", process, value=(message.add, message.remove), extra=(message.client, message.seq))
+
+    def _hear_checksum(self, process: SimulatedProcess, sender: Sender, message: StateChecksum) -> None:
+        told = (sender[0], message.checksum)
+        self._tell("heard_checksum", process, slot=message.slot, value=self._is_of_this_life(sender), extra=told)
+
+    def _hear_snapshot(self, process: SimulatedProcess, sender: Sender, message: HeartbeatReply) -> None:
+        if sender[0] in self._learners and self._is_of_this_life(sender):
+            self._tell("heard_snapshot", process, slot=message.durable, extra=sender[0])
+
+    def _hear_promise(self, process: SimulatedProcess, sender: Sender, message: Promise) -> None:
+        behind = None if message.last or not message.votes else message.votes[-1].slot + 1
+        since = None if message.since == NO_BALLOT else message.since
+        self._tell("heard_promise", process, message.ballot, message.start, since, (sender[0], behind))
+
+    def _hear_vote(self, process: SimulatedProcess, sender: Sender, message: Accepted | Vote) -> None:
+        self._on_heard_vote(
+            process.id, process.incarnation, self.loop.now_ns, message.ballot, message.slot, None, sender[0]
+        )
+
+    def _hear_catch_up(self, process: SimulatedProcess, sender: Sender, message: CatchUp) -> None:
+        if self._is_of_this_life(sender):
+            self._tell("heard_catch_up", process, slot=message.slot, extra=(sender[0], self._means_it_now(process)))
+
+    def _hear_applied(self, process: SimulatedProcess, sender: Sender, message: Applied) -> None:
+        self._tell("heard_applied", process, slot=message.slot)
+
+    def _hear_page(self, process: SimulatedProcess, sender: Sender, message: SnapshotPage) -> None:
+        self._tell("heard_page", process, slot=message.slot)
+
+    def _hear_cut(self, process: SimulatedProcess, sender: Sender, message: Truncated) -> None:
+        if self._is_of_this_life(sender):
+            self._tell("heard_cut", process, message.ballot, message.floor)
+            self._report_what_is_wanted()
+
+
+Hearsay = SeenMessages
+"""Its released name."""

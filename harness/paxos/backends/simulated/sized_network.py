@@ -1,0 +1,59 @@
+"""The simulated network where size counts: a message occupies its link for its size divided by the link's rate.
+
+Only if the plan says what size costs (``plan.costs``). Everything else is as in ``network.py``. Each direction of a link
+is its own, and all clients share one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+import msgspec
+
+from harness.paxos.backends.simulated.loop import EventLoop
+from harness.paxos.backends.simulated.network import Sender, SimulatedNetwork, arrivals
+from harness.paxos.backends.simulated.processor import Processor
+from nemesis.plan import Costs, Plan
+from paxos_impl.messages import AnyMessage
+
+SECOND_NS = 1_000_000_000
+
+
+class SizedNetwork(SimulatedNetwork):
+    """``deliver(target, (sender, size), message)`` is called when a message has arrived whole."""
+
+    def __init__(
+        self,
+        plan: Plan,
+        costs: Costs,
+        loop: EventLoop,
+        deliver: Callable[..., None],
+        processors: Mapping[int, Processor],
+    ) -> None:
+        super().__init__(plan, loop, deliver)
+        self._ns_per_byte = SECOND_NS / costs.link_bytes_per_second if costs.link_bytes_per_second else 0.0
+        self._processors = processors
+        """Of the agents, by address. Clients encode in no time."""
+        self._free_ns: dict[tuple[int, int], int] = {}
+        """(source, target) -> when everything sent so far has left that link."""
+        self._encode: Callable[[Any], bytes] = msgspec.msgpack.Encoder(enc_hook=lambda _: None).encode
+        self._encoded: AnyMessage | None = None
+        """The message sent last: to several targets in a row it is encoded once."""
+        self._size = 0
+
+    def send(self, sender: Sender, target: int, message: AnyMessage) -> None:
+        self.decisions += 1
+        source, now_ns = sender[0], self.loop.now_ns
+        is_new = message is not self._encoded
+        if is_new:
+            self._encoded, self._size = message, len(self._encode(message))
+        size, processor, link = self._size, self._processors.get(source), (source, target)
+        leaves_ns = now_ns if processor is None else processor.send(size if is_new else 0, now_ns)
+        gone_ns = max(leaves_ns, self._free_ns.get(link, 0)) + int(size * self._ns_per_byte)
+        self._free_ns[link] = gone_ns
+        times_ns = arrivals(gone_ns, self.travel_ns(source, target))
+        for at_ns in times_ns:
+            self.loop.at(at_ns, self.deliver, target, (sender, size), message)
+        if self.on_message is not None:
+            self.on_message(source, target, message, times_ns)

@@ -1,0 +1,1 @@
+"""Checkers that read the built-in Paxos's own record: decrees, ballots, sessions."""

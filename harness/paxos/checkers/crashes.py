@@ -1,0 +1,144 @@
+"""Crashes: an agent ends only when it is told to, or when a fault of the plan broke its disk.
+
+* An agent that saw that safety is broken, or whose code raised an exception, has failed: a violation.
+* Damage that an agent finds in its log is a violation too, unless the plan damaged that log. Kills and power cuts must
+  not cause it.
+* A disk that failed without a planned fault, and a kill by somebody else (such as the system when memory runs out), say
+  nothing about the tested system: INCONCLUSIVE. (A simulated disk fails only as planned: there it is a violation.)
+
+Rules
+-----
+* crash/protocol-violation: no agent finds that safety is broken.
+* crash/log-corrupted: no agent finds damage in its log, unless the plan caused it.
+* crash/storage: no disk fails, unless the plan makes it fail.
+* crash/TypeError and the like: the code of agents, and of clients' sessions, raises no exception.
+* crash/page-too-long, crash/no-such-node, crash/unsendable: in the simulator, every message fits into a page, goes to a
+  node that exists, and could be sent over a network.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+import msgspec
+
+from harness.checkers.case import Case, conclude
+from harness.paxos.checkers.last_members import electorate_of
+from harness.paxos.checkers.positions import final_positions
+from harness.record.results import CheckResult, Verdict, Violation
+from harness.record.rows import AgentEvent
+
+NAME = "crashes"
+ABOUT = "No agent ends by itself, unless a fault of the plan broke its disk."
+NOT_SIMULATED = "the simulator notes an agent that ends by itself at that moment"
+
+_DISK_FAULTS = frozenset({"disk_full", "sync_error", "corrupt"})
+
+
+def check(case: Case) -> CheckResult:
+    violations: list[Violation] = []
+    planned = 0
+    for name, incarnation, row in _ends(case):
+        kind = row.extra["type"]
+        if kind == "LogCorrupted" and not _broken_by_plan(case, name, row.time_ns, frozenset({"corrupt"})):
+            violations.append(_violation(name, incarnation, row, "crash/log-corrupted"))
+        elif kind == "ProtocolViolation":
+            violations.append(_violation(name, incarnation, row, "crash/protocol-violation"))
+        elif kind not in ("LogCorrupted", "StorageFault"):
+            violations.append(_violation(name, incarnation, row, f"crash/{kind}"))
+        elif _broken_by_plan(case, name, row.time_ns, _DISK_FAULTS):
+            planned += 1
+        elif case.deterministic:
+            violations.append(_violation(name, incarnation, row, "crash/storage"))
+    outside = failed_disks(case) + killed_by_others(case)
+    stats: dict[str, Any] = {"by_planned_disk_faults": planned}
+    if outside and not violations:
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, outside[0], (), stats | {"others": outside[1:20]}, ABOUT)
+    summary = "no agent ended by itself" + (f", but {planned} by planned disk faults" if planned else "")
+    return conclude(NAME, ABOUT, case, (), violations, summary, stats)
+
+
+def failed_disks(case: Case) -> list[str]:
+    """Disks that failed although no fault of the plan made them: above all, a disk that is really full."""
+    if case.deterministic:
+        return []
+    where = ", which is in memory (more room: `--disk disk`, or `docker run --shm-size`)"
+    return [
+        f"the disk of {name}{where if case.plan.disk.kind == 'memory' else ''} failed though no fault was planned: "
+        f"{row.extra['error']}"
+        for name, _, row in _ends(case)
+        if row.extra["type"] == "StorageFault" and not _broken_by_plan(case, name, row.time_ns, _DISK_FAULTS)
+    ]
+
+
+def without_memory(case: Case) -> set[str]:
+    """Agents that take no part at the end, since a fault of the plan took their memory. It is not enough that they say so."""
+    last: dict[str, tuple[int, bool]] = {}
+    for (name, incarnation), rows in case.trace.items():
+        if incarnation > last.get(name, (-1, False))[0]:
+            told = [row.kind for row in rows if row.kind in ("memory_lost", "rejoined")]
+            last[name] = (incarnation, told[-1:] == ["memory_lost"])
+    hit = {name for event in case.faults if event.kind in ("wipe", "corrupt") for name in event.targets}
+    return {name for name, (_, lost) in last.items() if lost and name in hit}
+
+
+def lost_majority(case: Case) -> list[str]:
+    """If so many voters take no part that the others are no quorum: nobody may know any more what was chosen, and nothing new
+    can be."""
+    names, forgetful = case.roster.names, without_memory(case)
+    known = max((slot for name, slot in final_positions(case).items() if name not in forgetful), default=0)
+    lost = [names[one] for one in electorate_of(case).left_without_quorum(known + 1, [*map(names.index, forgetful)])]
+    if not lost:
+        return []
+    return [
+        f"{' and '.join(lost)} lost their disks, and the other voters are no quorum: nothing can be chosen any more"
+    ]
+
+
+def killed_by_others(case: Case, since_ns: int = 0) -> list[str]:
+    """Agents that were ended neither by the plan nor by their own code, but for example by the system when memory ran
+    out."""
+    return [
+        f"{event.targets[0]} was {event.evidence['meaning']}, not by the harness"
+        for event in case.faults
+        if event.kind == "exit" and event.evidence.get("code", 0) < 0 and event.time_ns >= since_ns
+    ]
+
+
+def excused(result: CheckResult, outside: list[str]) -> CheckResult:
+    """If something that no cluster could stand broke this one (``outside``), violations prove nothing against it."""
+    if result.verdict is not Verdict.FAIL or not outside:
+        return result
+    return msgspec.structs.replace(
+        result,
+        verdict=Verdict.INCONCLUSIVE,
+        summary=f"{outside[0]}; so this may be no fault of the cluster: {result.summary}",
+        violations=(),
+        stats=result.stats | {"suspicions": [violation.rule for violation in result.violations]},
+    )
+
+
+def _ends(case: Case) -> Iterator[tuple[str, int, Any]]:
+    """(agent, incarnation, last row) of agents that ended with an error."""
+    for (name, incarnation), rows in case.decided.items():
+        for row in rows:
+            if row.kind == "stopped" and isinstance(row.extra, dict) and "error" in row.extra:
+                yield name, incarnation, row
+
+
+def _broken_by_plan(case: Case, name: str, time_ns: int, kinds: frozenset[str]) -> bool:
+    """Whether one of these faults began on that agent before."""
+    return any(
+        event.edge == "begin" and event.kind in kinds and name in event.targets and event.time_ns <= time_ns
+        for event in case.faults
+    )
+
+
+def _violation(name: str, incarnation: int, row: AgentEvent, rule: str) -> Violation:
+    return Violation(
+        rule=rule,
+        sentence=f"{name} (incarnation {incarnation}) ended by itself: {row.extra['type']}: {row.extra['error']}",
+        time_ns=row.time_ns,
+        agents=(name,),
+    )

@@ -1,0 +1,83 @@
+"""Durability: every acknowledged write is in the agreed log, and is still there after power cuts.
+
+At the end of a run the power of all agents is cut and they restart. Where each one began then (``started.commit``), and
+what it installed and applied since, shows what came back. An acknowledged write must be covered by the final state of a
+majority of the learners. If a disk was really full, or a majority of the disks was lost, nobody can tell. A write that is
+lost looks the same as one that is not learned again in time: in both cases clients cannot have it.
+
+Rules
+-----
+* durability/acknowledged-not-chosen: a write that was acknowledged is in a slot of the log.
+* durability/acknowledged-lost: it is also in the final state of a majority of the learners.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from harness.checkers.case import Call, Case, conclude
+from harness.paxos.checkers.crashes import excused, failed_disks, lost_majority
+from harness.paxos.checkers.last_members import electorate_of
+from harness.paxos.checkers.positions import final_positions, position_after
+from harness.record.results import CheckResult, Violation
+from nemesis.plan import changes_members
+
+__all__ = ["ABOUT", "NAME", "check", "final_positions", "position_after"]
+
+NAME = "durability"
+ABOUT = "Every acknowledged write is in the agreed log and in a majority's state after the final power cut."
+
+
+def check(case: Case) -> CheckResult:
+    violations: list[Violation] = []
+    acknowledged = case.acknowledged
+    positions = final_positions(case)
+    counted = set(case.roster.learner_names)
+    if changes_members(case.plan):  # who was removed, or is still to be added, need not hold anything
+        counted = {case.roster.names[one] for one in electorate_of(case).latest.agents}
+    needed = len(counted) // 2 + 1
+    covered = sorted((slot for name, slot in positions.items() if name in counted), reverse=True)
+    safe_slot = covered[needed - 1] if len(covered) >= needed else 0
+    lost: list[tuple[Call, int]] = []
+    for index, call in acknowledged.items():
+        execution = case.execution_of.get(index)
+        if execution is None:
+            violations.append(_not_in_log(call))
+        elif execution.slot > safe_slot:
+            lost.append((call, execution.slot))
+    case.look_for_holes()
+    violations.extend(_not_back(call, slot, positions, needed) for call, slot in lost)
+    stats: dict[str, Any] = {
+        "acknowledged_writes": len(acknowledged),
+        "final_positions": positions,
+        "power_cut_at_end": case.final_cut is not None,
+    }
+    how = "after the final power cut" if case.final_cut else "at the end (no final power cut was made)"
+    summary = f"{len(acknowledged)} acknowledged writes are all there {how}"
+    result = conclude(NAME, ABOUT, case, ("decided", "history", "end"), violations, summary, stats)
+    return result if len(lost) < len(violations) else excused(result, lost_majority(case) + failed_disks(case))
+
+
+def _not_in_log(call: Call) -> Violation:
+    return Violation(
+        rule="durability/acknowledged-not-chosen",
+        sentence=f"{call.name} was acknowledged, but it was executed in no slot of the agreed log",
+        time_ns=call.ret_ns or call.call_ns,
+        key=call.key,
+        operations=(call.as_dict(),),
+    )
+
+
+def _not_back(call: Call, slot: int, positions: dict[str, int], needed: int) -> Violation:
+    states = ", ".join(f"{name} up to slot {position}" for name, position in sorted(positions.items()))
+    return Violation(
+        rule="durability/acknowledged-lost",
+        sentence=(
+            f"{call.name} was acknowledged (slot {slot}), but at the end fewer than {needed} learners hold it: {states}"
+        ),
+        time_ns=call.ret_ns or call.call_ns,
+        slot=slot,
+        key=call.key,
+        agents=tuple(sorted(name for name, position in positions.items() if position < slot)),
+        operations=(call.as_dict(),),
+    )

@@ -1,0 +1,18 @@
+"""The members that a run ended with, by the decrees in its log."""
+
+from __future__ import annotations
+
+from harness.checkers.case import Case
+from harness.paxos.oracles.electorate import Electorate
+from nemesis.plan import changes_members
+
+
+def electorate_of(case: Case) -> Electorate:
+    """Who votes in which slot. Without decrees these are the voters of the plan."""
+    electorate = Electorate(case.roster.voters, case.roster.quorum, case.plan.limits.window)
+    if not changes_members(case.plan):
+        return electorate
+    for slot, chosen in case.log.items():
+        for command in chosen.value:
+            electorate.obey(slot, command)
+    return electorate

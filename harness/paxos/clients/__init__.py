@@ -1,0 +1,1 @@
+"""Clients and the operator of the built-in Paxos."""

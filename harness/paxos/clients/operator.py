@@ -1,0 +1,70 @@
+"""The operators of a run: each asks for the changes of members that one fault of the plan wants. The same in every world.
+
+They are clients like the others: their messages cross the same network, and nobody else tells the agents of a change.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from harness.paxos.system import agent_specs, agents_playing
+from nemesis.faults.members import MemberChange
+from nemesis.plan import Plan
+from nemesis.port import Evidence
+from paxos_impl.messages import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, ChangeMembers, MembersReply
+from paxos_impl.operator import Operator, Wish
+
+FIRST_OPERATOR = FIRST_CLIENT_ADDRESS << CLIENT_SERIAL_BITS | 1 << (CLIENT_SERIAL_BITS - 1)
+"""The client id of the operator of fault 0. They share the address of the first clients, whose numbers begin with 1."""
+
+
+class Operators:
+    """The host takes ``outbox``, hands in the answers, and calls ``on_time`` at ``deadline_ns()``."""
+
+    def __init__(self, plan: Plan) -> None:
+        self.servers = agents_playing(plan, "proposer")
+        self.timing = plan.timing
+        self.names = [spec.name for spec in agent_specs(plan)]
+        self.outbox: list[tuple[int, ChangeMembers]] = []
+        self.at_work: dict[int, tuple[Operator, list[Wish]]] = {}
+        """Fault -> its operator, and what that wants."""
+
+    def begin(self, fault: int, changes: Sequence[MemberChange], now_ns: int) -> Evidence:
+        operator = Operator(FIRST_OPERATOR + fault, self.servers, self.timing.client_retry_ns, self.timing.heartbeat_ns)
+        wishes = [Wish(change.add, change.remove) for change in changes]
+        self.at_work[fault] = operator, wishes
+        for wish in wishes:
+            operator.want(wish, now_ns)
+        self._collect()
+        return {"asked_for": [self._in_words(wish) for wish in wishes]}
+
+    def end(self, fault: int) -> Evidence:
+        """What came of it. What is not in force yet may still come into force."""
+        _, wishes = self.at_work.pop(fault, (None, []))
+        done = [self._in_words(wish) for wish in wishes if wish.status == "ok"]
+        left = {self._in_words(wish): wish.why or "no answer" for wish in wishes if wish.status != "ok"}
+        return {"in_force": done} | ({"given_up": left} if left else {})
+
+    def deadline_ns(self) -> int | None:
+        deadlines = [one.deadline_ns for one, _ in self.at_work.values() if one.deadline_ns is not None]
+        return min(deadlines, default=None)
+
+    def on_reply(self, source: int, reply: MembersReply, now_ns: int) -> None:
+        for operator, _ in self.at_work.values():
+            operator.on_reply(source, reply, now_ns)
+        self._collect()
+
+    def on_time(self, now_ns: int) -> None:
+        for operator, _ in self.at_work.values():
+            if operator.deadline_ns is not None and operator.deadline_ns <= now_ns:
+                operator.on_time(now_ns)
+        self._collect()
+
+    def _collect(self) -> None:
+        for operator, _ in self.at_work.values():
+            self.outbox.extend(operator.outbox)
+            operator.outbox.clear()
+
+    def _in_words(self, wish: Wish) -> str:
+        words = [f"+{self.names[wish.add]}"] * (wish.add >= 0) + [f"-{self.names[wish.remove]}"] * (wish.remove >= 0)
+        return " ".join(words)

@@ -1,0 +1,263 @@
+"""What size costs: measured on an agent in a process of its own, as prices for ``plan.costs``.
+
+A cluster of one gets loads that differ in one thing each: the number of messages, their size, whether commands are
+executed and logged, whether snapshots are taken. The processor time of its process, divided among what it did, gives
+the prices. A sync is timed with few and with many bytes. The rate of links is not measured: it belongs to a network.
+"""
+
+from __future__ import annotations
+
+import mmap
+import os
+import statistics
+import sys
+import tempfile
+import time
+import traceback
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+import msgspec
+import numpy as np
+
+from harness.backends.linux import must_be_linux
+from harness.errors import HarnessFault
+from harness.paxos.backends.real.agent_process import run_agent
+from harness.record.rows import AgentEvent, read_rows
+from nemesis.plan import Cluster, Costs, Limits, Plan
+from paxos_impl.messages import (
+    FIRST_CLIENT_ADDRESS,
+    NOT_LEADER,
+    AnyMessage,
+    Command,
+    LocalRead,
+    Reply,
+    Request,
+)
+from paxos_impl.process.host import EXIT_CRASHED, die_with_parent
+from paxos_impl.process.mailbox import SeqQueue, decode_frame, encode_frames, is_order
+from paxos_impl.process.panel import PANEL_BYTES
+
+CLIENT = FIRST_CLIENT_ADDRESS << 32 | 1
+IN_FLIGHT = 32
+"""Requests that wait at the agent at the same time."""
+ANSWER_S = 30.0
+SMALL_BYTES, LARGE_BYTES = 16, 16_000
+KEYS = 100
+MANY_KEYS, MANY_BYTES = 2_000, 100
+"""Of the state whose snapshots are measured: small enough to be taken at once."""
+SNAPSHOT_SLOTS = 20
+SYNC_BYTES = (4096, 16 << 20)
+SYNCS = 9
+PRICES = ("message_ns", "coding_ns_per_kb", "command_ns", "log_ns_per_kb", "state_ns_per_kb")
+
+
+class Load(msgspec.Struct, frozen=True):
+    """What the agent did for one load, and the processor time it took."""
+
+    name: str
+    messages: int
+    coded_kb: float
+    commands: int
+    logged_kb: float
+    state_kb: float
+    cpu_ns: int
+
+
+class _Agent:
+    """The only replica of a cluster, and the client that talks to it."""
+
+    def __init__(self, pid: int, queue: SeqQueue, directory: Path) -> None:
+        self.pid = pid
+        self.queue = queue
+        self.data = directory / "data" / "r0"
+        self.trace = directory / "trace" / "r0.1.rows"
+        self.seq = 0
+        self.messages = 0
+        self.bytes = 0
+        self.session = 0
+        patience = time.monotonic() + ANSWER_S
+        while True:
+            (reply,) = self.ask([Request(Command(CLIENT, 0, 0, "open", ""))])
+            assert isinstance(reply, Reply)
+            if reply.status != NOT_LEADER:
+                break
+            if time.monotonic() > patience:
+                raise HarnessFault(f"the agent that is measured does not lead after {ANSWER_S:g} s")
+            time.sleep(0.02)
+        self.session = reply.result
+
+    def ask(self, requests: list[AnyMessage], most_in_flight: int = IN_FLIGHT) -> list[AnyMessage]:
+        """Sends all, each in a frame of its own, and returns the answers."""
+        answers: list[AnyMessage] = []
+        waiting = iter(requests)
+        in_flight = 0
+        while len(answers) < len(requests):
+            while in_flight < most_in_flight and (request := next(waiting, None)) is not None:
+                (frame,) = encode_frames(FIRST_CLIENT_ADDRESS, 1, (0,), (request,))
+                self.queue.put(frame, timeout=ANSWER_S)
+                self._count(frame, 1)
+                in_flight += 1
+            frame = self.queue.get(timeout=ANSWER_S)
+            if is_order(frame[12:]):
+                continue  # a report to the overseer
+            found = decode_frame(frame)[2]
+            self._count(frame, len(found))
+            answers += found
+            in_flight -= len(found)
+        return answers
+
+    def _count(self, frame: bytes, messages: int) -> None:
+        self.messages += messages
+        self.bytes += len(frame)
+
+    def writes(self, count: int, size: int, keys: int = KEYS) -> list[AnyMessage]:
+        first, self.seq = self.seq + 1, self.seq + count
+        value = "x" * size
+        return [
+            Request(Command(CLIENT, seq, self.session, "write", f"key{seq % keys}", value))
+            for seq in range(first, first + count)
+        ]
+
+    def cpu_ns(self) -> int:
+        return int(Path(f"/proc/{self.pid}/schedstat").read_text().split()[0])
+
+    def snapshots(self) -> int:
+        """How many it has taken."""
+        rows, _ = read_rows(self.trace, AgentEvent)
+        return sum(row.kind == "snapshot" for row in rows)
+
+    def stored_bytes(self) -> int:
+        """Without the zeros that pad the log."""
+        return sum(len(path.read_bytes().rstrip(b"\0")) for path in self.data.iterdir() if path.is_file())
+
+
+@contextmanager
+def _agent(snapshot_every: int) -> Iterator[_Agent]:
+    plan = Plan(cluster=Cluster(nodes=1), limits=Limits(snapshot_every=snapshot_every))
+    with tempfile.TemporaryDirectory(prefix="torture-costs-") as name:
+        directory = Path(name)
+        for part in ("decided", "trace", "data/r0"):
+            (directory / part).mkdir(parents=True)
+        near, far = SeqQueue.pair()
+        memory = memoryview(mmap.mmap(-1, PANEL_BYTES))
+        parent = os.getpid()
+        pid = os.fork()
+        if pid == 0:
+            code = EXIT_CRASHED
+            try:
+                die_with_parent(parent)
+                near.close()
+                code = run_agent(plan, directory, directory / "data", far, memory, 0, 1)
+            except BaseException:
+                traceback.print_exc()
+            finally:
+                sys.stderr.flush()
+                os._exit(code)
+        far.close()
+        try:
+            yield _Agent(pid, near, directory)
+        except EOFError:
+            raise HarnessFault("the agent that was measured ended by itself; see what it printed above") from None
+        finally:
+            near.close()
+            os.waitpid(pid, 0)
+
+
+def _measured(agent: _Agent, name: str, requests: list[AnyMessage], in_flight: int = IN_FLIGHT) -> Load:
+    messages, size, stored, taken = agent.messages, agent.bytes, agent.stored_bytes(), agent.snapshots()
+    cpu_ns = agent.cpu_ns()
+    agent.ask(requests, in_flight)
+    spent_ns, taken = agent.cpu_ns() - cpu_ns, agent.snapshots() - taken
+    # A snapshot encodes the state twice, for its checksum and for the disk, and goes into the log as well.
+    logged = taken * stored if taken else agent.stored_bytes() - stored
+    return Load(
+        name,
+        agent.messages - messages,
+        (agent.bytes - size) / 1000,
+        sum(isinstance(one, Request) for one in requests),
+        logged / 1000,
+        2 * taken * stored / 1000,
+        spent_ns,
+    )
+
+
+def _reads(count: int) -> list[AnyMessage]:
+    return [LocalRead(CLIENT, seq, "key1", 0) for seq in range(1, count + 1)]
+
+
+def measure_loads() -> list[Load]:
+    """One load for each price."""
+    found = []
+    with _agent(0) as agent:
+        agent.ask(agent.writes(KEYS, SMALL_BYTES))
+        found.append(_measured(agent, "small reads", _reads(3000)))
+        found.append(_measured(agent, "small writes", agent.writes(3000, SMALL_BYTES)))
+        found.append(_measured(agent, "large writes", agent.writes(600, LARGE_BYTES)))
+        found.append(_measured(agent, "large reads", _reads(1500)))
+    with _agent(SNAPSHOT_SLOTS) as agent:
+        agent.ask(agent.writes(MANY_KEYS, MANY_BYTES, MANY_KEYS))
+        found.append(_measured(agent, "snapshots", agent.writes(4 * SNAPSHOT_SLOTS, SMALL_BYTES), 1))
+    return found
+
+
+def fit(loads: Sequence[Load]) -> dict[str, int]:
+    """The prices, none below 0, that explain the loads best; errors count in proportion to the time of a load."""
+    done = np.array([[load.messages, load.coded_kb, load.commands, load.logged_kb, load.state_kb] for load in loads])
+    taken = np.array([load.cpu_ns for load in loads], dtype=float)
+    scaled = done / taken[:, None]
+    used = list(range(len(PRICES)))
+    while True:
+        found = np.linalg.lstsq(scaled[:, used], np.ones(len(loads)), rcond=None)[0]
+        if found.min() >= 0:
+            break
+        del used[int(found.argmin())]
+    prices = dict.fromkeys(PRICES, 0)
+    prices.update((PRICES[place], round(float(price))) for place, price in zip(used, found, strict=True))
+    return prices
+
+
+def sync_ns_per_kb(directory: Path) -> int:
+    """What each 1000 bytes add to the time of a sync there."""
+    took_ns = []
+    for size in SYNC_BYTES:
+        times = []
+        for _ in range(SYNCS):
+            with tempfile.TemporaryFile(dir=directory) as file:
+                file.write(os.urandom(size))
+                file.flush()
+                began_ns = time.monotonic_ns()
+                os.fdatasync(file.fileno())
+                times.append(time.monotonic_ns() - began_ns)
+        took_ns.append(statistics.median(times))
+    return max(0, round((took_ns[1] - took_ns[0]) * 1000 / (SYNC_BYTES[1] - SYNC_BYTES[0])))
+
+
+class Measured(msgspec.Struct, frozen=True):
+    """``loads``: what the prices were fitted to, of all rounds."""
+
+    costs: Costs
+    loads: list[Load]
+
+    def explained(self, load: Load) -> float:
+        """The time of a load according to the prices, as a share of what it took."""
+        costs = self.costs
+        return (
+            load.messages * costs.message_ns
+            + load.coded_kb * costs.coding_ns_per_kb
+            + load.commands * costs.command_ns
+            + load.logged_kb * costs.log_ns_per_kb
+            + load.state_kb * costs.state_ns_per_kb
+        ) / load.cpu_ns
+
+
+def measure(directory: Path, rounds: int, progress: Callable[[int], None] = lambda _: None) -> Measured:
+    """``directory``: whose disk is measured. Linux only."""
+    must_be_linux()
+    loads: list[Load] = []
+    for number in range(rounds):
+        progress(number)
+        loads += measure_loads()
+    progress(rounds)
+    return Measured(Costs(**fit(loads), sync_ns_per_kb=sync_ns_per_kb(directory)), loads)

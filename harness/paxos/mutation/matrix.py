@@ -1,0 +1,227 @@
+"""The kill matrix: how many schedules each planted bug survives, by strategy, and which rule kills it.
+
+Rules
+* Each bug and strategy has several trials (``trial.py``), with seeds far apart.
+* Harmless changes (equivalent mutants) must survive.
+* The search goes deeper in rounds: first every trial runs a few schedules, then the survivors run up to ten times as
+  many, and so on to the whole budget. Most bugs are killed soon, and none waits for a hard one. The result is the same
+  as without rounds.
+* For each survivor it counts how often the bug's own code was called: a bug that no schedule reaches was not tried.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from concurrent.futures import Executor
+from functools import partial
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from harness.errors import UserError
+from harness.paxos.mutation.state import Progress, Search, bare, read_trials
+from harness.paxos.mutation.summary import MatrixResult, MatrixRow, summarise, versions
+from harness.paxos.mutation.trial import (
+    HANG_S,
+    SEEDS_APART,
+    Task,
+    Trial,
+    client_view,
+    common_deployments,
+    first_violation,
+    is_equivalent,
+    joined,
+    plan_of,
+    run_trial,
+    run_trial_apart,
+    short_code,
+)
+from harness.search.pool import Pool, WorkerDied, local_executor
+from paxos_impl.mutants.registry import MutantError, all_mutants, find
+from paxos_impl.mutants.waiting import PAIRS
+
+__all__ = [
+    "BUDGET",
+    "DEEPER",
+    "FIRST_ROUND",
+    "HANG_S",
+    "PORTFOLIO_BASES",
+    "SEEDS_APART",
+    "SINGLE_BASES",
+    "MatrixResult",
+    "MatrixRow",
+    "OnRound",
+    "Progress",
+    "Round",
+    "Task",
+    "Trial",
+    "bare",
+    "client_view",
+    "common_deployments",
+    "first_violation",
+    "is_equivalent",
+    "joined",
+    "plan_of",
+    "read_trials",
+    "round_levels",
+    "run_matrix",
+    "run_tasks",
+    "run_trial",
+    "run_trial_apart",
+    "short_code",
+    "summarise",
+    "tasks_for",
+    "versions",
+]
+
+PORTFOLIO_BASES = 20
+SINGLE_BASES = 5
+BUDGET = 5000
+"""Most schedules of a trial."""
+FIRST_ROUND = 20
+"""Schedules that each trial runs before any trial runs more."""
+DEEPER = 10
+"""The next round runs this many times as many."""
+
+
+class Round(msgspec.Struct, frozen=True):
+    """One round of the search."""
+
+    number: int
+    of: int
+    up_to: int
+    """Schedules of a trial, those of earlier rounds included."""
+    trials: int
+    """That run in it."""
+    most: int
+    """Schedules that all of them together run in it if none is killed."""
+    before: int
+    """Schedules that were run in earlier rounds, by this process and its workers."""
+
+
+OnRound = Callable[[Round], None]
+"""Called at the begin of a round."""
+
+
+def tasks_for(
+    ids: Iterable[str] | None, strategies: Sequence[str], budget: int, bases: int | None, equivalent_budget: int
+) -> list[Task]:
+    """All trials of a matrix, the first base of every mutant before the second. ``ids`` None: all mutants and pairs. No budget
+    is larger than ``budget``."""
+    known = all_mutants()
+    names = list(ids) if ids is not None else [*known, *(pair.ids for pair in PAIRS)]
+    counts = {name: bases or (PORTFOLIO_BASES if name == "portfolio" else SINGLE_BASES) for name in strategies}
+    tasks = []
+    for base in range(max(counts.values(), default=0)):
+        for strategy in strategies:
+            for name in names:
+                harmless = is_equivalent(find(name))
+                if base < (min(counts[strategy], 2) if harmless else counts[strategy]):
+                    most = min(equivalent_budget, budget) if harmless else budget
+                    tasks.append(Task(name, strategy, base, most))
+    return tasks
+
+
+def run_matrix(
+    ids: Iterable[str] | None = None,
+    strategies: Sequence[str] = ("portfolio",),
+    budget: int = BUDGET,
+    *,
+    jobs: int = 1,
+    bases: int | None = None,
+    equivalent_budget: int = 200,
+    state: Path | None = None,
+    progress: Progress | None = None,
+    on_round: OnRound | None = None,
+    make_executor: Callable[[int], Executor] | None = None,
+) -> MatrixResult:
+    """Run all trials that ``state`` does not hold yet, and summarise.
+
+    ``ids``: as in the registry, ``A+B`` for pairs, ``FILE.py:ID`` for one's own. ``bases``: trials for each mutant and
+    strategy (default: 20 for the portfolio, 5 for any other). Raises UserError if an id is unknown.
+    """
+    try:
+        tasks = tasks_for(ids, strategies, budget, bases, equivalent_budget)
+    except MutantError as error:
+        raise UserError(str(error)) from error
+    levels = round_levels(max((task.budget for task in tasks), default=0))
+    return run_tasks(
+        tasks, levels, jobs=jobs, state=state, progress=progress, on_round=on_round, make_executor=make_executor
+    )
+
+
+def round_levels(budget: int) -> list[int]:
+    """How many schedules of each trial are run after the first round, the second, and so on; the last is the budget, and at
+    least three times the one before."""
+    levels = []
+    level = FIRST_ROUND
+    while 3 * level <= budget:
+        levels.append(level)
+        level *= DEEPER
+    return [*levels, budget]
+
+
+def run_tasks(
+    tasks: Sequence[Task],
+    levels: Sequence[int] = (),
+    *,
+    jobs: int = 1,
+    state: Path | None = None,
+    progress: Progress | None = None,
+    on_round: OnRound | None = None,
+    make_executor: Callable[[int], Executor] | None = None,
+) -> MatrixResult:
+    """Run tasks, each from its first seed, in rounds that end after so many schedules (``levels``; empty: in one piece).
+
+    An interrupt ends it; what was reached before the round that was under way stands in ``state``.
+    """
+    search = Search(tasks, state, progress)
+    known = len(search.ended)
+    interrupted = False
+    levels = levels or [max((task.budget for task in tasks), default=0)]
+    try:
+        for number, up_to in enumerate(levels, 1):
+            parts = search.parts(up_to)
+            if not parts:
+                continue
+            if on_round is not None:
+                most = sum(part.budget for part in parts)
+                on_round(Round(number, len(levels), up_to, len(parts), most, search.schedules))
+            if jobs <= 1 and make_executor is None:
+                for part in parts:
+                    search.add(part, run_trial(part))
+            else:
+                make = make_executor or local_executor
+                for part in _in_processes(list(parts), jobs, make, search.add):
+                    search.add(part, run_trial_apart(part, make))
+    except KeyboardInterrupt:
+        interrupted = True
+    result = summarise(search.in_order(search.ended), interrupted, search.in_order(search.reached))
+    return replace(result, planned=len(search.tasks), known=known)
+
+
+def _in_processes(
+    tasks: Sequence[Task], jobs: int, make: Callable[[int], Executor], add: Callable[[Task, Trial], None]
+) -> list[Task]:
+    """Run the tasks. Returns those that were running when a worker died: one of them killed it, and nobody knows which.
+    An exception of a task is raised when the others have ended."""
+    lost = []
+    raised: Exception | None = None
+    pool: Pool[Task] = Pool(partial(make, jobs))
+    try:
+        with pool:
+            for task, result in pool.run(((task, run_trial, task) for task in tasks), jobs):
+                try:
+                    add(task, result())
+                except WorkerDied:
+                    lost.append(task)
+                except Exception as error:
+                    raised = raised or error
+    except KeyboardInterrupt:
+        for task, trial in pool.finished():
+            add(task, trial)
+        raise
+    if raised is not None:
+        raise raised
+    return lost

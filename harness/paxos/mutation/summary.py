@@ -1,0 +1,140 @@
+"""The result of a kill matrix: a row for each bug and strategy, the survivors, and kills that should not have happened."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Sequence
+from statistics import median
+
+import msgspec
+
+from harness.paxos.mutation.override_calls import MethodCalls, sentence, total
+from harness.paxos.mutation.trial import Trial, is_equivalent
+from harness.record.results import EXIT_INTERRUPTED
+from paxos_impl.mutants.registry import find
+
+
+class MatrixRow(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What the trials of one mutant and strategy came to."""
+
+    mutant: str
+    strategy: str
+    trials: int
+    killed: int
+    schedules_mean: float
+    """Schedules run by kills (all trials): the estimate of the mean that survivors, too, count in."""
+    schedules_median: float | None
+    """None, here and below: that trial outlived its budget, or what it has run of it so far."""
+    schedules_p95: float | None
+    events_median: float | None
+    events_p95: float | None
+    rules: dict[str, int]
+    """Rule that fired first -> trials."""
+    seen_by_clients: int
+    """Kills that the history alone shows too."""
+    most_schedules: int
+    calls: tuple[MethodCalls, ...] = ()
+    """In the trials that it survived."""
+    unfinished: int = 0
+    """Trials that have neither killed it nor reached their budget: it survives so far."""
+    codes: tuple[str, ...] = ()
+    """Versions of the code that the trials were run with."""
+
+
+class MatrixResult(msgspec.Struct, frozen=True):
+    trials: tuple[Trial, ...]
+    """Ended: by a kill or with their budget."""
+    rows: tuple[MatrixRow, ...]
+    survivors: tuple[str, ...]
+    """Of real bugs that outlived a trial of the portfolio, or of the only strategies asked for: ``mutant/strategy base``, and
+    how often their own code was called."""
+    killed_equivalents: tuple[str, ...]
+    clean_violations: tuple[tuple[str, int, str], ...]
+    """(strategy, seed, rule) of the unmodified code."""
+    interrupted: bool = False
+    planned: int = 0
+    """Trials asked for."""
+    known: int = 0
+    """Trials that had ended before, by the state file."""
+    unfinished: tuple[str, ...] = ()
+    """Trials that an interrupt left between two rounds: ``mutant/strategy base``, and what they survived so far."""
+    unsteady: tuple[str, ...] = ()
+    """Trials that count nowhere, since their bug does not behave the same twice: ``mutant/strategy base``, and what it did."""
+
+    @property
+    def exit_code(self) -> int:
+        """0: as it should be. 1: a survivor, or a kill of an equivalent mutant or of the unmodified code. 3: cannot tell, also
+        of a bug that does not behave the same twice. 130: interrupted."""
+        if self.survivors or self.killed_equivalents or self.clean_violations:
+            return 1
+        if self.interrupted:
+            return EXIT_INTERRUPTED
+        return 0 if self.trials and not self.unsteady else 3
+
+
+def summarise(trials: Sequence[Trial], interrupted: bool = False, unfinished: Sequence[Trial] = ()) -> MatrixResult:
+    """``unfinished``: survivors that have not reached their budget; they are no survivors of it."""
+    grouped: dict[tuple[str, str], list[Trial]] = defaultdict(list)
+    steady = [trial for trial in trials if not trial.unsteady]
+    for trial in (*steady, *unfinished):
+        if trial.mutant:
+            grouped[trial.mutant, trial.strategy].append(trial)
+    judged = {trial.strategy for trial in (*trials, *unfinished)}
+    judged = {"portfolio"} if "portfolio" in judged else judged
+    survivors, killed_equivalents = [], []
+    harmless = {name: is_equivalent(find(name)) for name, _ in grouped}
+    for trial in steady:
+        if trial.mutant and harmless[trial.mutant]:
+            if trial.killed:
+                killed_equivalents.append(f"{trial.label}: {trial.rule} at seed {trial.seed}")
+        elif trial.mutant and not trial.killed and trial.strategy in judged:
+            survivors.append(trial.label + (f": {sentence(trial.calls)}" if trial.calls else ""))
+    so_far = [
+        f"{one.label}: survived so far {sentence(one.calls) or f'{one.schedules} schedules'}" for one in unfinished
+    ]
+    clean = [(one.strategy, seed, rule) for one in (*trials, *unfinished) for seed, rule in one.clean_violations]
+    clean += [(trial.strategy, trial.seed, trial.rule) for trial in trials if not trial.mutant and trial.killed]
+    short = Counter((trial.mutant, trial.strategy) for trial in unfinished)
+    rows = tuple(_row(name, strategy, many, short[name, strategy]) for (name, strategy), many in grouped.items())
+    return MatrixResult(
+        tuple(trials), rows, tuple(survivors), tuple(killed_equivalents), tuple(dict.fromkeys(clean)), interrupted,
+        unfinished=tuple(so_far), unsteady=tuple(f"{one.label}: {one.unsteady}" for one in trials if one.unsteady),
+    )  # fmt: skip
+
+
+def _row(name: str, strategy: str, trials: list[Trial], unfinished: int) -> MatrixRow:
+    kills = [trial for trial in trials if trial.killed]
+    schedules = [float(trial.schedules) if trial.killed else math.inf for trial in trials]
+    events = [float(trial.events) if trial.killed else math.inf for trial in trials]
+    return MatrixRow(
+        name,
+        strategy,
+        len(trials),
+        len(kills),
+        sum(trial.schedules for trial in trials) / max(1, len(kills)),
+        _finite(median(schedules)),
+        _finite(_p95(schedules)),
+        _finite(median(events)),
+        _finite(_p95(events)),
+        dict(Counter(trial.rule for trial in kills).most_common()),
+        sum(bool(trial.client_rule) for trial in kills),
+        max(trial.schedules for trial in trials),
+        total(trial.calls for trial in trials if not trial.killed),
+        unfinished,
+        versions(trials),
+    )
+
+
+def versions(trials: Iterable[Trial]) -> tuple[str, ...]:
+    """Of the code that ran the trials, each once."""
+    return tuple(sorted({trial.code for trial in trials if trial.mutant}))
+
+
+def _finite(value: float) -> float | None:
+    return value if math.isfinite(value) else None
+
+
+def _p95(values: list[float]) -> float:
+    """The smallest value that 95 % do not exceed."""
+    return sorted(values)[math.ceil(0.95 * len(values)) - 1]

@@ -1,0 +1,266 @@
+"""One trial: schedules of one strategy on the code with one planted bug, until one breaks a rule.
+
+Rules
+* A *kill* counts only if the same plan passes on the unmodified code. If it does not, the unmodified code has a
+  problem: it is reported with its seed, and the trial goes on.
+* It also counts only if a second run of the plan breaks the same rule after the same number of events. Otherwise the
+  bug behaves differently each time, no figure can be repeated, and the trial ends without a kill.
+* A schedule that hangs is a kill by ``harness/hang``.
+* *Client view*: the killing plan is run to its end, and the history alone is judged, without traces and logs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from concurrent.futures import Executor
+from functools import partial
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from harness.errors import HarnessFault
+from harness.paxos.mutation.aim import strategy_for
+from harness.paxos.mutation.override_calls import MethodCalls, counting, total
+from harness.record.results import Violation
+from harness.search.campaign import LITTLE_MEMORY, code_hash
+from harness.search.pool import WorkerDied, call_apart
+from harness.search.time_limit import Hang, time_limit
+from nemesis.plan import Plan
+from nemesis.strategies import generate
+from nemesis.strategies.frame import Frame
+from paxos_impl.mutants.registry import DEPLOYMENTS, Mutant, MutantError, find, hash_of, plant
+from paxos_impl.parts import CORRECT, Parts
+
+HANG_S = 60.0
+SEEDS_APART = 1_000_000
+"""Between the first seeds of two trials."""
+
+
+class Trial(msgspec.Struct, frozen=True):
+    """One search. ``base``: number of the trial; its seeds are ``base * SEEDS_APART`` and up."""
+
+    mutant: str
+    source_hash: str
+    strategy: str
+    base: int
+    budget: int
+    """Schedules asked for. A survivor has run them all."""
+    killed: bool
+    schedules: int
+    """Schedules that were run, the killing one included."""
+    events: int
+    rule: str = ""
+    sentence: str = ""
+    seed: int = -1
+    drawn: str = ""
+    """Strategy that made the killing plan (the portfolio draws one)."""
+    client_rule: str = ""
+    """What the history alone shows of the killing run; empty: nothing."""
+    clean_violations: tuple[tuple[int, str], ...] = ()
+    """(seed, rule) of plans that the unmodified code did not pass."""
+    code: str = ""
+    """Hash of the code that ran it (``campaign.code_hash``, shortened); empty: not known."""
+    calls: tuple[MethodCalls, ...] = ()
+    """Calls of the methods that the mutant overrides; empty: not counted."""
+    unsteady: str = ""
+    """If the second run of the killing plan ended otherwise: how both ended. Empty: they were the same."""
+
+    @property
+    def over(self) -> bool:
+        """Whether a larger budget would change nothing."""
+        return self.killed or bool(self.unsteady)
+
+    @property
+    def label(self) -> str:
+        return f"{self.mutant}/{self.strategy} base {self.base}"
+
+
+class Task(msgspec.Struct, frozen=True):
+    """A trial to run. ``mutant`` empty: the unmodified code."""
+
+    mutant: str
+    strategy: str
+    base: int
+    budget: int
+    skip: int = 0
+    """Seeds left out, because they were run before."""
+
+
+def plan_for(strategy: str, seed: int, mutants: Sequence[Mutant]) -> Plan:
+    """The plan a trial of these bugs runs for that seed, with what they need to show at all."""
+    return plan_of(strategy_for(strategy, mutants, seed), seed, common_deployments(mutants))
+
+
+def plan_of(strategy: str, seed: int, deployments: tuple[str, ...]) -> Plan:
+    """The plan a trial runs for that seed; a mutant that lives in one deployment only fixes it."""
+    deployment: Any = deployments[0] if len(deployments) == 1 else None
+    return generate(strategy, seed, Frame(deployment=deployment))
+
+
+def run_trial(task: Task) -> Trial:
+    """Search until a kill or the end of the budget."""
+    mutants = find(task.mutant) if task.mutant else []
+    parts = plant(mutants)
+    source_hash = hash_of(mutants) if mutants else ""
+    code = short_code()
+    events = 0
+    unclean: list[tuple[int, str]] = []
+    first = task.base * SEEDS_APART + task.skip
+    with counting(mutants) as counter:
+        for seed in range(first, first + task.budget):
+            plan = plan_for(task.strategy, seed, mutants)
+            found, steps = first_violation(plan, parts)
+            counter.end_schedule()
+            events += steps
+            if found is None:
+                continue
+            if mutants:
+                same, _ = first_violation(plan, CORRECT)
+                if same is not None:
+                    unclean.append((seed, same.rule))
+                    continue
+            calls = counter.result()
+            unsteady = _second_run(plan, parts, found, steps) if mutants else ""
+            if unsteady:
+                return Trial(
+                    task.mutant, source_hash, task.strategy, task.base, task.budget, False, seed - first + 1, events,
+                    clean_violations=tuple(unclean), code=code, calls=calls, unsteady=unsteady,
+                )  # fmt: skip
+            # If the schedule does not end with the bug, it does not end for the client view either.
+            client_rule = client_view(plan, parts) if mutants and not found.rule.startswith("harness/") else ""
+            return Trial(
+                task.mutant, source_hash, task.strategy, task.base, task.budget, True, seed - first + 1, events, found.rule,
+                found.sentence, seed, plan.strategy, client_rule, tuple(unclean), code, calls,
+            )  # fmt: skip
+        return Trial(
+            task.mutant, source_hash, task.strategy, task.base, task.budget, False, task.budget, events,
+            clean_violations=tuple(unclean), code=code, calls=counter.result(),
+        )  # fmt: skip
+
+
+def _second_run(plan: Plan, parts: Parts, found: Violation, steps: int) -> str:
+    """How the plan ended and how it ended the second time, if that differs. A hang is not run again, since the time
+    limit decides when it ends."""
+    if found.rule == "harness/hang":
+        return ""
+    again, steps_again = first_violation(plan, parts)
+    if again is not None and (again.rule, steps_again) == (found.rule, steps):
+        return ""
+    now = "nothing" if again is None else again.rule
+    return (
+        f"seed {plan.seed} broke {found.rule} in {steps:,} events, and when it was run again {now} in {steps_again:,}"
+    )
+
+
+def short_code() -> str:
+    """Identifies the version of the code."""
+    return code_hash()[:12]
+
+
+def common_deployments(mutants: Sequence[Mutant]) -> tuple[str, ...]:
+    """Deployments in which all of these bugs can be planted."""
+    common = tuple(name for name in DEPLOYMENTS if all(name in one.deployments for one in mutants))
+    if not common:
+        raise MutantError(f"{'+'.join(one.id for one in mutants)}: no deployment has a place for all of them")
+    return common
+
+
+def first_violation(plan: Plan, parts: Parts, *, as_recorded: bool = False) -> tuple[Violation | None, int]:
+    """What goes wrong first when the plan is run, and the events until then; ``as_recorded``: that a record would show."""
+    from harness.paxos.backends.simulated.world import SimulatedWorld
+
+    world = None
+    try:
+        with time_limit(HANG_S):
+            world = SimulatedWorld(plan, parts=parts, stop_at_first=True, as_recorded=as_recorded)
+            run = world.run()
+    except Hang:
+        found = Violation("harness/hang", f"the schedule did not end within {HANG_S:g} s of real time")
+    except (Exception, SystemExit) as error:
+        if parts is CORRECT or isinstance(error, HarnessFault):
+            raise
+        found = Violation("harness/raised", f"the schedule cannot be run: {type(error).__name__}: {error}")
+    else:
+        return (run.violations[0] if run.violations else None), run.steps
+    return found, 0 if world is None else world.steps
+
+
+def client_view(plan: Plan, parts: Parts) -> str:
+    """The rule that the clients' history alone shows to be broken when the plan is run to its end; empty: none, or the bug
+    lets the run not come to its end."""
+    from harness.checkers.case import pair
+    from harness.checkers.linearizability.check import check
+    from harness.checkers.recorded.linearizable import histories_of
+    from harness.paxos.backends.simulated.world import SimulatedWorld
+
+    try:
+        with time_limit(HANG_S):
+            world = SimulatedWorld(plan, parts=parts)
+            run = world.run()
+            calls, _ = pair(world.history)
+            judged = [check(history, model, steps=200_000) for history, model in histories_of(calls.values())]
+    except HarnessFault:
+        raise
+    except (Exception, SystemExit, Hang):
+        return ""
+    for one in judged:
+        if one.legal is False:
+            return f"linearizability/{one.rule or 'illegal'}"
+    return next((one.rule for one in run.violations if one.rule == "liveness/no-progress"), "")
+
+
+def is_equivalent(mutants: Sequence[Mutant]) -> bool:
+    """A single harmless change must survive. A pair is meant to be killed."""
+    return len(mutants) == 1 and bool(mutants[0].equivalent)
+
+
+def run_trial_apart(task: Task, make: Callable[[int], Executor]) -> Trial:
+    """As ``run_trial``, with each schedule in its own process. If that dies, it is a kill, provided that the unmodified
+    code survives the same schedule; otherwise HarnessFault is raised."""
+    parts: list[Trial] = []
+    for skip in range(task.skip, task.skip + task.budget):
+        seed = task.base * SEEDS_APART + skip
+        try:
+            trial: Trial = call_apart(partial(make, 1), run_trial, replace(task, skip=skip, budget=1))
+        except WorkerDied as error:
+            how = f"the process that ran this schedule died{f' ({error})' if str(error) else ''}"
+            mutants = find(task.mutant) if task.mutant else []
+            plan = plan_for(task.strategy, seed, mutants)
+            if not mutants or not _survives_unmodified(plan, make):
+                raise HarnessFault(
+                    f"strategy {task.strategy} seed {seed}: {how}, with no bug planted too; {LITTLE_MEMORY}"
+                ) from error
+            trial = Trial(
+                task.mutant, hash_of(mutants), task.strategy, task.base, 1, True, 1, 0, "harness/worker", how, seed,
+                code=short_code(),
+            )  # fmt: skip
+        parts.append(trial)
+        if trial.over:
+            break
+    return joined(parts, task.budget)
+
+
+def _survives_unmodified(plan: Plan, make: Callable[[int], Executor]) -> bool:
+    """Whether a process survives the plan without the bug, whatever it finds."""
+    try:
+        call_apart(partial(make, 1), _run_unmodified, plan)
+    except WorkerDied:
+        return False
+    return True
+
+
+def _run_unmodified(plan: Plan) -> None:
+    first_violation(plan, CORRECT)
+
+
+def joined(parts: Sequence[Trial], budget: int) -> Trial:
+    """One trial made of parts that were run one after the other. All but the last were survived."""
+    return replace(
+        parts[-1],
+        budget=budget,
+        schedules=sum(part.schedules for part in parts),
+        events=sum(part.events for part in parts),
+        clean_violations=tuple(unclean for part in parts for unclean in part.clean_violations),
+        calls=total(part.calls for part in parts),
+    )

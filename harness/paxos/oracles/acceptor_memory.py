@@ -1,0 +1,204 @@
+"""Acceptor memory: what an acceptor has sent to others it still knows after every restart.
+
+Rules (Part-Time Parliament 2.3; Paxos Made Live 4.1)
+-----------------------------------------------------
+* promise/forgotten: each promise that was sent survives restarts, and so does the promise that a vote implies (Paxos
+  Made Simple 2.2, 2.5).
+* promise/incomplete: a promise reports, for every slot it covers, the vote below its ballot with the ballot in which it
+  was cast, or that the slot is chosen (PMS 2.2, phase 1b). So does each of its
+  pages. What was told at an earlier ballot may be left out if no vote was cast since.
+* vote/forgotten: each vote that was sent survives restarts, or a later one in its slot does (PTP 2.3, prevVote).
+* snapshot/forgotten: a snapshot that was reported as durable is there after a restart (Paxos Made Live 5.5).
+
+Assumptions about the events
+----------------------------
+* Without ``told_promise``, ``told_vote`` and ``told_snapshot`` nothing is checked.
+* ``Votes`` handles every event first: it knows the votes of each acceptor, and up to which slot everything is known as
+  chosen there.
+
+Whether something was durable when it was sent is not checked here; it shows when it is lost.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from harness.paxos.oracles.oracle import NO_BALLOT, Handler, Sink, show
+from harness.paxos.oracles.votes import Votes
+from harness.record.rows import Ballot
+
+
+class AcceptorMemory:
+    """What each acceptor has sent, compared with what it knows after a restart."""
+
+    def __init__(self, sink: Sink, votes: Votes) -> None:
+        self.sink = sink
+        self.floor = votes.floor
+        """Acceptor -> slots up to this are known as chosen there. ``Votes`` keeps it."""
+        self.latest = votes.latest
+        self.pages: dict[int, tuple[Ballot, int, dict[int, Ballot | None]]] = {}
+        """Acceptor -> ballot of its latest promise, the first slot that its pages covered since it was started, and what any of
+        them reported: slot -> ballot, None: chosen. An acceptor that is asked twice repeats some pages, not all."""
+        self.promises: dict[int, Ballot] = {}
+        self.votes: dict[int, dict[Ballot, list[int]]] = {}
+        """Acceptor -> ballot -> slots for which it sent a vote in that ballot, as often as it sent it."""
+        self.speaks: dict[int, tuple[Ballot, list[int]]] = {}
+        """Acceptor -> the ballot of the vote it sent last, with its slots: the next one is mostly of the same ballot."""
+        self.snapshots: dict[int, int] = {}
+        """Agent -> slots up to this are in a durable snapshot that it reported."""
+        self.handlers: dict[str, Handler] = {
+            "told_promise": self.on_told_promise,
+            "told_vote": self.on_told_vote,
+            "told_snapshot": self.on_told_snapshot,
+            "recovered": self.on_recovered,
+            "started": self.on_started,
+            "memory_lost": self.on_memory_lost,
+        }
+
+    def on_told_promise(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        if ballot > self.promises.get(agent, NO_BALLOT):
+            self.promises[agent] = ballot
+        if extra is None:
+            return
+        last, votes, *since = extra
+        if since:
+            self._must_hold_since(agent, time_ns, ballot, slot, (since[0][0], since[0][1]))
+        of, first, told = self.pages.get(agent, (NO_BALLOT, END, {}))
+        if of != ballot:
+            first, told = END, {}
+        first = min(first, slot)
+        self.pages[agent] = (ballot, first, told)
+        page = {at: None if chosen else (voted[0], voted[1]) for at, voted, chosen in votes}
+        told.update(page)
+        if last:
+            self._must_be_complete(agent, time_ns, ballot, range(slot, END), page)
+            self._must_be_complete(agent, time_ns, ballot, range(first, slot), told)
+        elif page:
+            self._must_be_complete(agent, time_ns, ballot, range(slot, max(page) + 1), page)
+
+    def _must_hold_since(self, agent: int, time_ns: int, ballot: Ballot, start: int, since: Ballot) -> None:
+        """It says that what it told at ballot ``since`` of the slots below ``start`` still holds. So it has not voted since."""
+        for slot, voted in self.latest.get(agent, {}).items():
+            if slot < start and since <= voted < ballot:
+                what = f"says that nothing below slot {start} has changed since {show(since)}, but it voted at {show(voted)} "
+                what += f"in slot {slot}"
+                self._incomplete(agent, time_ns, ballot, slot, voted, what)
+                return
+
+    def _must_be_complete(
+        self, agent: int, time_ns: int, ballot: Ballot, covered: range, told: dict[int, Ballot | None]
+    ) -> None:
+        """Votes at the promised ballot or above were cast later. (Until then the promise forbids others.)"""
+        for slot, voted in self.latest.get(agent, {}).items():
+            if slot in covered and voted < ballot and told.get(slot, NO_BALLOT) not in (None, voted):
+                reported = f"a vote at {show(told[slot])}" if slot in told else "nothing"
+                what = f"reports {reported} for slot {slot}, where it voted at {show(voted)}"
+                self._incomplete(agent, time_ns, ballot, slot, voted, what)
+                return
+
+    def _incomplete(self, agent: int, time_ns: int, ballot: Ballot, slot: int, voted: Ballot, what: str) -> None:
+        sentence = f"{self.sink.name(agent)} promises {show(ballot)} and {what}"
+        self.sink.add("promise/incomplete", sentence, time_ns, (agent,), slot, ballot=ballot, voted=voted)
+
+    def on_told_vote(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        spoken, slots = self.speaks.get(agent, NOTHING_TOLD)
+        if spoken is ballot:
+            slots.append(slot)
+            return
+        if ballot > self.promises.get(agent, NO_BALLOT):
+            self.promises[agent] = ballot
+        slots = self.votes.setdefault(agent, {}).setdefault(ballot, [])
+        slots.append(slot)
+        self.speaks[agent] = (ballot, slots)
+
+    def on_told_snapshot(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        if slot > self.snapshots.get(agent, -1):
+            self.snapshots[agent] = slot
+
+    def on_memory_lost(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        """Its snapshots are gone too. That harms nobody: it fetches one before it says anything of its state."""
+        self.snapshots.pop(agent, None)
+
+    def on_recovered(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any, extra: Any
+    ) -> None:
+        if (
+            agent in self.pages
+        ):  # a cut may be undone, and what was left out for it must be told only if it is asked for again
+            of, _, reported = self.pages[agent]
+            self.pages[agent] = (of, END, reported)
+        told = self.promises.get(agent, NO_BALLOT)
+        if (ballot or NO_BALLOT) < told:
+            self.sink.add(
+                "promise/forgotten",
+                f"{self.sink.name(agent)} restarts with a promise of {show(ballot)}, but had sent a promise of {show(told)}",
+                time_ns,
+                (agent,),
+                ballot=told,
+                recovered=ballot,
+            )
+        floor = self.floor.get(agent, 0)
+        votes = {voted: [at for at in slots if at > floor] for voted, slots in self.votes.get(agent, {}).items()}
+        self.votes[agent] = votes
+        self.speaks.pop(agent, None)
+        back = self.latest.get(agent, {})
+        forgotten = [(at, voted) for voted in votes for at in votes[voted] if back.get(at, NO_BALLOT) < voted]
+        if forgotten:
+            first = min(forgotten)[0]
+            voted = max(voted for at, voted in forgotten if at == first)
+            self.sink.add(
+                "vote/forgotten",
+                f"{self.sink.name(agent)} restarts with {_vote_at(back.get(first))} in slot {first}, but had sent a vote at "
+                f"{show(voted)}",
+                time_ns,
+                (agent,),
+                first,
+                ballot=voted,
+                recovered=back.get(first),
+            )
+
+    def is_missing(self, agent: int, promise: Ballot | None, floor: int, votes: Mapping[int, Ballot]) -> bool:
+        """Whether something that was sent is missing in what an acceptor would know: a promise, and votes in slots
+        above ``floor``."""
+        if (promise or NO_BALLOT) < self.promises.get(agent, NO_BALLOT):
+            return True
+        return any(
+            at > floor and votes.get(at, NO_BALLOT) < voted
+            for voted, slots in self.votes.get(agent, {}).items()
+            for at in slots
+        )
+
+    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        told = self.snapshots.get(agent, 0)
+        if isinstance(extra, dict) and int(extra.get("commit", told)) < told:
+            self.sink.add(
+                "snapshot/forgotten",
+                f"{self.sink.name(agent)} restarts from a snapshot of slot {extra['commit']}, but had reported that one of "
+                f"slot {told} is durable",
+                time_ns,
+                (agent,),
+                told,
+            )
+
+
+END = 1 << 62
+"""Behind every slot."""
+NOTHING_TOLD: tuple[Ballot, list[int]] = (NO_BALLOT, [])
+"""Never changed, since nobody votes without a ballot."""
+
+
+def _vote_at(ballot: Ballot | None) -> str:
+    return "no vote" if ballot is None else f"a vote at {show(ballot)}"
+
+
+Told = AcceptorMemory
+"""Its released name."""

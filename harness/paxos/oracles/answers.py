@@ -1,0 +1,154 @@
+"""Answers: "ok" only for a command that was executed, "not leader" only from an agent that never proposed it.
+
+Rules
+-----
+* answer/not-executed: a client is told "ok" only when its command is chosen and applied (Paxos Made Simple 3).
+* answer/refused: each request that reached an agent is proposed or refused, not both. A refusal says that nothing will
+  come of the request, so a client that asked only once reports that the operation did not happen.
+* proposal/twice: a leader does not propose a command again that it has in flight, however often it is asked (Ongaro's
+  thesis 6.3). Otherwise copies of impatient clients would fill all slots.
+
+Assumptions about the events
+----------------------------
+* Without ``request`` and ``told_answer`` nothing is checked.
+* A leader's own slots begin where ``leader`` says. Below them it proposes what it took over from earlier leaders, not
+  what clients asked for.
+* A slot is in flight until a learner knows it as chosen or a quorum has voted in it. Late copies of a command whose
+  client has gone on are not checked, nor commands that the leader took over as well: it may be asked for them again
+  between "chosen" and "applied".
+* ``applied`` comes from the first agent that applies a slot, with the value.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.votes import Votes
+from harness.record.rows import Ballot
+from paxos_impl.decrees import MEMBER
+
+Key = tuple[int, int]
+"""(client, seq)"""
+
+
+class _Desk:
+    """What one incarnation was asked for, and what became of it."""
+
+    __slots__ = ("first_own", "incarnation", "inherited", "latest", "proposed", "refused", "requests", "slot_of")
+
+    def __init__(self, incarnation: int) -> None:
+        self.incarnation = incarnation
+        self.first_own = 0
+        self.requests: dict[Key, int] = {}
+        self.proposed: dict[Key, int] = {}
+        self.refused: dict[Key, int] = {}
+        self.inherited: set[Key] = set()
+        """Commands that its present leadership took over from earlier leaders."""
+        self.slot_of: dict[Key, int] = {}
+        """Where its present leadership proposed a command last."""
+        self.latest: dict[int, int] = {}
+        """Client -> highest seq that its present leadership proposed."""
+
+
+class Answers:
+    """Requests, and what became of them."""
+
+    def __init__(self, sink: Sink, votes: Votes) -> None:
+        self.sink = sink
+        self.votes = votes
+        self.executed: set[Key] = set()
+        self.desks: dict[int, _Desk] = {}
+        self.handlers: dict[str, Handler] = {
+            "request": self.on_request,
+            "told_answer": self.on_told_answer,
+            "leader": self.on_leader,
+            "propose": self.on_propose,
+        }
+
+    def _desk(self, agent: int, inc: int) -> _Desk:
+        desk = self.desks.get(agent)
+        if desk is None or desk.incarnation != inc:
+            desk = self.desks[agent] = _Desk(inc)
+        return desk
+
+    def on_first_applied(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        for command in value or ():
+            self.executed.add((command.client, command.seq))
+
+    def on_request(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        """``extra``: (client, seq)."""
+        requests = self._desk(agent, inc).requests
+        requests[extra] = requests.get(extra, 0) + 1
+
+    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        desk = self._desk(agent, inc)
+        desk.first_own, desk.inherited, desk.slot_of, desk.latest = slot, set(), {}, {}
+
+    def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        desk = self._desk(agent, inc)
+        if slot < desk.first_own:
+            desk.inherited.update(map(_name, value))
+            return
+        proposed, slot_of, latest = desk.proposed, desk.slot_of, desk.latest
+        for command in value:
+            client, seq = key = _name(command)
+            if key in slot_of and seq == latest[client] and key not in desk.inherited:
+                self._not_twice(agent, time_ns, ballot, slot, key, slot_of[key])
+            slot_of[key] = slot
+            latest[client] = max(seq, latest.get(client, seq))
+            proposed[key] = proposed.get(key, 0) + 1
+            if key in desk.refused:
+                self._each_once(desk, agent, time_ns, key, f"proposes it in slot {slot} at {show(ballot)}")
+
+    def _not_twice(self, agent: int, time_ns: int, ballot: Ballot, slot: int, key: Key, before: int) -> None:
+        if before not in self.votes.chosen and not self.votes.has_quorum(before):
+            self.sink.add(
+                "proposal/twice",
+                f"{self.sink.name(agent)} proposes command {key[1]} of client {key[0]} in slot {slot} at {show(ballot)}; it "
+                f"has it in flight in slot {before} already",
+                time_ns,
+                (agent,),
+                slot,
+                ballot=ballot,
+            )
+
+    def on_told_answer(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        """``value``: the status; ``extra``: (client, seq). A number below 0 asks what takes no slot."""
+        if extra[1] < 0:
+            return
+        if value == "ok":
+            if extra not in self.executed:
+                self.sink.add(
+                    "answer/not-executed",
+                    f"{self.sink.name(agent)} answers that command {extra[1]} of client {extra[0]} is done, but nobody has "
+                    "applied it",
+                    time_ns,
+                    (agent,),
+                )
+        elif value not in ("expired", "new_epoch"):  # the log has refused it, not this agent
+            desk = self._desk(agent, inc)
+            desk.refused[extra] = desk.refused.get(extra, 0) + 1
+            if extra in desk.proposed:
+                self._each_once(desk, agent, time_ns, extra, f'refuses it ("{value}")')
+
+    def _each_once(self, desk: _Desk, agent: int, time_ns: int, key: Key, what: str) -> None:
+        requests, proposed, refused = desk.requests.get(key, 0), desk.proposed[key], desk.refused[key]
+        if proposed + refused > requests:
+            self.sink.add(
+                "answer/refused",
+                f"{self.sink.name(agent)} was asked {requests} times for command {key[1]} of client {key[0]}, proposed it "
+                f"{proposed} times and refused it {refused} times: now it {what}",
+                time_ns,
+                (agent,),
+            )
+
+
+def _name(command: Any) -> Key:
+    """Client and number. No client asks for a new member: several agents that lost their memory in the same incarnation have
+    decrees of the same number, and are told apart."""
+    return (-1 - int(command.key) if command.f == MEMBER else command.client, command.seq)

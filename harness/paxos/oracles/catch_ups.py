@@ -1,0 +1,151 @@
+"""Catch-ups: a learner that is asked for a chosen value sends it, and one that gets no answer asks another peer.
+
+Rules
+-----
+* catch-up/unanswered: a learner that is asked twice for the values from a slot on, and has that slot's value, sends it,
+  or pages of a snapshot that covers the slot (Paxos Made Live 4.2, 5.5).
+* catch-up/one-peer: a learner that misses a value or a page of a snapshot and gets no answer does not go on asking the same
+  peer alone, which may be gone for good.
+
+Assumptions about the events
+----------------------------
+* Without ``heard_catch_up``, ``told_catch_up``, ``told_learn`` and ``told_page`` nothing is checked.
+* ``extra`` of ``heard_catch_up`` is (who asks, whether the agent can answer at once). If it was stopped lately, or its
+  disk is slow, an answer may still be on its way.
+* ``extra`` of ``told_catch_up`` is (who is asked, how often the peer that reports what is chosen has changed). That
+  peer is asked first. With each change the order of peers begins anew, and also when the asking agent begins or stops
+  to lead.
+* A slot that the agent has cut is answered with a snapshot, and not checked.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import Any
+
+from harness.paxos.oracles.decisions import Decisions
+from harness.paxos.oracles.oracle import Handler, Sink
+
+Question = tuple[int, int]
+"""(who asks, from which slot on)"""
+
+MOST_IN_A_ROW = 6
+"""Most questions to one peer about one slot, one after the other. An agent that asks its peers in turn never asks one
+twice in a row; the rest is for messages that were on their way."""
+
+
+class CatchUps:
+    """Questions without an answer. ``Decisions`` handles each event first."""
+
+    def __init__(self, sink: Sink, decisions: Decisions, learners: Sequence[int], election_timeout_ns: int) -> None:
+        """``election_timeout_ns``: an answer must leave within half of this; 0: not checked."""
+        self.sink = sink
+        self.learners = learners
+        self.decisions = decisions
+        self.patience_ns = election_timeout_ns // 2
+        self.floor: dict[int, int] = {}
+        self.open: dict[int, dict[Question, int]] = {}
+        """Agent -> question -> when it was first asked since the last answer."""
+        self.in_a_row: dict[int, tuple[tuple[int, int, int], int, int]] = {}
+        """Learner -> ((slot, peer, changes of the reporting peer), how often it asked only that peer about that slot,
+        since when)."""
+        self.fetched: dict[int, Counter[tuple[int, int]]] = {}
+        """Learner -> (peer, page) -> how often it asked for it since any page came, and since it asked for anything else."""
+        self.handlers: dict[str, Handler] = {
+            "told_fetch": self.on_told_fetch,
+            "heard_page": self.on_heard_page,
+            "told_catch_up": self.on_told_catch_up,
+            "heard_catch_up": self.on_heard_catch_up,
+            "told_learn": self.on_told_learn,
+            "told_page": self.on_told_page,
+            "started": self.on_started,
+            "leader": self.on_turns,
+            "step_down": self.on_turns,
+            "installed": self.on_floor,
+            "cut": self.on_floor,
+        }
+
+    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.open.pop(agent, None)
+        self.in_a_row.pop(agent, None)
+        if isinstance(extra, dict):
+            self.on_floor(agent, inc, time_ns, None, int(extra.get("commit", 0)), None, None)
+
+    def on_turns(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        """A leader asks the peer that has cut what it misses."""
+        self.in_a_row.pop(agent, None)
+
+    def on_floor(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.floor[agent] = max(slot, self.floor.get(agent, 0))
+
+    def on_told_learn(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        waiting = self.open.get(agent)
+        if waiting:
+            for question in [one for one in waiting if one[1] == slot]:
+                del waiting[question]
+
+    def on_told_page(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        """``slot``: what the snapshot covers; ``extra``: who gets the page."""
+        waiting = self.open.get(agent)
+        if waiting:
+            for question in [one for one in waiting if one[0] == extra and one[1] <= slot]:
+                del waiting[question]
+
+    def on_told_catch_up(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.fetched.pop(agent, None)
+        peer, tellers = extra
+        question = (slot, peer, tellers)
+        before, times, since_ns = self.in_a_row.get(agent, (question, 0, time_ns))
+        if before != question:
+            times, since_ns = 0, time_ns
+        self.in_a_row[agent] = (question, times + 1, since_ns)
+        others = [one for one in self.learners if one not in (agent, peer)]
+        if times + 1 == MOST_IN_A_ROW and others:
+            self.sink.add(
+                "catch-up/one-peer",
+                f"{self.sink.name(agent)} has asked {self.sink.name(peer)} {times + 1} times for what was chosen from slot "
+                f"{slot} on, and in these {(time_ns - since_ns) / 1e9:.3f} s nobody else",
+                time_ns,
+                (agent, peer),
+                slot,
+            )
+
+    def on_heard_page(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.fetched.pop(agent, None)
+
+    def on_told_fetch(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        """``extra``: (who is asked, for which page), or None if it may have waited for a sync while pages came."""
+        asked = self.fetched.setdefault(agent, Counter())
+        asked[extra] += 1
+        if extra is not None and asked[extra] == MOST_IN_A_ROW:
+            what = f"has asked {self.sink.name(extra[0])} {MOST_IN_A_ROW} times for page {extra[1]}, and nobody else"
+            self.sink.add("catch-up/one-peer", f"{self.sink.name(agent)} {what}", time_ns, (agent, extra[0]), slot)
+
+    def on_heard_catch_up(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        asker, is_free = extra
+        waiting = self.open.setdefault(agent, {})
+        question = (asker, slot)
+        if not (is_free and self._holds(agent, inc, slot)):
+            waiting.pop(question, None)
+            return
+        since_ns = waiting.setdefault(question, time_ns)
+        if self.patience_ns and time_ns - since_ns > self.patience_ns:
+            self.sink.add(
+                "catch-up/unanswered",
+                f"{self.sink.name(agent)} has the value chosen in slot {slot}; {self.sink.name(asker)} has asked for it since "
+                f"{(time_ns - since_ns) / 1e9:.3f} s, and got no answer",
+                time_ns,
+                (agent, asker),
+                slot,
+            )
+
+    def _holds(self, agent: int, inc: int, slot: int) -> bool:
+        standing = self.decisions.standings.get(agent)
+        if standing is None or standing.life != inc or slot <= self.floor.get(agent, 0):
+            return False
+        return slot in standing.chosen or slot <= standing.covered

@@ -1,0 +1,152 @@
+"""Checksums: damaged memory is noticed and repaired, and nobody complains without a reason.
+
+Rules (Paxos Made Live 6.2)
+---------------------------
+* checksum/unnoticed: a learner that has computed the checksum of a damaged state notices that it differs, and gets a good one.
+* checksum/overdue: the next checksum decree comes after ``checksum_every`` slots, and a few more if leaders change meanwhile.
+* checksum/false-alarm: no learner says that its state is damaged if nothing has happened to it, and none that states differ if
+  nothing has happened to any.
+* checksum/serves: a learner whose state is damaged, or in doubt, answers no client.
+* checksum/leads: nor does it lead, or try to.
+
+Assumptions about the events
+----------------------------
+* ``state_rotted`` says that a fault changed an entry of the state; ``state_rotten`` that it is still changed long after
+  everything was healed, with all learners up.
+* An agent may find out in the middle of a step, and gives up leading when that step ends: at the same instant of virtual time.
+* Without ``told_answer`` and ``told_local_value`` it is not checked who answers clients.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from harness.paxos.oracles.oracle import Handler, Sink
+
+PATIENCE_TIMEOUTS = 3
+"""Election timeouts within which all learners have told each other their checksums, if everything is healed."""
+TIMES_LATE = 3
+"""So many times later than usual a checksum decree may come when leaders change."""
+
+
+class Checksums:
+    """Which states are damaged, and who knows it."""
+
+    def __init__(self, sink: Sink, every: int = 0, window: int = 0, election_timeout_ns: int = 0) -> None:
+        """``every``, ``window``: of the plan's limits; ``every`` 0: there are no checksums."""
+        self.sink = sink
+        self.every = every
+        self.latest = TIMES_LATE * (every + 2 * window)
+        self.patience_ns = PATIENCE_TIMEOUTS * election_timeout_ns
+        self.rotted: dict[int, int] = {}
+        """Agent -> the slot after which its state was damaged."""
+        self.ever_rotted = False
+        self.suspects: dict[int, int] = {}
+        """Agent whose state is damaged or in doubt, as it knows -> since when."""
+        self.computed: dict[int, tuple[int, int]] = {}
+        """Agent -> slot of its last checksum, and when it had computed it."""
+        self.handlers: dict[str, Handler] = {
+            "started": self.on_new_state,
+            "installed": self.on_installed,
+            "state_rotted": self.on_state_rotted,
+            "checksum": self.on_checksum,
+            "state_damaged": self.on_state_damaged,
+            "state_doubted": self.on_state_doubted,
+            "state_trusted": self.on_state_trusted,
+            "state_rotten": self.on_state_rotten,
+            "told_answer": self.on_told_answer,
+            "told_local_value": self.on_told_answer,
+            "prepare": self.on_leading,
+            "leader": self.on_leading,
+            "propose": self.on_leading,
+        }
+
+    def on_new_state(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.suspects.pop(agent, None)
+        self.rotted.pop(agent, None)
+        self.computed.pop(agent, None)
+
+    def on_installed(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.rotted.pop(agent, None)
+
+    def on_state_rotted(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.ever_rotted = True
+        self.rotted.setdefault(agent, slot)
+
+    def on_checksum(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.computed[agent] = (slot, time_ns)
+
+    def on_state_damaged(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.suspects[agent] = time_ns
+        if self.rotted.pop(agent, None) is None:
+            self._false_alarm(agent, time_ns, slot, "its state is damaged; but nothing has happened to it")
+
+    def on_state_doubted(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.suspects[agent] = time_ns
+        if not self.ever_rotted:
+            self._false_alarm(agent, time_ns, slot, "others have another state; but nothing has happened to any")
+
+    def _false_alarm(self, agent: int, time_ns: int, slot: int, what: str) -> None:
+        name = self.sink.name(agent)
+        self.sink.add("checksum/false-alarm", f"{name} says that after slot {slot} {what}", time_ns, (agent,), slot)
+
+    def on_state_trusted(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.suspects.pop(agent, None)
+
+    def on_state_rotten(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        """``slot``: up to where the agent has applied."""
+        since = self.rotted.get(agent)
+        if since is None:
+            self._unnoticed(agent, time_ns, slot, "has learned its state anew, and the damaged entry is there again")
+            return
+        computed, at_ns = self.computed.get(agent, (0, 0))
+        if not self.every:
+            self._unnoticed(agent, time_ns, since, "has a damaged state, and without checksums nobody notices it")
+        elif computed > since and time_ns - at_ns > self.patience_ns:
+            what = f"was damaged after slot {since}, has computed the checksum of slot {computed}, and is damaged still"
+            self._unnoticed(agent, time_ns, since, what)
+        elif computed <= since and slot - since > self.latest:
+            self.sink.add(
+                "checksum/overdue",
+                f"{self.sink.name(agent)} has applied {slot - since} slots since its state was damaged, without any checksum",
+                time_ns,
+                (agent,),
+                slot,
+            )
+
+    def _unnoticed(self, agent: int, time_ns: int, slot: int, what: str) -> None:
+        self.sink.add("checksum/unnoticed", f"{self.sink.name(agent)} {what}", time_ns, (agent,), slot)
+
+    def on_told_answer(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        """``value``: the status."""
+        if self.suspects and agent in self.suspects and value == "ok":
+            self.sink.add(
+                "checksum/serves",
+                f"{self.sink.name(agent)} answers a client, though it knows since "
+                f"{(time_ns - self.suspects[agent]) / 1e9:.3f} s that its state is damaged or in doubt",
+                time_ns,
+                (agent,),
+            )
+
+    def on_leading(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        if self.suspects and time_ns > self.suspects.get(agent, time_ns):
+            self.sink.add(
+                "checksum/leads",
+                f"{self.sink.name(agent)} leads or tries to, though it knows since "
+                f"{(time_ns - self.suspects[agent]) / 1e9:.3f} s that its state is damaged or in doubt",
+                time_ns,
+                (agent,),
+                slot,
+            )

@@ -1,0 +1,119 @@
+"""Comparisons: a learner goes by the checksums that it has received from the members.
+
+Rules (Paxos Made Live 6.2)
+---------------------------
+* checksum/not-heard: a snapshot counts only when its learner has received the same checksum from a majority of the members.
+* checksum/still-doubts: a learner that has received its latest checksum from such a majority trusts its state again.
+
+Assumptions about the events
+----------------------------
+* Without ``heard_checksum`` nothing is checked. Its ``extra`` is (sender, checksum), and its ``value`` tells whether the sender
+  has not restarted since.
+* A learner may know any members from those of the slot to the latest. The first rule asks for a majority of any of them, the
+  second for one of each.
+* A node that has lost its memory takes snapshots that nobody confirms, until its next restart.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from typing import Any
+
+import msgspec
+
+from harness.paxos.oracles.electorate import Electorate, Term
+from harness.paxos.oracles.oracle import Handler, Sink
+
+
+class _Known(msgspec.Struct):
+    """Of one incarnation of a learner."""
+
+    own: dict[int, int] = {}
+    """Slot -> its checksum."""
+    heard: dict[tuple[int, int | None], int] = {}
+    """(slot, checksum) -> who has told it (bits)."""
+    latest: int = 0
+    """The highest slot of all these. Checksums of earlier ones it may have dropped."""
+    agree: int = 0
+    """Who has told the same for that slot since it computed its own (bits)."""
+    doubts: bool = False
+    confirmed: tuple[int, int] | None = None
+    """When its doubt had to end, and by which slot."""
+    forgot: bool = False
+
+
+class Comparisons:
+    """The checksums that each learner has computed and received."""
+
+    def __init__(self, sink: Sink, electorate: Electorate, learners: Sequence[int]) -> None:
+        self.sink = sink
+        self.electorate = electorate
+        self.learners = Term(0, sum(1 << one for one in learners), len(learners) // 2 + 1)
+        self.known: defaultdict[tuple[int, int], _Known] = defaultdict(_Known)
+        """By agent and incarnation."""
+        self.sees_messages = False
+        self.handlers: dict[str, Handler] = {
+            "memory_lost": self.on_memory_lost,
+            "checksum": self.on_checksum,
+            "heard_checksum": self.on_heard_checksum,
+            "snapshot": self.on_snapshot,
+            "state_doubted": self.on_state_doubted,
+            **dict.fromkeys(("state_trusted", "state_damaged", "installed"), self.on_doubt_over),
+        }
+
+    def _majorities(self, slot: int, agents: int) -> list[bool]:
+        """For all members that a learner may know after that slot: whether these agents (bits) are a majority of them."""
+        known = self.electorate.at(slot + self.electorate.window)
+        collapsed = known.bits & self.learners.bits
+        terms = [one for one in self.electorate.terms if one.first >= known.first] if collapsed else [self.learners]
+        return [(agents & term.bits).bit_count() >= term.quorum for term in terms]
+
+    def on_memory_lost(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.known[agent, inc].forgot = True
+
+    def on_checksum(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        known = self.known[agent, inc]
+        self._must_trust(agent, time_ns, known)
+        known.own[slot] = extra
+        known.latest, known.agree = max(slot, known.latest), 1 << agent if slot >= known.latest else 0
+
+    def on_heard_checksum(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.sees_messages = True
+        known, (sender, checksum) = self.known[agent, inc], extra
+        self._must_trust(agent, time_ns, known)
+        known.heard[slot, checksum] = known.heard.get((slot, checksum), 0) | 1 << sender
+        if slot > known.latest:
+            known.latest, known.agree = slot, 0
+        elif known.agree and value and slot == known.latest and checksum == known.own[slot]:
+            known.agree |= 1 << sender
+            if known.doubts and all(self._majorities(slot, known.agree)):
+                known.confirmed = time_ns, slot
+
+    def on_state_doubted(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.known[agent, inc].doubts = True
+
+    def on_doubt_over(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        known = self.known[agent, inc]
+        known.doubts, known.confirmed, known.agree = False, None, 0
+
+    def _must_trust(self, agent: int, time_ns: int, known: _Known) -> None:
+        if known.confirmed is not None and time_ns > known.confirmed[0]:
+            (_, slot), known.confirmed = known.confirmed, None
+            what = f"still doubts its state, though a majority has told it the same checksum after slot {slot}"
+            self.sink.add("checksum/still-doubts", f"{self.sink.name(agent)} {what}", time_ns, (agent,), slot)
+
+    def on_snapshot(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        known = self.known[agent, inc]
+        alike = known.heard.get((slot, known.own.get(slot)), 0) | 1 << agent
+        if self.sees_messages and not known.forgot and not any(self._majorities(slot, alike)):
+            what = (
+                f"relies on its snapshot of slot {slot}, but no majority of the members has told it the same checksum"
+            )
+            self.sink.add("checksum/not-heard", f"{self.sink.name(agent)} {what}", time_ns, (agent,), slot)

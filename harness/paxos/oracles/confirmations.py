@@ -1,0 +1,64 @@
+"""Confirmations: whoever answers a heartbeat knows of no later leader. Reads without a slot and check-quorum rely on it.
+
+Rules
+-----
+* leader/confirmed-deposed: an acceptor that has sent a higher promise or vote confirms no leader of a lower ballot (Ongaro's
+  thesis 6.4).
+* leader/confirmed-by-new: a new member confirms no leader that is still in the slots of its old self, whose promises it does
+  not know (Paxos Made Live 5.1).
+
+Assumptions about the events
+----------------------------
+* Without ``told_confirmation`` nothing is checked.
+* Promises, votes and confirmations leave an agent in the order in which it decided on them.
+* ``value`` of ``told_heartbeat`` and ``told_confirmation`` is the number of the heartbeat.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from harness.paxos.oracles.acceptor_memory import END, AcceptorMemory
+from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.record.rows import Ballot
+
+
+class Confirmations:
+    """Answers to heartbeats."""
+
+    def __init__(self, sink: Sink, memory: AcceptorMemory) -> None:
+        self.sink = sink
+        self.memory = memory
+        self.commit: dict[tuple[Ballot, int], int] = {}
+        """(ballot, number of a heartbeat) -> its commit index."""
+        self.votes_from: dict[int, int] = {}
+        """New member -> its first slot."""
+        self.handlers: dict[str, Handler] = {
+            "told_confirmation": self.on_told_confirmation,
+            "told_heartbeat": self.on_told_heartbeat,
+            "rejoined": self.on_rejoined,
+        }
+
+    def on_rejoined(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.votes_from[agent] = slot
+
+    def on_told_heartbeat(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.commit[ballot, value] = slot
+
+    def on_told_confirmation(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        promised = self.memory.promises.get(agent, ballot)
+        if promised > ballot:
+            rule, why = "leader/confirmed-deposed", f"though it has promised {show(promised)}"
+        elif agent in self.votes_from and self.commit.get((ballot, value), END) + 1 < self.votes_from[agent]:
+            rule, why = (
+                "leader/confirmed-by-new",
+                f"which has not reached its first slot as a member, {self.votes_from[agent]}",
+            )
+        else:
+            return
+        sentence = f"{self.sink.name(agent)} confirms the leader of {show(ballot)}, {why}"
+        self.sink.add(rule, sentence, time_ns, (agent, ballot[1]), ballot=ballot)

@@ -1,0 +1,92 @@
+"""Counted promises: a leader has received every promise that it counts, with all its pages.
+
+Rule
+----
+* promise/not-heard: for each acceptor that a leader counts, it has received the promise of this very ballot (Paxos Made
+  Simple 2.2, phase 1b), in pages that cover every slot of its phase 1. Pages of an earlier ballot count if the acceptor
+  says that they still hold.
+
+It is not enough that the acceptor did promise, which ``Promises`` checks: the leader needs the votes that the promise
+reports.
+
+Assumptions about the events
+----------------------------
+* Without ``heard_promise`` nothing is checked. A promise to itself is not seen; ``DurablePromises`` checks that one.
+* ``prepare`` has the first slot of phase 1, ``leader`` the acceptors that were counted.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from harness.paxos.oracles.oracle import NO_BALLOT, Handler, Sink, show
+from harness.record.rows import Ballot
+
+BEHIND_ALL = 1 << 62
+"""Stands for the end of a last page, which covers all further slots."""
+
+
+class CountedPromises:
+    """The pages of promises that each agent has received."""
+
+    def __init__(self, sink: Sink) -> None:
+        self.sink = sink
+        self.first_slot: dict[int, int] = {}
+        """Agent -> the first slot of its latest phase 1."""
+        self.pages: dict[int, tuple[Ballot, dict[int, list[tuple[int, int]]]]] = {}
+        """Agent -> the ballot that it prepares, and sender -> (first slot of a page, first slot after it)."""
+        self.before: dict[tuple[int, int], dict[Ballot, list[tuple[int, int]]]] = {}
+        """(agent, sender) -> the pages of its last ballots."""
+        self.handlers: dict[str, Handler] = {
+            "prepare": self.on_prepare,
+            "heard_promise": self.on_heard_promise,
+            "leader": self.on_leader,
+        }
+
+    def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        self.first_slot[agent] = slot
+        prepared, pages = self.pages.get(agent, (NO_BALLOT, {}))
+        for source, told in pages.items():
+            self.before.setdefault((agent, source), {})[prepared] = told
+        self.pages[agent] = (ballot, {})
+
+    def on_heard_promise(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        """``slot``: first slot of the page; ``extra``: (sender, first slot after the page, or None if it is the last
+        one); ``value``: the earlier ballot whose pages of the slots below still hold, or None."""
+        source, behind = extra
+        prepared, pages = self.pages.get(agent, (NO_BALLOT, {}))
+        if ballot == prepared:
+            told = pages.setdefault(source, [])
+            told.append((slot, BEHIND_ALL if behind is None else behind))
+            earlier = self.before.get((agent, source), {}).get(value, ())
+            told.extend((start, min(end, slot)) for start, end in earlier if start < slot)
+
+    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        prepared, pages = self.pages.pop(agent, (NO_BALLOT, {}))
+        self.before = {who: told for who, told in self.before.items() if who[0] != agent}
+        if prepared != ballot:
+            pages = {}
+        first = self.first_slot.get(agent, 1)
+        for source in extra or ():
+            if source == agent:
+                continue
+            told = first
+            for start, behind in sorted(pages.get(source, ())):
+                if start <= told:
+                    told = max(told, behind)
+            if told < BEHIND_ALL:
+                what = f"no page that covers slot {told}" if source in pages else "none"
+                self.sink.add(
+                    "promise/not-heard",
+                    f"{self.sink.name(agent)} leads {show(ballot)} and counts the promise of {self.sink.name(source)}, "
+                    f"but has received {what}",
+                    time_ns,
+                    (agent, source),
+                    ballot=ballot,
+                )
+
+
+Heard = CountedPromises
+"""Its released name."""

@@ -1,0 +1,95 @@
+"""Counted votes: whoever takes a value as chosen has received the votes for it, or has voted for it in the leader's
+ballot.
+
+Rules (Paxos Made Simple 2.2 and 2.3)
+-------------------------------------
+* decision/not-heard: a leader, and a learner of the classic deployment, takes a value as chosen only when it has
+  received votes of a quorum for this ballot and slot. Its own vote counts when it is durable.
+* decision/not-voted: another replica takes the leader's word that a slot is chosen only if it has voted there in that
+  ballot itself; its vote of another ballot may be for another value.
+
+It is not enough that a quorum did vote, which ``Votes`` checks: a node that counts wrongly will sometimes count when
+none did.
+
+Assumptions about the events
+----------------------------
+* Without ``heard_vote`` nothing is checked. Votes to itself are not seen.
+* ``chosen`` names a ballot unless the value came from another learner, a promise or the log.
+* ``Votes`` and ``DurableVotes`` handle every event first.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from harness.checkers.case import brief
+from harness.paxos.oracles.oracle import NO_BALLOT, Handler, Sink, show
+from harness.paxos.oracles.votes import Votes
+from harness.record.rows import Ballot
+
+
+class CountedVotes:
+    """The votes that each agent has received."""
+
+    def __init__(self, sink: Sink, votes: Votes) -> None:
+        self.sink = sink
+        self.votes = votes
+        self.sees_votes = False
+        self.heard: dict[int, dict[tuple[Ballot, int], int]] = {}
+        """Agent -> (ballot, slot) -> acceptors (bits) whose vote it has received since its last restart, until it knows
+        the slot as chosen."""
+        self.handlers: dict[str, Handler] = {
+            "heard_vote": self.on_heard_vote,
+            "chosen": self.on_chosen,
+            "started": self.on_started,
+        }
+
+    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.heard[agent] = {}
+
+    def on_heard_vote(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        """``extra``: the acceptor's id."""
+        self.sees_votes = True
+        heard = self.heard[agent]
+        vote = (ballot, slot)
+        heard[vote] = heard.get(vote, 0) | 1 << extra
+
+    def on_chosen(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        if ballot is None or ballot == NO_BALLOT or not self.sees_votes:
+            return
+        tally = self.votes.slots.get(slot, {}).get(ballot)
+        if agent == ballot[1] or agent not in self.votes.voters:
+            heard = self.heard[agent].pop((ballot, slot), 0)
+            if tally is not None:
+                heard |= tally.durable & 1 << agent
+            if not self.votes.electorate.is_quorum(slot, heard):
+                self._not_heard(agent, time_ns, ballot, slot, value, heard.bit_count())
+        elif tally is None or not tally.ever >> agent & 1 or (tally.value is not value and tally.value != value):
+            self.sink.add(
+                "decision/not-voted",
+                f"{self.sink.name(agent)} holds {brief(value)} chosen in slot {slot} at {show(ballot)}, but has not voted for "
+                "it in that ballot",
+                time_ns,
+                (agent,),
+                slot,
+                (value,),
+                ballot=ballot,
+            )
+
+    def _not_heard(self, agent: int, time_ns: int, ballot: Ballot, slot: int, value: Any, heard: int) -> None:
+        self.sink.add(
+            "decision/not-heard",
+            f"{self.sink.name(agent)} takes {brief(value)} as chosen in slot {slot} at {show(ballot)}, but has received "
+            f"{heard} {'vote' if heard == 1 else 'votes'} for it; a quorum is {self.votes.electorate.at(slot).quorum}",
+            time_ns,
+            (agent,),
+            slot,
+            (value,),
+            ballot=ballot,
+        )
+
+
+Counted = CountedVotes
+"""Its released name."""

@@ -1,0 +1,273 @@
+"""Decisions: learners agree, apply in order, and come to the same results and states.
+
+Rules
+-----
+* decision/two-values, decision/not-chosen: learners agree, and apply what is chosen (Paxos Made Simple 2.1).
+* decision/forgotten: a learner never loses a chosen value (PMS 2.3), so it learns each slot once between two restarts.
+  If it learns one again, it had lost it in between: others that asked for it got no answer, and a leader took the slot
+  for open.
+* decision/order: slots are applied in order (PMS 3), and no snapshot takes a state back.
+* decision/outcomes, decision/states: equal slots give equal results and states (PMS 3).
+
+Assumptions about the events
+----------------------------
+* ``started`` says up to which slot the state goes (``commit``); without it the first ``applied`` or ``installed`` after
+  the restart does.
+* ``chosen`` means that a learner did not have the value and has it now, also if it reads it from its log.
+* ``state_rotted`` says that a fault has damaged an agent's state; what it tells of that is not compared until it says
+  ``state_damaged`` (it learns all anew), has installed another one, or is started again.
+* ``snapshot``, ``restored``, ``installed`` and ``stopped`` have a checksum of the state, or none: then nothing is
+  compared.
+
+Values that are lost and not learned again show when others ask for them (liveness). Whether a learned value was chosen
+is checked by ``Votes`` and ``DurableVotes``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from harness.checkers.case import brief
+from harness.paxos.oracles.durable_votes import DurableVotes
+from harness.paxos.oracles.oracle import Handler, Sink, ignore
+from harness.paxos.oracles.votes import Votes
+
+ROTTEN = -1
+"""Stands for an agent whose state was damaged when it told an outcome."""
+
+
+class Standing:
+    """What one learner has. ``OpenSlots`` uses it too."""
+
+    __slots__ = ("chosen", "covered", "incarnation", "life", "open", "slot")
+
+    def __init__(self, life: int = -1) -> None:
+        self.life = life
+        """The incarnation whose ``chosen`` and ``covered`` these are; -1: none was seen yet."""
+        self.incarnation = -1
+        """The incarnation whose ``slot`` is known; -1: none."""
+        self.slot = 0
+        """Its state covers slots up to this."""
+        self.chosen: set[int] = set()
+        """Slots above ``covered`` that it knows as chosen."""
+        self.covered = 0
+        """Slots up to this were applied or installed since it started, as far as is known; 0: none."""
+        self.open: set[int] | None = None
+        """While it leads: slots in which it proposed and that it does not know as chosen yet."""
+
+    def cover(self, slot: int) -> None:
+        """Its state covers ``slot`` from now on."""
+        self.covered = slot
+        for slots in (self.chosen, self.open):
+            if slots:
+                slots -= {one for one in slots if one <= slot}
+
+
+class Decisions:
+    """Learners agree, apply in order, and come to the same results and states.
+
+    ``first``: handlers by kind, called only for the first ``chosen`` and the first ``applied`` of each slot.
+    """
+
+    def __init__(self, sink: Sink, votes: Votes, durable: DurableVotes, first: Mapping[str, Handler]) -> None:
+        self.sink = sink
+        self.durable = durable
+        self.unjudged = durable.unjudged
+        self.first_chosen: Handler = first.get("chosen", ignore)
+        self.first_applied: Handler = first.get("applied", ignore)
+        self.votes = votes
+        self.chosen: dict[int, tuple[Any, int, int]] = {}
+        """Slot -> (value, agent, incarnation) of the first learner."""
+        self.outcome: dict[int, tuple[Any, int]] = {}
+        self.state: dict[int, tuple[Any, int]] = {}
+        self.standings: dict[int, Standing] = {}
+        self.rotten: set[int] = set()
+        """Agents whose state a fault has damaged. It is compared again when they have another one."""
+        self.handlers: dict[str, Handler] = {
+            "chosen": self.on_chosen,
+            "applied": self.on_applied,
+            "installed": self.on_installed,
+            "snapshot": self.on_snapshot,
+            "restored": self.on_snapshot,
+            "started": self.on_started,
+            "stopped": self.on_stopped,
+            "state_rotted": self.on_state_rotted,
+            "state_damaged": self.on_state_damaged,
+        }
+
+    def standing(self, agent: int) -> Standing:
+        standing = self.standings.get(agent)
+        if standing is None:
+            standing = self.standings[agent] = Standing()
+        return standing
+
+    def learned_by(self, agent: int, inc: int) -> int | None:
+        """Every slot up to this is known as chosen to this learner; None: not known."""
+        standing = self.standings.get(agent)
+        if standing is None or standing.incarnation != inc:
+            return None
+        slot = max(standing.slot, standing.covered)
+        while slot + 1 in standing.chosen:
+            slot += 1
+        return slot
+
+    def on_chosen(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        known = self.chosen.get(slot)
+        if known is None:
+            self.chosen[slot] = (value, agent, inc)
+            self.votes.learned(agent, time_ns, ballot, slot, value)
+            self.first_chosen(agent, inc, time_ns, ballot, slot, value, extra)
+            self.durable.learned(agent, time_ns, ballot, slot, value)
+        elif known[0] is not value or slot in self.unjudged:
+            self._chosen_again(agent, inc, time_ns, ballot, slot, value, known)
+        standing = self.standings.get(agent) or self.standing(agent)
+        if standing.life != inc:
+            standing.life, standing.chosen, standing.covered = inc, set(), 0
+        held = standing.chosen
+        if slot <= standing.covered or slot in held:
+            self._forgotten(agent, time_ns, slot, value)
+        held.add(slot)
+        if standing.open:
+            standing.open.discard(slot)
+
+    def _forgotten(self, agent: int, time_ns: int, slot: int, value: Any) -> None:
+        self.sink.add(
+            "decision/forgotten",
+            f"{self.sink.name(agent)} learns {brief(value)} in slot {slot} again without a restart: it had lost the "
+            "chosen value",
+            time_ns,
+            (agent,),
+            slot,
+            (value,),
+        )
+
+    def _chosen_again(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, known: tuple[Any, int, int]
+    ) -> None:
+        if slot in self.unjudged:
+            self.durable.learned(agent, time_ns, ballot, slot, value)
+        if known[0] is not value and known[0] != value:
+            self.votes.learned(agent, time_ns, ballot, slot, value)
+            self._differs("decision/two-values", "learns", agent, inc, time_ns, slot, value, known)
+
+    def on_applied(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        known = self.chosen.get(slot)
+        if known is not None and known[0] is not value and value is not None and known[0] != value:
+            self._differs("decision/not-chosen", "applies", agent, inc, time_ns, slot, value, known)
+        standing = self.standings.get(agent) or self.standing(agent)
+        if standing.slot + 1 == slot and standing.incarnation == inc:
+            standing.slot = slot
+        else:
+            self._out_of_turn(standing, agent, inc, time_ns, slot)
+        if standing.covered + 1 == slot:  # as ``cover`` has it
+            standing.covered = slot
+            standing.chosen.discard(slot)
+        else:
+            standing.cover(slot)
+        if extra is not None:
+            first = self.outcome.get(slot)
+            if first is None:
+                self.outcome[slot] = (extra, ROTTEN if agent in self.rotten else agent)
+                self.first_applied(agent, inc, time_ns, ballot, slot, value, extra)
+            elif first[0] != extra and first[1] == ROTTEN:
+                self.outcome[slot] = (extra, agent)
+            elif first[0] != extra and agent not in self.rotten:
+                self.sink.add(
+                    "decision/outcomes",
+                    f"{self.sink.name(agent)} and {self.sink.name(first[1])} apply slot {slot} with different outcomes",
+                    time_ns,
+                    (first[1], agent),
+                    slot,
+                    outcomes=[first[0], extra],
+                )
+
+    def _out_of_turn(self, standing: Standing, agent: int, inc: int, time_ns: int, slot: int) -> None:
+        if standing.incarnation == inc:
+            self.sink.add(
+                "decision/order",
+                f"{self.sink.name(agent)} (incarnation {inc}) applies slot {slot}, its state is of slot {standing.slot}",
+                time_ns,
+                (agent,),
+                slot,
+            )
+        standing.incarnation, standing.slot = inc, slot
+
+    def on_installed(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        standing = self.standing(agent)
+        if standing.incarnation == inc and slot < standing.slot:
+            self.sink.add(
+                "decision/order",
+                f"{self.sink.name(agent)} (incarnation {inc}) installs a snapshot up to slot {slot} "
+                f"over its state of slot {standing.slot}",
+                time_ns,
+                (agent,),
+                slot,
+            )
+        standing.incarnation, standing.slot = inc, slot
+        standing.cover(slot)
+        self.rotten.discard(agent)
+        self._compare_state(agent, time_ns, slot, extra)
+
+    def on_snapshot(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self._compare_state(agent, time_ns, slot, extra)
+
+    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.rotten.discard(agent)
+        before, standing = self.standing(agent), Standing(inc)
+        self.standings[agent] = standing
+        standing.incarnation, standing.slot = before.incarnation, before.slot
+        if before.incarnation != inc and isinstance(extra, dict) and "commit" in extra:
+            standing.incarnation, standing.slot = inc, int(extra["commit"])
+
+    def on_stopped(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        if isinstance(extra, dict):
+            self._compare_state(agent, time_ns, int(extra.get("commit", 0)), extra.get("state_digest"))
+
+    def on_state_rotted(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.rotten.add(agent)
+
+    def on_state_damaged(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        """It throws its state away and learns everything anew, as if it had an empty disk."""
+        self.rotten.discard(agent)
+        self.standings[agent] = standing = Standing(inc)
+        standing.incarnation = inc
+
+    def _compare_state(self, agent: int, time_ns: int, slot: int, digest: Any) -> None:
+        if digest is None or agent in self.rotten:
+            return
+        first = self.state.setdefault(slot, (digest, agent))
+        if first[0] != digest:
+            self.sink.add(
+                "decision/states",
+                f"after slot {slot} the states of {self.sink.name(agent)} and {self.sink.name(first[1])} differ",
+                time_ns,
+                (first[1], agent),
+                slot,
+                digests=[first[0], digest],
+            )
+
+    def _differs(
+        self,
+        rule: str,
+        verb: str,
+        agent: int,
+        inc: int,
+        time_ns: int,
+        slot: int,
+        value: Any,
+        known: tuple[Any, int, int],
+    ) -> None:
+        self.sink.add(
+            rule,
+            f"{self.sink.name(agent)} (incarnation {inc}) {verb} {brief(value)} in slot {slot}; "
+            f"{self.sink.name(known[1])} (incarnation {known[2]}) learned {brief(known[0])}",
+            time_ns,
+            (known[1], agent),
+            slot,
+            (known[0], value),
+        )

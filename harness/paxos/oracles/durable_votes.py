@@ -1,0 +1,130 @@
+"""Durable votes: a value is chosen only by votes that are synced to disk, and a vote is synced before it is sent.
+
+Rules
+-----
+* decision/not-durable: a value is chosen when a quorum has voted for it and these votes survive a power cut (Part-Time
+  Parliament 2.3; Paxos Made Live 4.1). Counting a vote before its sync has ended, even the own one, is wrong also if no
+  power fails just then.
+* vote/not-durable: a vote leaves its acceptor only when it has been cast, and a sync has ended that covers it (PTP 2.3,
+  prevVote).
+
+Assumptions about the events
+----------------------------
+* Without ``sync_begun``, ``sync_ended`` and ``power_lost`` nothing is checked.
+* A sync covers what that agent had ``accepted`` before the sync began. What a killed process has written stays with the
+  operating system and is durable after the next sync. What is there after a power cut is durable.
+* If it is seen what leaves an acceptor (``told_vote``), every vote is checked, not only those that a learner counts.
+* Only the first ``chosen`` of a slot that names a ballot is checked: a learner that was told by another, or reads its
+  log, counts no votes.
+* ``Votes`` handles every event first: it counts the votes.
+
+Promises are checked by ``DurablePromises``, snapshots by ``AcceptorMemory``.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.votes import Tally, Votes
+from harness.record.rows import Ballot
+
+
+class DurableVotes:
+    """How far each vote has come: written (``Votes.written``), in a sync, durable (``Tally.durable``)."""
+
+    def __init__(self, sink: Sink, votes: Votes) -> None:
+        self.sink = sink
+        self.votes = votes
+        self.written = votes.written
+        self.sees_syncs = False
+        self.syncing: dict[int, list[Tally]] = {agent: [] for agent in votes.voters}
+        self.without_power: set[int] = set()
+        """Agents that have not restarted since their power was cut."""
+        self.unjudged: set[int] = set()
+        """Slots that were learned, but without a ballot so far."""
+        self.handlers: dict[str, Handler] = {
+            "sync_begun": self.on_sync_begun,
+            "sync_ended": self.on_sync_ended,
+            "power_lost": self.on_power_lost,
+            "recovered": self.on_recovered,
+            "told_vote": self.on_told_vote,
+        }
+
+    def on_sync_begun(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.sees_syncs = True
+        written = self.written.get(agent)
+        if written:
+            self.syncing[agent] += written
+            written.clear()
+
+    def on_sync_ended(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        syncing = self.syncing.get(agent)
+        if syncing:
+            bit = 1 << agent
+            for tally in syncing:
+                tally.durable |= bit
+            syncing.clear()
+
+    def on_power_lost(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.without_power.add(agent)
+
+    def on_recovered(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        if agent not in self.syncing:
+            return
+        bit = 1 << agent
+        self.syncing[agent].clear()
+        written = self.written[agent]
+        written.clear()
+        durable = agent in self.without_power
+        self.without_power.discard(agent)
+        for at, voted in extra or ():
+            tally = self.votes.slots.get(int(at), {}).get((int(voted[0]), int(voted[1])))
+            if tally is None:
+                continue
+            if durable:
+                tally.durable |= bit
+            elif not tally.durable & bit:
+                written.append(tally)
+
+    def on_told_vote(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        tallies = self.votes.slots.get(slot)
+        tally = None if tallies is None else tallies.get(ballot)
+        if (tally is not None and tally.durable >> agent & 1) or not self.sees_syncs:
+            return
+        was_cast = tally is not None and tally.ever >> agent & 1
+        self.sink.add(
+            "vote/not-durable",
+            f"{self.sink.name(agent)} sends a vote in slot {slot} at {show(ballot)} "
+            f"{'before a sync has covered it' if was_cast else 'that it has not cast'}",
+            time_ns,
+            (agent,),
+            slot,
+            ballot=ballot,
+        )
+
+    def learned(self, agent: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any) -> None:
+        """A slot was learned for the first time, or was not checked yet."""
+        if not self.sees_syncs:
+            return
+        if ballot is None or ballot[0] < 0:
+            self.unjudged.add(slot)
+            return
+        self.unjudged.discard(slot)
+        tally = self.votes.slots.get(slot, {}).get(ballot)
+        durable = 0 if tally is None else tally.durable
+        if not self.votes.electorate.is_quorum(slot, durable):
+            members = self.votes.electorate.at(slot)
+            have = (durable & members.bits).bit_count()
+            self.sink.add(
+                "decision/not-durable",
+                f"{self.sink.name(agent)} holds slot {slot} chosen at {show(ballot)} while {have} "
+                f"{'vote is' if have == 1 else 'votes are'} durable; a quorum is {members.quorum}",
+                time_ns,
+                (agent,),
+                slot,
+                (value,),
+                ballot=ballot,
+            )

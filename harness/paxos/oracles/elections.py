@@ -1,0 +1,176 @@
+"""Elections: who may become candidate, who may grant a pre-vote, and who waits too long.
+
+Rules
+-----
+* election/no-pre-vote: phase 1 begins only when a quorum has granted the pre-vote of that try (Ongaro's thesis 9.6).
+  Otherwise a node that was away deposes a healthy leader.
+* election/granted-too-soon: no pre-vote is granted within an election timeout after the leader was heard (the same).
+* election/lagging: no pre-vote is granted to a replica that lags far behind the one that grants it. All clients would wait
+  until it has what it misses.
+* election/idle: an agent that hears no leader tries again before the longest possible backoff is over (Paxos Made
+  Simple 2.4: somebody must try). An agent that never tries shows only in the liveness of the whole run.
+
+Assumptions about the events
+----------------------------
+* Without ``told_pre_vote`` and ``told_grant`` nothing is checked.
+* A pre-vote is granted before the candidate can count it. The candidate's own grant is not seen.
+* How far a replica has learned is taken when its pre-vote leaves, and when the grant leaves. The one that grants may have
+  learned more since it decided, so it may be twice as far ahead as the rule says.
+* A leader whose next members have not promised begins phase 1 again at once, without asking: it is the leader that pre-votes
+  protect. So does one that needs earlier slots than its phase 1 covered.
+* Pre-votes are not logged. So an agent may ask about the same ballot again after a restart, and late answers to its
+  first question count.
+* A message may have been decided on a little earlier, before a sync. So a leader heard in the last half of a timeout
+  does not count. ``extra`` is None if the message may be much older (after a stop, or with a slow disk), or if the
+  agent's clock is wrong.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from harness.paxos.oracles.decisions import Decisions
+from harness.paxos.oracles.oracle import NO_BALLOT, Handler, Sink, show
+from harness.paxos.oracles.promises import Promises
+from harness.record.rows import Ballot
+
+IDLE_TIMEOUTS = 10
+"""Every wait is over after so many election timeouts: one is shorter than twice four, since backoff is bounded."""
+
+
+class Elections:
+    """What candidates and voters do. ``Promises`` handles each event first."""
+
+    def __init__(
+        self, sink: Sink, promises: Promises, election_timeout_ns: int, decisions: Decisions, lag_slots: int = 0
+    ) -> None:
+        """``election_timeout_ns``: 0 if it is not known; then no times are checked. ``lag_slots``: how far behind a candidate
+        may be; 0: not checked."""
+        self.decisions = decisions
+        self.lag_slots = lag_slots
+        self.position: dict[Ballot, int] = {}
+        """Ballot -> how far its candidate had learned when it asked for pre-votes."""
+        self.sink = sink
+        self.promises = promises
+        self.timeout_ns = election_timeout_ns
+        self.polled: dict[int, Ballot] = {}
+        """Agent -> the ballot that its latest pre-vote asked about."""
+        self.asked: dict[int, set[Ballot]] = {}
+        """Agent -> all ballots that its pre-votes asked about."""
+        self.before: dict[int, set[Ballot]] = {}
+        """Agent -> the ballots that its pre-votes asked about before its restart."""
+        self.granted: dict[Ballot, int] = {}
+        """Ballot -> voters (bits) that granted its pre-vote."""
+        self.first_slot: dict[int, int] = {}
+        """Agent -> the first slot of its latest phase 1."""
+        self.leads: set[int] = set()
+        self.led_until_ns: dict[int, int] = {}
+        """Agent -> when it last gave up a leadership."""
+        self.acted_ns: dict[int, int] = {}
+        """Agent -> when it last tried, led or gave up."""
+        self.handlers: dict[str, Handler] = {
+            "started": self.on_started,
+            "told_pre_vote": self.on_told_pre_vote,
+            "told_grant": self.on_told_grant,
+            "prepare": self.on_prepare,
+            "leader": self.on_leader,
+            "step_down": self.on_step_down,
+            "state_trusted": self.on_act,
+            "members": self.on_act,
+        }
+
+    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.acted_ns[agent] = time_ns
+        self.before[agent] = set(self.asked.get(agent, ()))
+        self.leads.discard(agent)
+
+    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.acted_ns[agent] = time_ns
+        self.leads.add(agent)
+
+    def on_step_down(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.acted_ns[agent] = time_ns
+        if agent in self.leads:
+            self.leads.remove(agent)
+            self.led_until_ns[agent] = time_ns
+
+    def on_act(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        """It could not lead before: its state was damaged (``checksums.py``), or it may have been no member."""
+        self.acted_ns[agent] = time_ns
+
+    def on_told_pre_vote(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        """``extra``: until when the agent heard a leader, or could not work."""
+        self.polled[agent] = ballot
+        self.asked.setdefault(agent, set()).add(ballot)
+        if self.lag_slots:
+            learned = self.decisions.learned_by(agent, inc)
+            self.position[ballot] = max(self.position.get(ballot, 0), 1 << 62 if learned is None else learned)
+        since_ns = self.acted_ns.get(agent)
+        self.acted_ns[agent] = time_ns
+        if extra is None or since_ns is None or not self.timeout_ns:
+            return
+        waited_ns = time_ns - max(since_ns, extra)
+        if waited_ns > IDLE_TIMEOUTS * self.timeout_ns:
+            self.sink.add(
+                "election/idle",
+                f"{self.sink.name(agent)} heard no leader and did nothing for {waited_ns / 1e9:.3f} s, "
+                f"{waited_ns / self.timeout_ns:.1f} election timeouts",
+                time_ns,
+                (agent,),
+                ballot=ballot,
+            )
+
+    def on_told_grant(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        """``extra``: the ballot of the leader that it heard last, and when."""
+        self.granted[ballot] = self.granted.get(ballot, 0) | 1 << agent
+        if extra is None:
+            return
+        self._must_not_lag(agent, inc, time_ns, ballot)
+        led, heard_ns = extra
+        if self.timeout_ns // 2 < time_ns - heard_ns < self.timeout_ns and led >= self.promises.promise.get(agent, led):
+            self.sink.add(
+                "election/granted-too-soon",
+                f"{self.sink.name(agent)} grants {self.sink.name(ballot[1])} a pre-vote of {show(ballot)}, "
+                f"{(time_ns - heard_ns) / 1e9:.3f} s after it heard the leader of {show(led)}",
+                time_ns,
+                (agent, ballot[1]),
+                ballot=ballot,
+                led=led,
+            )
+
+    def _must_not_lag(self, agent: int, inc: int, time_ns: int, ballot: Ballot) -> None:
+        is_member = self.promises.electorate.latest.has(agent)  # one that was removed cannot lead itself
+        own = self.decisions.learned_by(agent, inc) if self.lag_slots and is_member else None
+        learned = self.position.get(ballot)
+        if own is not None and learned is not None and own - learned > 2 * self.lag_slots:
+            self.sink.add(
+                "election/lagging",
+                f"{self.sink.name(agent)} has learned {own} slots and grants {self.sink.name(ballot[1])}, which has learned "
+                f"{learned}, a pre-vote of {show(ballot)}",
+                time_ns,
+                (agent, ballot[1]),
+                ballot=ballot,
+            )
+
+    def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        self.acted_ns[agent] = time_ns
+        goes_back, self.first_slot[agent] = slot < self.first_slot.get(agent, 0), slot
+        if (self.promises.electorate.last_change or goes_back) and self.led_until_ns.get(agent) == time_ns:
+            return
+        members = self.promises.electorate.at(slot)
+        quorum = members.quorum
+        polls = {self.polled.get(agent, NO_BALLOT), *self.before.get(agent, ())}
+        most = max(((self.granted.get(poll, 0) | 1 << agent) & members.bits).bit_count() for poll in polls)
+        if quorum > 1 and most < quorum:
+            self.sink.add(
+                "election/no-pre-vote",
+                f"{self.sink.name(agent)} begins phase 1 of {show(ballot)} with {most} granted pre-votes; "
+                f"a quorum is {quorum}",
+                time_ns,
+                (agent,),
+                ballot=ballot,
+            )

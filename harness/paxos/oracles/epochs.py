@@ -1,0 +1,89 @@
+"""Epochs: what is bound to one is executed in that one or not at all.
+
+Rules (Paxos Made Live 5.3)
+---------------------------
+* epoch/not-begun: the first own value of a leader begins a new epoch.
+* epoch/executed: no command is executed that is bound to another epoch than that of its place in the log.
+* epoch/refused: none is refused that is bound to the epoch of its place, or that was executed before.
+* epoch/bound-anew: all attempts of an operation are bound to the same epoch. Otherwise one that waited through a change of
+  masters is executed all the same.
+
+Assumptions about the events
+----------------------------
+* ``leader`` has the first slot that is the leader's own. An epoch begins with the slot of its decree, and has its number.
+* ``applied`` comes from the first agent that applies a slot, in the order of slots; ``extra`` has the skipped commands.
+
+That a client reports an operation as failed only if it was not executed is checked by ``witness``.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.record.rows import Ballot
+
+
+class Epochs:
+    """The epoch by the agreed log, whatever the agents make of it."""
+
+    def __init__(self, sink: Sink) -> None:
+        self.sink = sink
+        self.epoch = 0
+        self.first_own: dict[int, int] = {}
+        """Agent -> the first own slot of its present leadership, until it has proposed there."""
+        self.executed: set[tuple[int, int]] = set()
+        self.bound: dict[tuple[int, int], int] = {}
+        """(client, seq) -> the epoch that its first attempt named."""
+        self.handlers: dict[str, Handler] = {"leader": self.on_leader, "propose": self.on_propose}
+
+    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        self.first_own[agent] = slot
+
+    def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        if self.first_own.get(agent) == slot:
+            del self.first_own[agent]
+            if not any(command.f == "epoch" for command in value):
+                self._add(
+                    "not-begun", f"{self.sink.name(agent)} begins no epoch at {show(ballot)}", agent, time_ns, slot
+                )
+        for command in value:
+            epoch = _epoch_of(command)
+            if epoch is not None and self.bound.setdefault((command.client, command.seq), epoch) != epoch:
+                first = self.bound[command.client, command.seq]
+                what = (
+                    f"command {command.seq} of client {command.client} was bound to epoch {first}, and now to {epoch}"
+                )
+                self._add("bound-anew", what, agent, time_ns, slot)
+
+    def on_first_applied(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        skipped = dict(extra[1]) if extra else {}
+        for place, command in enumerate(value or ()):
+            if command.f == "epoch":
+                self.epoch = slot
+                continue
+            epoch, why = _epoch_of(command), skipped.get(place)
+            what = f"in epoch {self.epoch}: command {command.seq} of client {command.client}, which is bound to {epoch}"
+            if epoch is None:
+                continue
+            if why is None and epoch != self.epoch:
+                self._add("executed", f"{self.sink.name(agent)} executes {what}", agent, time_ns, slot)
+            elif why is None:
+                self.executed.add((command.client, command.seq))
+            elif why == "outdated" and (command.client, command.seq) in self.executed:
+                self._add(
+                    "refused", f"{self.sink.name(agent)} refuses {what} and was executed there", agent, time_ns, slot
+                )
+            elif why == "outdated" and epoch == self.epoch:
+                self._add("refused", f"{self.sink.name(agent)} refuses {what}", agent, time_ns, slot)
+
+    def _add(self, rule: str, sentence: str, agent: int, time_ns: int, slot: int) -> None:
+        self.sink.add(f"epoch/{rule}", sentence, time_ns, (agent,), slot)
+
+
+def _epoch_of(command: Any) -> int | None:
+    """The number that a MultiOp's guard names."""
+    tests = command.expected if command.f == "multi" else ()
+    return next((int(operand) for test, _, operand in tests if test == "epoch"), None)

@@ -1,0 +1,38 @@
+"""Floors: a promise tells up to which slot its acceptor keeps no values. A leader takes these slots for chosen.
+
+Rule
+----
+* promise/floor: an acceptor tells no higher floor than it has cut, or has a snapshot of. The leader would wait for a value that
+  nobody has (Paxos Made Live 5.5).
+
+Assumptions about the events
+----------------------------
+* Without ``told_floor`` nothing is checked.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from harness.paxos.oracles.oracle import Handler, Sink, show
+
+
+class Floors:
+    """What each agent may have cut."""
+
+    def __init__(self, sink: Sink) -> None:
+        self.sink = sink
+        self.covered: dict[int, int] = {}
+        self.handlers: dict[str, Handler] = {
+            **dict.fromkeys(("cut", "snapshot", "installed"), self.on_covered),
+            "told_floor": self.on_told_floor,
+        }
+
+    def on_covered(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.covered[agent] = max(slot, self.covered.get(agent, 0))
+
+    def on_told_floor(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        covered = self.covered.get(agent, 0)
+        if slot > covered:
+            what = f"promises {show(ballot)} with the floor {slot}; its cuts and snapshots go up to slot {covered}"
+            self.sink.add("promise/floor", f"{self.sink.name(agent)} {what}", time_ns, (agent,), slot, ballot=ballot)

@@ -1,0 +1,198 @@
+"""Heartbeats: what a leader says about the log is true, and a leader without a quorum gives up.
+
+Rules
+-----
+* commit/not-chosen: every slot up to the commit index that a leader sends is chosen (Paxos Made Simple 3); learners
+  rely on it.
+* stable/not-durable: slots up to what a leader sends as stable are in durable snapshots of a majority of the learners,
+  or of those learners that it has heard lately (Paxos Made Live 5.5: a log is cut only after a snapshot). Checked in the
+  classic deployment, where acceptors cut their logs because of it.
+* cut/not-stable: classic acceptors cut their logs for no other reason.
+* leader/overtaken: a leader that hears that an acceptor has cut slots above its commit index stops proposing there or
+  steps down, since these slots are chosen (Paxos Made Live 5.5). Only a new phase 1 above them is safe.
+* leader/deaf: a leader that has heard no quorum of acceptors for long steps down (check-quorum; Ongaro's thesis 6.2).
+
+Assumptions about the events
+----------------------------
+* Without ``told_heartbeat`` and ``told_snapshot`` nothing is checked.
+* ``heard_cut`` means that a leader hears of such a cut. ``extra`` of ``told_accept`` is (who is asked, the commit index
+  in the Accept, or None if the message may have been held back). It is reported only while ``wanted`` has it.
+* A slot is chosen when a quorum has voted for it, or a learner has it.
+* ``told_heartbeat`` names the agents from which the leader handled any message within ``DEAF_TIMEOUTS`` election
+  timeouts. It is None if a clock fault, a stop or a slow disk may have delayed a heartbeat or changed the leader's
+  clock.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from harness.paxos.oracles.decisions import Decisions
+from harness.paxos.oracles.leaderships import Snapshots
+from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.votes import Votes
+from harness.record.rows import Ballot
+
+DEAF_TIMEOUTS = 2
+"""After so many election timeouts without a quorum nobody may lead. The rule asks for one; the other is for messages
+that were on their way."""
+
+
+GONE_TIMEOUTS = 6
+"""A learner that a leader did not hear for so many election timeouts may be left out. The rule asks for ten; the others are
+for heartbeats that do not say who was heard."""
+
+
+class Heartbeats:
+    """What leaders say. ``Votes``, ``Decisions`` and ``AcceptorMemory`` handle each event first."""
+
+    def __init__(
+        self,
+        sink: Sink,
+        votes: Votes,
+        decisions: Decisions,
+        snapshots: Snapshots,
+        election_timeout_ns: int,
+        wanted: set[str],
+    ) -> None:
+        """``election_timeout_ns``: 0 if it is not known; then leader/deaf is not checked. ``wanted``: as for
+        ``Retransmissions``."""
+        self.wanted = wanted
+        self.sink = sink
+        self.votes = votes
+        self.decisions = decisions
+        self.snapshots = snapshots
+        self.deaf_ns = DEAF_TIMEOUTS * election_timeout_ns
+        self.prefix = 0
+        """Every slot up to this is chosen."""
+        self.overtaken: dict[int, tuple[Ballot, int, int]] = {}
+        """Agent -> (its ballot, up to which slot a log was cut as it heard, when)."""
+        self.leads_since: dict[int, tuple[Ballot, int]] = {}
+        self.gone_ns = GONE_TIMEOUTS * election_timeout_ns
+        self.heard_ns: dict[tuple[int, int], int] = {}
+        """(leader, learner) -> when the leader said last that it hears that learner."""
+        self.handlers: dict[str, Handler] = {
+            "leader": self.on_leader,
+            "told_heartbeat": self.on_told_heartbeat,
+            "heard_cut": self.on_heard_cut,
+            "told_accept": self.on_told_accept,
+            "cut": self.on_cut,
+        }
+
+    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        self.leads_since[agent] = (ballot, time_ns)
+
+    def on_told_heartbeat(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        """``slot``: the commit index; ``extra``: what is stable, and which acceptors were heard lately."""
+        stable, heard = extra
+        if slot > self.prefix:
+            self._must_be_chosen(agent, time_ns, ballot, slot)
+        if agent not in self.snapshots.learners:
+            self._must_be_stable(agent, time_ns, ballot, stable, heard)
+        if heard is not None and self.deaf_ns:
+            self._must_hear(agent, time_ns, ballot, slot + 1, heard)
+
+    def _must_be_stable(self, agent: int, time_ns: int, ballot: Ballot, stable: int, heard: list[int] | None) -> None:
+        snapshots = self.snapshots
+        for learner in heard or ():
+            self.heard_ns[agent, learner] = time_ns
+        if stable <= snapshots.stable():
+            return
+        _, since_ns = self.leads_since.get(agent, (ballot, time_ns))
+        there = [
+            one
+            for one in snapshots.learners
+            if time_ns - max(self.heard_ns.get((agent, one), since_ns), since_ns) < self.gone_ns
+        ]
+        if there and stable <= snapshots.by_majority(there):
+            snapshots.told = stable
+        else:
+            self.sink.add(
+                "stable/not-durable",
+                f"{self.sink.name(agent)} says that a majority of the learners has durable snapshots up to slot {stable}; "
+                f"they have reported slot {snapshots.by_majority()}",
+                time_ns,
+                (agent,),
+                stable,
+                ballot=ballot,
+            )
+
+    def _must_be_chosen(self, agent: int, time_ns: int, ballot: Ballot, commit: int) -> None:
+        chosen, votes = self.decisions.chosen, self.votes
+        while self.prefix < commit:
+            slot = self.prefix + 1
+            if slot not in chosen and not votes.has_quorum(slot):
+                self.sink.add(
+                    "commit/not-chosen",
+                    f"{self.sink.name(agent)} says at {show(ballot)} that all slots up to {commit} are chosen, but slot "
+                    f"{slot} is not: no quorum voted for one value in one ballot",
+                    time_ns,
+                    (agent,),
+                    slot,
+                    ballot=ballot,
+                    commit=commit,
+                )
+                return
+            self.prefix = slot
+
+    def on_heard_cut(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        known = self.overtaken.get(agent)
+        if known is None or known[0] != ballot or slot > known[1]:
+            self.overtaken[agent] = (ballot, slot, time_ns)
+            self.wanted.add("told_accept")
+
+    def on_told_accept(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        """``extra``: (who is asked, the commit index)."""
+        _, commit = extra
+        if commit is None or agent not in self.overtaken:
+            return
+        of, floor, since_ns = self.overtaken[agent]
+        if of != ballot or commit >= floor:
+            del self.overtaken[agent]
+        elif time_ns > since_ns:
+            self.sink.add(
+                "leader/overtaken",
+                f"{self.sink.name(agent)} still leads {show(ballot)} with commit index {commit}, "
+                f"{(time_ns - since_ns) / 1e9:.3f} s after it heard that all slots up to {floor} are cut",
+                time_ns,
+                (agent,),
+                floor,
+                ballot=ballot,
+            )
+
+    def _must_hear(self, agent: int, time_ns: int, ballot: Ballot, open_slot: int, heard: list[int]) -> None:
+        led, since_ns = self.leads_since.get(agent, (ballot, time_ns))
+        if led != ballot or time_ns - since_ns <= self.deaf_ns:
+            return
+        members = self.votes.electorate.at(open_slot)
+        if members.first and not members.has(agent):
+            return  # it was removed and steps down: members/goes-on
+        signs = {one for one in (*heard, agent) if members.bits >> one & 1}
+        if len(signs) < members.quorum:
+            self.sink.add(
+                "leader/deaf",
+                f"{self.sink.name(agent)} still leads {show(ballot)}, though for {self.deaf_ns / 1e9:g} s it has heard "
+                f"{len(signs)} of the {members.quorum} acceptors that make a quorum",
+                time_ns,
+                (agent,),
+                ballot=ballot,
+                heard=sorted(signs),
+            )
+
+    def on_cut(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        snapshots = self.snapshots
+        if snapshots.heard and agent not in snapshots.learners and slot > snapshots.stable():
+            self.sink.add(
+                "cut/not-stable",
+                f"{self.sink.name(agent)} cuts its log up to slot {slot}; durable snapshots of "
+                f"the learners make it stable up to slot {snapshots.stable()} only",
+                time_ns,
+                (agent,),
+                slot,
+            )

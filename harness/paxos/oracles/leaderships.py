@@ -1,0 +1,146 @@
+"""Leaderships: phase 1 covers every open slot, and a leader leaves no gap below its new slots.
+
+Rules
+-----
+* phase-1/uncovered: phase 1 covers every slot that the agent does not know as chosen (Paxos Made Simple 3). A replica
+  knows what its learner has; a classic proposer knows what is stable (``heartbeats.py``), and what a learner has told it
+  that it has applied.
+* proposal/gap: a leader begins a new slot only if it has proposed in every slot below, from the first of its phase 1
+  on, or that slot is chosen. A gap would block the log for ever (PMS 3).
+
+Assumptions about the events
+----------------------------
+* ``prepare`` has the first slot that phase 1 covers, ``leader`` the first slot that is the leader's own.
+* Without ``told_snapshot`` classic proposers are not checked.
+* A slot that some learner knows as chosen, or in which a quorum has voted, is no gap, whether the leader knows it or
+  not.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from harness.paxos.oracles.acceptor_memory import AcceptorMemory
+from harness.paxos.oracles.decisions import Decisions
+from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.votes import Votes
+from harness.record.rows import Ballot
+
+
+class Snapshots:
+    """Which slots the learners report as covered by their durable snapshots. ``AcceptorMemory`` keeps the reports."""
+
+    def __init__(self, learners: Sequence[int], memory: AcceptorMemory) -> None:
+        self.learners = learners
+        self._reported = memory.snapshots
+        self.told = 0
+        """The highest slot that a leader has rightly called stable."""
+
+    @property
+    def heard(self) -> bool:
+        """Whether anything was reported. If not, this world does not show it."""
+        return bool(self._reported)
+
+    def by_majority(self, learners: Sequence[int] = ()) -> int:
+        """Slots up to this are in durable snapshots of a majority of these learners (of all, if none is named), according to
+        their reports."""
+        among = learners or self.learners
+        return sorted([self._reported.get(one, 0) for one in among], reverse=True)[len(among) // 2]
+
+    def stable(self) -> int:
+        """Slots up to this need not be kept by anybody else."""
+        return max(self.told, self.by_majority())
+
+
+class _Leadership:
+    __slots__ = ("ballot", "first_own", "inherited", "next_own")
+
+    def __init__(self, ballot: Ballot, first_own: int) -> None:
+        self.ballot = ballot
+        self.first_own = self.next_own = first_own
+        self.inherited: set[int] = set()
+
+
+class Leaderships:
+    """The slots of each leadership, from its phase 1 on. ``Decisions`` and ``Votes`` handle each event first."""
+
+    def __init__(self, sink: Sink, votes: Votes, decisions: Decisions, snapshots: Snapshots) -> None:
+        self.sink = sink
+        self.votes = votes
+        self.decisions = decisions
+        self.snapshots = snapshots
+        self.prepared: dict[int, int] = {}
+        """Agent -> first slot of its latest phase 1."""
+        self.leads: dict[int, _Leadership] = {}
+        self.applied: dict[int, int] = {}
+        """Classic proposer -> the last slot of which it has rightly heard that a learner applied it."""
+        self.handlers: dict[str, Handler] = {
+            "heard_applied": self.on_heard_applied,
+            "prepare": self.on_prepare,
+            "leader": self.on_leader,
+            "propose": self.on_propose,
+        }
+
+    def on_heard_applied(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        known = self.applied.get(agent, 0)
+        while known < slot and self._is_chosen(known + 1):
+            known += 1
+        self.applied[agent] = known
+
+    def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        self.prepared[agent] = slot
+        known = self._known(agent, inc)
+        if known is not None and slot > known + 1:
+            self.sink.add(
+                "phase-1/uncovered",
+                f"{self.sink.name(agent)} runs phase 1 of {show(ballot)} from slot {slot} on; nothing says that the slots "
+                f"behind {known} are chosen",
+                time_ns,
+                (agent,),
+                slot,
+                ballot=ballot,
+                known=known,
+            )
+
+    def _known(self, agent: int, inc: int) -> int | None:
+        """Its phase 1 may leave out slots up to this; None: not known."""
+        if agent not in self.snapshots.learners:
+            return max(self.snapshots.stable(), self.applied.get(agent, 0)) if self.snapshots.heard else None
+        return self.decisions.learned_by(agent, inc)
+
+    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        self.leads[agent] = _Leadership(ballot, slot)
+
+    def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        leads = self.leads.get(agent)
+        if leads is None or leads.ballot != ballot:
+            return  # ballot/not-led reports that
+        if slot < leads.first_own:
+            leads.inherited.add(slot)
+            return
+        if slot == leads.next_own and slot != leads.first_own:
+            leads.next_own = slot + 1
+            return
+        below = range(leads.next_own, slot)
+        if leads.next_own == leads.first_own:
+            below = range(self.prepared.get(agent, leads.first_own), slot)
+        leads.next_own = max(leads.next_own, slot + 1)
+        for at in below:
+            if at not in leads.inherited and not self._is_chosen(at):
+                self.sink.add(
+                    "proposal/gap",
+                    f"{self.sink.name(agent)} begins slot {slot} at {show(ballot)} before slot {at}, which it has not "
+                    "proposed and nobody knows as chosen",
+                    time_ns,
+                    (agent,),
+                    at,
+                    (value,),
+                    ballot=ballot,
+                )
+                return
+
+    def _is_chosen(self, slot: int) -> bool:
+        return slot in self.decisions.chosen or self.votes.has_quorum(slot)

@@ -1,0 +1,90 @@
+"""Leases: nobody else can become leader while a leader counts on one.
+
+Rules
+-----
+* lease/broken: an acceptor that has granted a lease promises no ballot of another node until the lease must have ended
+  (Paxos Made Live 5.2), also if it has restarted since.
+* lease/after-restart: leases are not logged, so a restarted acceptor does not know who holds one. For the time of a lease it
+  promises nothing new to anybody.
+* lease/not-granted: a leader answers a read by lease only while the leases of a quorum last.
+
+Assumptions about the events
+----------------------------
+* ``leased`` tells that an acceptor grants one, when it handles the heartbeat. On a clock as fast as any may be it lasts
+  for ``lease_ns``. If a clock jumps or drifts more than that, these rules are broken by correct agents too: then it is the
+  clock's fault.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from harness.paxos.oracles.electorate import Electorate
+from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.record.rows import Ballot
+
+ROUNDING_NS = 1000
+"""Of clocks that drift."""
+
+
+class Leases:
+    """What each acceptor has granted."""
+
+    def __init__(self, sink: Sink, electorate: Electorate, lease_ns: int) -> None:
+        """``lease_ns``: the shortest time that a lease lasts, by the run's own clock."""
+        self.sink = sink
+        self.electorate = electorate
+        self.lease_ns = lease_ns
+        self.granted: dict[int, dict[int, tuple[Ballot, int]]] = {}
+        """Acceptor -> node -> (ballot, when it granted the latest lease)."""
+        self.restarted_ns: dict[int, int] = {}
+        """Acceptor that had granted a lease before -> when it started last."""
+        self.handlers: dict[str, Handler] = {
+            "started": self.on_started,
+            "leased": self.on_leased,
+            "promised": self.on_promised,
+            "read": self.on_read,
+        }
+
+    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        if agent in self.granted:
+            self.restarted_ns[agent] = time_ns
+
+    def on_leased(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        self.granted.setdefault(agent, {})[ballot[1]] = (ballot, time_ns)
+
+    def on_promised(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        for node, (led, since_ns) in self.granted.get(agent, {}).items():
+            if node != ballot[1] and time_ns - since_ns < self.lease_ns - ROUNDING_NS:
+                self.sink.add(
+                    "lease/broken",
+                    f"{self.sink.name(agent)} promises {show(ballot)} {(time_ns - since_ns) / 1e6:.1f} ms after it granted the "
+                    f"leader of {show(led)} a lease for at least {self.lease_ns / 1e6:.1f} ms, if its clock is right",
+                    time_ns,
+                    (agent, node),
+                    ballot=ballot,
+                )
+                return
+        up_ns = time_ns - self.restarted_ns.get(agent, time_ns - self.lease_ns)
+        if up_ns < self.lease_ns - ROUNDING_NS:
+            what = f"promises {show(ballot)} {up_ns / 1e6:.1f} ms after its restart, when another node may still hold its lease"
+            self.sink.add("lease/after-restart", f"{self.sink.name(agent)} {what}", time_ns, (agent,), ballot=ballot)
+
+    def on_read(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        """``extra``: [client, seq, how the leader knew that it leads, the slot that the state had to contain]."""
+        if extra[2] != "lease":
+            return
+        since_ns = time_ns - self.lease_ns - ROUNDING_NS
+        last = [one for one, leases in self.granted.items() if leases.get(agent, (ballot, since_ns))[1] > since_ns]
+        if not self.electorate.is_quorum(max(extra[3], slot) + 1, sum(1 << one for one in last)):
+            self.sink.add(
+                "lease/not-granted",
+                f"{self.sink.name(agent)} answers read {extra[1]} of client {extra[0]} at {show(ballot)} by lease, but the "
+                f"leases of {len(last)} acceptors last, and these are no quorum, if its clock is right",
+                time_ns,
+                (agent,),
+                slot,
+                ballot=ballot,
+            )

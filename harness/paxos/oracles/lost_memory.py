@@ -1,0 +1,96 @@
+"""Lost memory: an agent that may have forgotten what it promised or voted takes no part, and says so only if it is true.
+
+Rules (Paxos Made Live 5.1)
+---------------------------
+* memory/takes-part: such an agent neither promises nor votes, grants no pre-vote, and does not try to lead, also not after
+  further restarts. To the others it is like a dead one.
+* memory/not-lost: no agent says that it has lost its memory if nothing has happened to its disk.
+
+Assumptions about the events
+----------------------------
+* ``memory_lost`` comes before anything else that the agent does in its incarnation. It reports neither ``recovered`` nor
+  ``recovered_round`` then: what it had promised and voted stays as the other checks know it, since a dead agent breaks no
+  promise.
+* ``disk_damaged`` says that a fault took or changed what was durable. Without it only the first rule is checked.
+
+That an agent *notices* what it has lost is checked by ``Promises``, ``Votes`` and ``AcceptorMemory``: else it restarts without
+something that others know of it.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.record.rows import Ballot
+
+
+class LostMemory:
+    """Which agents take no part. ``Promises`` reports what they promise and vote for."""
+
+    def __init__(self, sink: Sink) -> None:
+        self.sink = sink
+        self.lost: set[int] = set()
+        self.damaged: set[int] = set()
+        self.handlers: dict[str, Handler] = {
+            "memory_lost": self.on_memory_lost,
+            "prepare": self.on_prepare,
+            "told_pre_vote": self.on_told_pre_vote,
+            "told_grant": self.on_told_grant,
+            "told_promise": self.on_told_promise,
+        }
+        self.handlers_of_disks: dict[str, Handler] = {
+            "disk_damaged": self.on_disk_damaged,
+            "memory_lost": self.must_be_damaged,
+        }
+        """For worlds that report what happens to disks."""
+
+    def on_memory_lost(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.lost.add(agent)
+
+    def on_disk_damaged(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.damaged.add(agent)
+
+    def must_be_damaged(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        if agent not in self.damaged:
+            self.sink.add(
+                "memory/not-lost",
+                f"{self.sink.name(agent)} takes no part because {extra}; but nothing has happened to its disk",
+                time_ns,
+                (agent,),
+            )
+
+    def took_part(self, agent: int, time_ns: int, ballot: Ballot, what: str) -> None:
+        """The agent did something that needs its memory."""
+        if agent in self.lost:
+            self.sink.add(
+                "memory/takes-part",
+                f"{self.sink.name(agent)} {what} {show(ballot)}, though it has forgotten what it promised and voted before",
+                time_ns,
+                (agent,),
+                ballot=ballot,
+            )
+
+    def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        self.took_part(agent, time_ns, ballot, "prepares")
+
+    def on_told_pre_vote(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.took_part(agent, time_ns, ballot, "asks for pre-votes of")
+
+    def on_told_grant(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.took_part(agent, time_ns, ballot, "grants a pre-vote of")
+
+    def on_told_promise(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.took_part(agent, time_ns, ballot, "promises")

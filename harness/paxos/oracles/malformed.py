@@ -1,0 +1,34 @@
+"""Malformed requests: they take no slot.
+
+Rule
+----
+* proposal/malformed: no leader proposes a request that is malformed or beyond a limit. Once chosen it may stop every replica,
+  again after each restart.
+
+Assumptions about the events
+----------------------------
+* Such requests come from a client id of their own (``harness/paxos/clients/malformed.py``).
+"""
+
+from __future__ import annotations
+
+import reprlib
+from typing import Any
+
+from harness.paxos.oracles.oracle import Handler, Sink
+from harness.record.rows import MALFORMED_SERIAL
+
+
+class Malformed:
+    """What leaders propose."""
+
+    def __init__(self, sink: Sink) -> None:
+        self.sink = sink
+        self.handlers: dict[str, Handler] = {"propose": self.on_propose}
+
+    def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        for command in value or ():
+            if command.client & MALFORMED_SERIAL == MALFORMED_SERIAL:
+                request = reprlib.repr([command.f, command.key, command.value, command.expected])
+                sentence = f"{self.sink.name(agent)} proposes a request in slot {slot} that it must refuse: {request}"
+                self.sink.add("proposal/malformed", sentence, time_ns, (agent,), slot, ballot=ballot)

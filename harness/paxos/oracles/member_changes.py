@@ -1,0 +1,281 @@
+"""Member changes: who is added, who goes, and that neither harms those who stay.
+
+Rules (The Part-Time Parliament 3.3.6; Ongaro's thesis 4.2)
+-----------------------------------------------------------
+* members/not-as-decreed: a replica carries out a decree if the rules say so (``electorate.py``), and not otherwise; and it
+  comes to the members that they say.
+* members/no-member: only members of a slot vote there, and no leader proposes where it is none.
+* members/lagging: an agent is added only when it has caught up. Otherwise slots would wait for it.
+* members/no-quorum-left: no change leaves members of whom the leader does not hear a quorum.
+* members/goes-on: a leader that was removed steps down when all slots before are chosen.
+* members/disturbs: who knows that it was removed does not ask for pre-votes any more, and gets none from those who know it
+  if it does not.
+* members/not-known: no leader proposes further than a window from what it has learned. A decree in between could change the
+  members of that slot.
+* members/not-filled: a leader does not rest before new members are in force: without commands it proposes no-ops.
+
+Assumptions about the events
+----------------------------
+* ``members`` comes when a replica has applied such a decree, and after a restart.
+* What only messages show is checked if they are seen (``told_heartbeat``, ``told_pre_vote``, ``told_grant``).
+* A message may have been decided on a little earlier, before a sync. So who asks for pre-votes is told only at its second
+  question, and half an election timeout must have passed in the other cases.
+* A leader that another one has overtaken knows only what was chosen until then. What it proposes is not checked for the
+  third and fourth rule.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from typing import Any
+
+from harness.paxos.oracles.decisions import Decisions
+from harness.paxos.oracles.elections import Elections
+from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.votes import Votes
+from harness.record.rows import Ballot
+from paxos_impl.decrees import CHANGE
+
+LAG_TIMEOUTS = 4
+"""An agent that was added had applied what was applied elsewhere so many election timeouts ago. The rule asks for one."""
+
+
+class MemberChanges:
+    """``Votes``, ``Decisions`` and ``Memberships`` handle each event first."""
+
+    def __init__(
+        self, sink: Sink, votes: Votes, decisions: Decisions, elections: Elections | None, election_timeout_ns: int
+    ) -> None:
+        """``elections``: None if no messages are seen."""
+        self.sink = sink
+        self.electorate = votes.electorate
+        self.promises = votes.promises
+        self.decisions = decisions
+        self.elections = elections
+        self.timeout_ns = election_timeout_ns
+        self.applied_ns: list[int] = []
+        """When each slot, from the first on, was applied by anybody."""
+        self.is_itself: dict[int, bool] = {}
+        """Leader -> whether its clock and disk were as they should be when it sent its last heartbeat."""
+        self.heard: dict[int, list[int]] = {}
+        """Leader -> whom it had heard lately when it sent its last heartbeat. Who was there when it proposed a change is in
+        this list or in the next one."""
+        self.wanted: dict[int, tuple[int, int, set[int]]] = {}
+        """Leader -> when and in which slot it proposed which members. Its next heartbeat tells whom it had heard by then."""
+        self.proposed: set[tuple[int, Any]] = set()
+        """(slot, decree). A later leader that finds one there must propose it again, whoever is there."""
+        self.over: dict[tuple[int, Ballot], int] = {}
+        """(leader, ballot) -> when it first sent a heartbeat though no slot was left to it."""
+        self.out: dict[int, tuple[int, int, frozenset[int]]] = {}
+        """Replica -> when it carried out its last decree, the slot of that, and the members then."""
+        self.asked_ns: dict[int, int] = {}
+        """Agent that knows that it was removed -> when it first asked for pre-votes all the same."""
+        self.last_slot: dict[Ballot, int] = {}
+        """Ballot -> the last slot in which its leader proposed."""
+        self.rests: dict[tuple[Ballot, int], int] = {}
+        """(ballot, commit index) -> when its leader first sent a heartbeat with nothing in flight, before new members."""
+        self.reached: dict[int, int] = {}
+        """Agent -> the highest slot that its state has ever covered."""
+        self.before_restart: dict[int, tuple[int, int]] = {}
+        """Agent -> that slot at its last start, and when that was."""
+        self.handlers: dict[str, Handler] = {
+            **dict.fromkeys(("applied", "installed"), self.on_applied),
+            "members": self.on_members,
+            "accepted": self.on_accepted,
+            "propose": self.on_propose,
+            "told_heartbeat": self.on_told_heartbeat,
+            "told_pre_vote": self.on_told_pre_vote,
+            "told_grant": self.on_told_grant,
+            "started": self.on_started,
+        }
+
+    def decreed(self, agent: int, time_ns: int, slot: int, command: Any, carried_out: bool, rightly: bool) -> None:
+        """``Memberships`` reports each decree when it is first applied."""
+        if carried_out == rightly:
+            return
+        what = "carries out" if carried_out else "does not carry out"
+        self.sink.add(
+            "members/not-as-decreed",
+            f"{self.sink.name(agent)} {what} {command.f} {command.key} in slot {slot}, which names the members since slot "
+            f"{command.expected}; the latest are those since slot {self.electorate.last_change}",
+            time_ns,
+            (agent,),
+            slot,
+        )
+
+    def on_first_applied(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        while len(self.applied_ns) < slot:
+            self.applied_ns.append(time_ns)
+
+    def on_applied(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.reached[agent] = max(slot, self.reached.get(agent, 0))
+
+    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.before_restart[agent] = self.reached.get(agent, 0), time_ns
+        self.out.pop(agent, None)
+        self.asked_ns.pop(agent, None)
+
+    def on_members(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        members = frozenset(extra)
+        self.out[agent] = time_ns, slot - self.electorate.window, members
+        term = self.electorate.at(slot)
+        if (term.first > slot or members != frozenset(term.agents)) and self.electorate.window:
+            self.sink.add(
+                "members/not-as-decreed",
+                f"{self.sink.name(agent)} has {self._names(members)} as members from slot {slot} on; by the decrees these are "
+                f"{self._names(term.agents)}, since slot {term.first}",
+                time_ns,
+                (agent,),
+                slot,
+            )
+
+    def _names(self, agents: Any) -> str:
+        return ", ".join(self.sink.name(one) for one in sorted(agents))
+
+    # -- who votes and proposes -----------------------------------------------------------------------------------------
+
+    def on_accepted(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        if not self.electorate.at(slot).has(agent):
+            self._no_member(agent, time_ns, ballot, slot, "votes")
+
+    def _no_member(self, agent: int, time_ns: int, ballot: Ballot, slot: int, what: str) -> None:
+        self.sink.add(
+            "members/no-member",
+            f"{self.sink.name(agent)} {what} in slot {slot} at {show(ballot)}, where only "
+            f"{self._names(self.electorate.at(slot).agents)} are members",
+            time_ns,
+            (agent,),
+            slot,
+            ballot=ballot,
+        )
+
+    def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        if not self.electorate.at(slot).has(agent):
+            self._no_member(agent, time_ns, ballot, slot, "proposes")
+        self.last_slot[ballot] = slot
+        if self.elections is not None:
+            self._must_know_members(agent, inc, time_ns, slot)
+        overtaken = ballot < max(self.promises.led, default=ballot)
+        for command in value or ():
+            known = (slot, command)
+            if command.f == CHANGE and known not in self.proposed:
+                self.proposed.add(known)
+                if not overtaken and int(command.expected) == self.electorate.last_change:
+                    self._must_be_possible(agent, time_ns, slot, command.key)
+
+    def _must_know_members(self, agent: int, inc: int, time_ns: int, slot: int) -> None:
+        learned, window = self.decisions.learned_by(agent, inc), self.electorate.window
+        if learned is not None and slot > learned + window:
+            what = f"proposes in slot {slot} and has learned {learned}: it knows the members of {window} further slots only"
+            self.sink.add("members/not-known", f"{self.sink.name(agent)} {what}", time_ns, (agent,), slot)
+
+    def _must_fill_up(self, agent: int, time_ns: int, ballot: Ballot, commit: int) -> None:
+        first = self.electorate.last_change
+        if self.last_slot.get(ballot) != commit or not first - self.electorate.window <= commit < first - 1:
+            return
+        rested_ns = time_ns - self.rests.setdefault((ballot, commit), time_ns)
+        if rested_ns > self.timeout_ns // 2:
+            what = f"has proposed nothing behind slot {commit} for {rested_ns / 1e9:.3f} s; new members wait for slot {first}"
+            self.sink.add("members/not-filled", f"{self.sink.name(agent)} {what}", time_ns, (agent,), commit + 1)
+
+    def _must_be_possible(self, agent: int, time_ns: int, slot: int, change: str) -> None:
+        if not self.is_itself.get(agent) or not self.timeout_ns:
+            return
+        members = set(self.electorate.latest.agents)
+        for word in change.split():
+            one = int(word[1:])
+            if word[0] == "-":
+                members.discard(one)
+                continue
+            members.add(one)
+            standing = self.decisions.standings.get(one)
+            applied = 0 if standing is None else max(standing.slot, standing.covered)
+            before, restarted_ns = self.before_restart.get(one, (0, 0))
+            if time_ns - restarted_ns < LAG_TIMEOUTS * self.timeout_ns:
+                applied = max(applied, before)  # the leader may not know of the restart yet
+            known = bisect_right(self.applied_ns, time_ns - LAG_TIMEOUTS * self.timeout_ns)
+            if applied < known:
+                self.sink.add(
+                    "members/lagging",
+                    f"{self.sink.name(agent)} proposes {self.sink.name(one)} as a member in slot {slot}, which has applied "
+                    f"slot {applied}; {known} slots were applied {LAG_TIMEOUTS} election timeouts ago",
+                    time_ns,
+                    (agent, one),
+                    slot,
+                )
+        self.wanted[agent] = time_ns, slot, members
+
+    def _must_be_there(self, agent: int, time_ns: int, heard: list[int]) -> None:
+        since_ns, slot, members = self.wanted.pop(agent, (0, 0, set()))
+        there = members.intersection((*heard, agent))
+        if time_ns - since_ns < self.timeout_ns and len(there) < len(members) // 2 + 1:
+            self.sink.add(
+                "members/no-quorum-left",
+                f"{self.sink.name(agent)} proposes in slot {slot} that {self._names(members)} be the members, but hears only "
+                f"{self._names(there) or 'none'} of them",
+                since_ns,
+                (agent,),
+                slot,
+            )
+
+    # -- who goes -------------------------------------------------------------------------------------------------------
+
+    def on_told_heartbeat(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        """``slot``: the commit index; ``extra``: what is stable, and whom the leader has heard lately."""
+        self.is_itself[agent] = extra[1] is not None
+        if extra[1] is not None:
+            if agent in self.wanted:
+                self._must_be_there(agent, time_ns, [*extra[1], *self.heard.get(agent, ())])
+            self.heard[agent] = extra[1]
+            if (self.decisions.learned_by(agent, inc) or 0) >= slot:
+                self._must_fill_up(agent, time_ns, ballot, slot)
+        if self.electorate.at(slot + 1).has(agent) or (self.decisions.learned_by(agent, inc) or 0) < slot:
+            return
+        since_ns = self.over.setdefault((agent, ballot), time_ns)
+        if time_ns - since_ns > self.timeout_ns // 2:
+            self.sink.add(
+                "members/goes-on",
+                f"{self.sink.name(agent)} still leads {show(ballot)}, {(time_ns - since_ns) / 1e9:.3f} s after the last slot "
+                f"was chosen in which it is a member; now these are {self._names(self.electorate.at(slot + 1).agents)}",
+                time_ns,
+                (agent,),
+                slot + 1,
+                ballot=ballot,
+            )
+
+    def on_told_pre_vote(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        _, decree, members = self.out.get(agent, (0, 0, frozenset((agent,))))
+        learned = self.decisions.learned_by(agent, inc) or 0
+        if agent in members or learned < decree + self.electorate.window - 1:
+            self.asked_ns.pop(agent, None)
+            return
+        since_ns = self.asked_ns.setdefault(agent, time_ns)
+        if time_ns - since_ns > self.timeout_ns // 2:
+            self._disturbs(agent, agent, time_ns, ballot, "asks for pre-votes, though it knows that it is no member")
+
+    def on_told_grant(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        since_ns, decree, members = self.out.get(agent, (time_ns, 0, frozenset((ballot[1],))))
+        if self.elections is None or ballot[1] in members or time_ns - since_ns <= self.timeout_ns // 2:
+            return
+        if self.elections.position.get(ballot, decree) < decree:
+            what = f"grants {self.sink.name(ballot[1])} a pre-vote, which was removed in slot {decree} and does not know it"
+            self._disturbs(agent, ballot[1], time_ns, ballot, what)
+
+    def _disturbs(self, agent: int, candidate: int, time_ns: int, ballot: Ballot, what: str) -> None:
+        self.sink.add(
+            "members/disturbs",
+            f"{self.sink.name(agent)} {what} ({show(ballot)})",
+            time_ns,
+            tuple({agent, candidate}),
+            ballot=ballot,
+        )

@@ -1,0 +1,179 @@
+"""Memberships: a node that lost its memory comes back only by decree, and only for the slots behind it.
+
+Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6; Paxos Made Live 5.1)
+---------------------------------------------------------------------------------
+* members/not-admitted: an agent that has lost its memory takes part again only when a decree has made it a new member, from the
+  slot on that the decree says.
+* members/too-early: it does so only when it knows every earlier slot as chosen, also after a restart. Else its promises would
+  leave something out.
+* members/old-slot: it does not vote in earlier slots. There its old self was the member.
+* members/not-promised: a leader proposes in a slot only if a quorum of that slot's members has promised its ballot. What the
+  old self of a new member had promised does not count.
+
+Assumptions about the events
+----------------------------
+* ``rejoined`` comes before anything that the agent does as a new member, and ``recovered`` follows: it says what the agent
+  still knows. All that its old self had promised, voted or tried is forgotten here too. If it comes back by the same
+  decree once more, it is the same member and must know the votes that it has sent.
+* A decree in slot n is in force from slot n + ``window`` on. If the window is not known (0), that is not checked.
+* A decree is known when its slot was applied for the first time. The agent neither promises nor votes between its loss and
+  that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from harness.paxos.oracles.acceptor_memory import AcceptorMemory
+from harness.paxos.oracles.ballots import Ballots
+from harness.paxos.oracles.decisions import Decisions
+from harness.paxos.oracles.lost_memory import LostMemory
+from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.votes import Votes
+from harness.record.rows import Ballot
+from paxos_impl.decrees import CHANGE, MEMBER
+
+Decreed = Callable[[int, int, int, Any, bool, bool], None]
+"""(agent, time_ns, slot, decree, whether the agent carried it out, whether it had to)"""
+
+
+class Memberships:
+    """Who is a new member, and from which slot on. ``LostMemory`` handles each event first, all others later."""
+
+    def __init__(
+        self,
+        sink: Sink,
+        lost: LostMemory,
+        ballots: Ballots,
+        votes: Votes,
+        memory: AcceptorMemory,
+        decisions: Decisions,
+    ) -> None:
+        self.sink = sink
+        self.lost = lost
+        self.ballots = ballots
+        self.promises = votes.promises
+        self.votes = votes
+        self.memory = memory
+        self.decisions = decisions
+        self.electorate = votes.electorate
+        self.decreed: Decreed | None = None
+        """Told of each decree that adds or removes somebody."""
+        self.decrees: dict[tuple[int, int], int] = {}
+        """(agent, the incarnation since which it is this member) -> the first slot in which it votes."""
+        self.renewed_at = 0
+        """The first slot in which the last new self is a member. Proposals in earlier slots are not checked."""
+        self.votes_from: dict[int, int] = {}
+        """New member -> the first slot in which it votes."""
+        self.came_back_as: dict[int, int] = {}
+        """New member -> the incarnation that its decree names."""
+        self.handlers: dict[str, Handler] = {
+            "rejoined": self.on_rejoined,
+            "memory_lost": self.on_memory_lost,
+            "started": self.on_started,
+            "accepted": self.on_accepted,
+            "propose": self.on_propose,
+        }
+
+    def on_first_applied(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        electorate = self.electorate
+        if not value or not electorate.window:
+            return
+        for place, command in enumerate(value):
+            if command.f not in (MEMBER, CHANGE):
+                continue
+            carried_out = all(skipped != place for skipped, _ in extra[1])
+            changed = electorate.obey(slot, command)
+            if self.decreed is not None and command.f == CHANGE:
+                self.decreed(agent, time_ns, slot, command, carried_out, changed)
+            if not changed:
+                continue
+            for node, since in electorate.since.items():
+                if since and (node, since) not in self.decrees:
+                    self.decrees[node, since] = self.renewed_at = electorate.last_change
+                    for promised in self.promises.at:
+                        self.promises.at[promised] &= ~(1 << node)
+
+    def on_rejoined(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        decreed = self.decrees.get((agent, extra))
+        # Once other decrees are in force, the replicas do not keep those before them.
+        later = decreed is not None and slot > decreed and slot in self.electorate.changed_at
+        if self.electorate.window and decreed != slot and not later:
+            what = "no decree has made it a member" if decreed is None else f"its decree says from slot {decreed} on"
+            self.sink.add(
+                "members/not-admitted",
+                f"{self.sink.name(agent)}, which had lost its memory, votes again from slot {slot} on, but {what}",
+                time_ns,
+                (agent,),
+                slot,
+            )
+        self.votes_from[agent] = slot
+        self._must_know(agent, time_ns, self.decisions.learned_by(agent, inc))
+        self.lost.lost.discard(agent)
+        if self.came_back_as.get(agent) != extra:
+            self.came_back_as[agent] = extra
+            self.memory.votes.pop(agent, None)
+        for of_agent in (
+            self.promises.promise, self.ballots.highest_shown, self.memory.promises,
+            self.memory.pages, self.memory.speaks, self.memory.snapshots,
+        ):  # fmt: skip
+            of_agent.pop(agent, None)
+        self.votes.on_floor(agent, inc, time_ns, None, slot - 1, None, None)
+
+    def on_memory_lost(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.votes_from.pop(agent, None)
+
+    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        if agent in self.votes_from and isinstance(extra, dict):
+            self._must_know(agent, time_ns, extra.get("commit"))
+
+    def _must_know(self, agent: int, time_ns: int, learned: int | None) -> None:
+        slot = self.votes_from[agent]
+        if learned is not None and learned < slot - 1:
+            self.sink.add(
+                "members/too-early",
+                f"{self.sink.name(agent)} votes again from slot {slot} on, but knows what is chosen up to slot {learned} only",
+                time_ns,
+                (agent,),
+                slot,
+            )
+
+    def on_accepted(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        if self.votes_from and slot < self.votes_from.get(agent, 0):
+            self.sink.add(
+                "members/old-slot",
+                f"{self.sink.name(agent)} votes in slot {slot} at {show(ballot)}, but it is a new member and votes from slot "
+                f"{self.votes_from[agent]} on",
+                time_ns,
+                (agent,),
+                slot,
+                (value,),
+                ballot=ballot,
+            )
+
+    def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        if not self.electorate.last_change or slot < self.renewed_at:
+            return
+        counted, promised = self.promises.counted.get(ballot), self.promises.at.get(ballot, 0)
+        if counted is not None:
+            promised &= counted
+        if not self.electorate.is_quorum(slot, promised):
+            members = self.electorate.at(slot)
+            have = (promised & members.bits).bit_count()
+            self.sink.add(
+                "members/not-promised",
+                f"{self.sink.name(agent)} proposes in slot {slot} at {show(ballot)}, which {have} of its members promised; a "
+                f"quorum is {members.quorum}",
+                time_ns,
+                (agent,),
+                slot,
+                (value,),
+                ballot=ballot,
+            )

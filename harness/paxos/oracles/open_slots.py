@@ -1,0 +1,68 @@
+"""Open slots: how many slots a leader has in flight.
+
+Rule
+----
+* proposal/window: a new slot is begun only with fewer than ``window`` in flight, and no further than that from the first
+  of them (Paxos Made Simple 3: a leader may be alpha commands ahead).
+
+Assumptions about the events
+----------------------------
+* The proposer and a learner are in one agent (collapsed deployment), so ``chosen`` comes there before the leader begins
+  another slot. The events come in the exact order in which they happened.
+* A slot that the leader's learner knows as chosen already, or that its snapshot covers, does not count if the leader
+  proposes in it again, since no further event will come for it.
+* ``leader`` has the first slot that is the leader's own. Slots below were open before, and may be more than the window.
+
+Slots taken over from earlier leaders are not checked, nor are classic proposers.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from harness.paxos.oracles.decisions import Decisions
+from harness.paxos.oracles.oracle import Handler, Sink
+from harness.record.rows import Ballot
+
+
+class OpenSlots:
+    """Slots in flight at each leader. ``Decisions`` handles every event first: it knows what each agent has."""
+
+    def __init__(self, sink: Sink, window: int, decisions: Decisions) -> None:
+        self.sink = sink
+        self.window = window
+        self.standing = decisions.standing
+        self.first_own: dict[int, int] = {}
+        self.handlers: dict[str, Handler] = {
+            "leader": self.on_leader,
+            "propose": self.on_propose,
+            "step_down": self.on_end,
+        }
+
+    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        self.standing(agent).open = set()
+        self.first_own[agent] = slot
+
+    def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        standing = self.standing(agent)
+        open_slots = standing.open
+        if open_slots is None or slot <= standing.covered or slot in standing.chosen:
+            return
+        open_slots.add(slot)
+        if slot < self.first_own[agent]:
+            return
+        first = min(open_slots)
+        if len(open_slots) > self.window or slot - first >= self.window:
+            self.sink.add(
+                "proposal/window",
+                f"{self.sink.name(agent)} begins slot {slot} with {len(open_slots) - 1} slots in flight, the first of them "
+                f"{first}; its window is {self.window}",
+                time_ns,
+                (agent,),
+                slot,
+                (value,),
+                ballot=ballot,
+            )
+
+    def on_end(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.standing(agent).open = None

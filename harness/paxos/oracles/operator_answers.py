@@ -1,0 +1,80 @@
+"""Answers to operators: who hears ``ok`` may switch off the agent that was removed.
+
+Rules
+-----
+* members/wrong-answer: an operator is told ``ok`` only if members as it wants them were in force at some time since it first
+  asked (Ongaro's thesis 4.1).
+* members/answered-early: and only if a quorum of these members has applied all slots before theirs. Otherwise they still need
+  the old ones.
+
+Assumptions about the events
+----------------------------
+* Without ``heard_change`` and ``told_change`` nothing is checked. Their ``extra`` is (client, number of its wish).
+* Members are in force when anybody has applied every slot before their first one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from harness.paxos.oracles.electorate import Electorate, Term
+from harness.paxos.oracles.oracle import Handler, Sink
+
+
+class OperatorAnswers:
+    """What operators want, and since which slot."""
+
+    def __init__(self, sink: Sink, electorate: Electorate, applied: Mapping[int, int]) -> None:
+        """``applied``: agent -> the highest slot that its state has ever covered, as ``MemberChanges`` keeps it."""
+        self.sink = sink
+        self.electorate = electorate
+        self.open_slot = 1
+        self.wishes: dict[tuple[int, int], tuple[int, int, int]] = {}
+        """(client, number) -> who is to come, who is to go, and the first open slot when an agent first heard of it."""
+        self.applied = applied
+        self.handlers: dict[str, Handler] = {
+            "heard_change": self.on_heard_change,
+            "told_change": self.on_told_change,
+        }
+
+    def on_first_applied(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.open_slot = max(self.open_slot, slot + 1)
+
+    def _is_known(self, term: Term) -> bool:
+        return sum(self.applied.get(one, 0) >= term.first - 1 for one in term.agents) >= term.quorum
+
+    def on_heard_change(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        """``value``: who is to come and who is to go; -1: nobody."""
+        add, remove = value
+        self.wishes.setdefault(extra, (add, remove, self.open_slot))
+
+    def on_told_change(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        """``value``: the status."""
+        if value != "ok" or extra not in self.wishes:
+            return
+        add, remove, since = self.wishes[extra]
+        terms = [
+            self.electorate.at(since),
+            *(one for one in self.electorate.terms if since < one.first <= self.open_slot),
+        ]
+        wanted = [term for term in terms if (add < 0 or add in term.agents) and remove not in term.agents]
+        if wanted:
+            if not any(map(self._is_known, wanted)):
+                what = (
+                    f"tells an operator ok before a quorum of the new members has applied slot {wanted[-1].first - 1}"
+                )
+                self.sink.add(
+                    "members/answered-early", f"{self.sink.name(agent)} {what}", time_ns, (agent,), wanted[-1].first
+                )
+            return
+        name, members = self.sink.name, terms[-1].agents
+        claim = f"{name(remove)} is no member" if remove in members else f"{name(add)} is a member"
+        sentence = f"{name(agent)} tells an operator that {claim}, but the members in force are {', '.join(map(name, members))}"
+        self.sink.add("members/wrong-answer", sentence, time_ns, (agent,), self.open_slot)

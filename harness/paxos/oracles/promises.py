@@ -1,0 +1,169 @@
+"""Promises: they only get higher, voters keep them, a quorum of them makes a leader, and they survive restarts.
+
+Rules
+-----
+* promise/lowered, promise/broken: a promise never gets lower, and nobody votes below its promise (P1a, Paxos Made
+  Simple 2.2).
+* promise/no-quorum, promise/forgotten: a leader has a quorum of promises, and they survive restarts (PMS 2.2, 2.5). If
+  it says whose promises it counted, these must exist.
+
+Assumptions about the events
+----------------------------
+* That a promise has left its acceptor follows from what others did with it: a leader had a quorum of durable promises,
+  and each one that it says it counted had left its acceptor. If it does not say whose they were, the rule on forgetting
+  applies to the quorum, not to a single acceptor. (If it is seen what leaves an acceptor, ``AcceptorMemory`` checks
+  each one.)
+* A vote is a promise too: ``Votes`` reports each vote that was cast in another ballot than the promised one.
+
+Whether a promise reports all votes is checked by ``AcceptorMemory``.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from harness.paxos.oracles.ballots import Ballots
+from harness.paxos.oracles.electorate import Electorate
+from harness.paxos.oracles.lost_memory import LostMemory
+from harness.paxos.oracles.oracle import NO_BALLOT, Handler, Sink, show
+from harness.record.rows import Ballot
+
+
+class Promises:
+    """Acceptors keep their promises, also after restarts."""
+
+    def __init__(
+        self,
+        sink: Sink,
+        voters: frozenset[int],
+        quorum: int,
+        ballots: Ballots,
+        memory: LostMemory | None = None,
+        electorate: Electorate | None = None,
+    ) -> None:
+        """``voters``: all that may ever vote; ``memory``: told what an agent promises or votes for that has not read its log;
+        ``electorate``: who votes in which slot, if that may change."""
+        self.sink = sink
+        self.memory = memory or LostMemory(sink)
+        self.voters = voters
+        self.electorate = electorate or Electorate(voters, quorum)
+        self.ballots = ballots
+        self.promise: dict[int, Ballot] = {}
+        """What each acceptor has promised now. No entry: not known, between a restart and its ``recovered``."""
+        self.incarnation: dict[int, int] = {}
+        self.at: dict[Ballot, int] = {}
+        """Ballot -> acceptors (bits) that have promised exactly this ballot, without those that have forgotten it
+        since."""
+        self.led: list[Ballot] = []
+        self.counted: dict[Ballot, int] = {}
+        """Ballot -> acceptors (bits) whose promises its leader says it counted."""
+        self.handlers: dict[str, Handler] = {
+            "promised": self.on_promised,
+            "recovered": self.on_recovered,
+            "leader": self.on_leader,
+        }
+
+    def on_promised(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        if self.incarnation.get(agent) != inc:
+            self._restarted(agent, inc)
+            self.memory.took_part(agent, time_ns, ballot, "promises")
+        held = self.promise.get(agent, NO_BALLOT)
+        if ballot < held:
+            self.sink.add(
+                "promise/lowered",
+                f"{self.sink.name(agent)} promises {show(ballot)} after {show(held)}",
+                time_ns,
+                (agent,),
+                ballot=ballot,
+                held=held,
+            )
+        self._holds(agent, ballot)
+
+    def voted(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any) -> None:
+        """A vote is a promise too. ``Votes`` calls this, unless the vote was cast in the ballot that is promised."""
+        if self.incarnation.get(agent) != inc:
+            self._restarted(agent, inc)
+            self.memory.took_part(agent, time_ns, ballot, "votes at")
+        held = self.promise.get(agent, NO_BALLOT)
+        if ballot == held:
+            return
+        if ballot < held:
+            self.sink.add(
+                "promise/broken",
+                f"{self.sink.name(agent)} votes at {show(ballot)} in slot {slot} though it has promised {show(held)}",
+                time_ns,
+                (agent,),
+                slot,
+                (value,),
+                ballot=ballot,
+                promised=held,
+            )
+            return
+        self._holds(agent, ballot)
+
+    def on_recovered(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.incarnation[agent] = inc
+        held = ballot or NO_BALLOT
+        bit = 1 << agent
+        for led in self.led:
+            mask = self.at.get(led, 0)
+            if led > held and mask & bit:
+                self.at[led] = mask & ~bit
+                if not self._may_lead(led, mask & ~bit):
+                    left = (mask & ~bit).bit_count()
+                    what = f"the quorum that let {self.sink.name(led[1])} lead {show(led)} has shrunk to {left}"
+                elif self.counted.get(led, 0) & bit:
+                    what = f"{self.sink.name(led[1])} counted its promise of {show(led)}"
+                else:
+                    continue
+                self.sink.add(
+                    "promise/forgotten",
+                    f"{self.sink.name(agent)} restarts with a promise of {show(held)}; {what}",
+                    time_ns,
+                    (agent, led[1]),
+                    ballot=led,
+                    recovered=held,
+                )
+        for promised, mask in self.at.items():
+            if promised > held and mask & bit:
+                self.at[promised] = mask & ~bit
+        self.promise[agent] = NO_BALLOT
+        self._holds(agent, held)
+
+    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        promised = self.at.get(ballot, 0)
+        if extra is not None:
+            self.counted[ballot] = counted = sum(1 << int(one) for one in set(extra))
+            promised &= counted
+        if not self._may_lead(ballot, promised):
+            members = self.electorate.at(self.ballots.first_slot.get(ballot, 0))
+            have = (promised & members.bits).bit_count()
+            self.sink.add(
+                "promise/no-quorum",
+                f"{self.sink.name(agent)} leads {show(ballot)} on {have} promises; a quorum is {members.quorum}",
+                time_ns,
+                (agent,),
+                ballot=ballot,
+            )
+        self.led.append(ballot)
+
+    def _may_lead(self, ballot: Ballot, promised: int) -> bool:
+        """Whether these promises are a quorum in the first slot of its phase 1. For the members of later slots see
+        members/not-promised."""
+        return self.electorate.is_quorum(self.ballots.first_slot.get(ballot, 0), promised)
+
+    def _restarted(self, agent: int, inc: int) -> None:
+        """After a restart the promise is not known until the acceptor has read its log."""
+        self.incarnation[agent] = inc
+        self.promise.pop(agent, None)
+
+    def _holds(self, agent: int, ballot: Ballot) -> None:
+        self.promise[agent] = ballot
+        if agent in self.voters:
+            self.at[ballot] = self.at.get(ballot, 0) | 1 << agent
+        if ballot[1] != agent:
+            self.ballots.show(ballot)

@@ -1,0 +1,99 @@
+"""Reads that take no slot: the leader answers them from a state that is new enough.
+
+Rules
+-----
+* read/old: the state contains every slot that anybody had applied when the read reached the leader (Ongaro's thesis 6.4).
+  Whoever had applied it may have answered its client before the read began.
+* read/inherited: it contains every slot that the leader's phase 1 found open. An earlier leader may have answered for them.
+* read/not-confirmed: without a lease, a quorum has answered a heartbeat or voted at the leader's ballot after the read came.
+  Who has lost its memory does not count, nor does a new member for the slots of its old self.
+
+Assumptions about the events
+----------------------------
+* ``request`` tells of each command that reaches an agent, ``read`` of each read that a leader answers from its state. A read
+  that is asked for again while it waits is judged by its first copy. Messages are reported before any of their batch is
+  handled, so a copy that comes in the instant of the answer may be the one that is answered next.
+* ``told_snapshot`` tells of each answer to a heartbeat that leaves an agent. What the leader tells itself is not seen.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from harness.paxos.oracles.answers import Answers, Key
+from harness.paxos.oracles.decisions import Decisions
+from harness.paxos.oracles.memberships import Memberships
+from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.record.rows import Ballot
+
+
+class Reads:
+    """``Decisions`` handles each event first."""
+
+    def __init__(self, sink: Sink, decisions: Decisions, answers: Answers, members: Memberships) -> None:
+        self.members = members
+        self.sink = sink
+        self.decisions = decisions
+        self.answers = answers
+        self.applied = 0
+        """Somebody has applied every slot up to this."""
+        self.came: dict[int, dict[Key, tuple[int, int]]] = {}
+        """Agent -> command that reached it since it leads -> (``applied`` at that time, the time)."""
+        self.latest: dict[tuple[int, Key], tuple[int, int]] = {}
+        """The same for the latest copy."""
+        self.first_own: dict[int, int] = {}
+        self.followed: dict[Ballot, dict[tuple[int, int], int]] = {}
+        """Ballot -> (acceptor, the first slot in which it was that member) -> when it last told that it follows."""
+        self.handlers: dict[str, Handler] = {
+            "leader": self.on_leader,
+            "request": self.on_request,
+            "read": self.on_read,
+            "told_snapshot": self.on_followed,
+            "told_vote": self.on_followed,
+        }
+
+    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        self.came[agent] = {}
+        self.first_own[agent] = slot
+
+    def on_followed(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        if agent not in self.members.lost.lost:
+            self.followed.setdefault(ballot, {})[agent, self.members.votes_from.get(agent, 0)] = time_ns
+
+    def on_request(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        """``extra``: (client, seq)."""
+        self.applied = max(self.applied, *(one.slot for one in self.decisions.standings.values()))
+        self.came.setdefault(agent, {}).setdefault(extra, (self.applied, time_ns))
+        self.latest[agent, extra] = (self.applied, time_ns)
+
+    def on_read(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        """``slot``: the last one that the state contains; ``extra``: [client, seq, how the leader knew that it leads, the slot
+        that the state had to contain]."""
+        client, seq, proof, index = extra
+        self.answers.executed.add((client, seq))
+        applied, came_ns = self.came.get(agent, {}).pop((client, seq), (0, 0))
+        latest = self.latest.pop((agent, (client, seq)), None)
+        if latest is not None and came_ns < latest[1] == time_ns:
+            self.came[agent][client, seq] = latest
+        last_open = self.first_own.get(agent, 1) - 1
+        if slot < applied:
+            rule, why = "read/old", f"when the read came, slot {applied} had been applied"
+        elif slot < last_open:
+            rule, why = "read/inherited", f"its phase 1 found slots up to {last_open}"
+        elif proof != "lease" and not self._is_confirmed(agent, ballot, max(index, slot) + 1, came_ns):
+            rule, why = "read/not-confirmed", "no quorum has followed that ballot since the read came"
+        else:
+            return
+        what = f"answers read {seq} of client {client} at {show(ballot)} from its state after slot {slot}"
+        self.sink.add(
+            rule, f"{self.sink.name(agent)} {what}; {why}", time_ns, (agent,), max(applied, last_open), ballot=ballot
+        )
+
+    def _is_confirmed(self, leader: int, ballot: Ballot, slot: int, since_ns: int) -> bool:
+        followers = 1 << leader
+        for (acceptor, first_slot), at_ns in self.followed.get(ballot, {}).items():
+            if at_ns >= since_ns and first_slot <= slot:
+                followers |= 1 << acceptor
+        return self.members.electorate.is_quorum(slot, followers)

@@ -1,0 +1,52 @@
+"""Recall: if an agent lost its power now, would it still know what it has told others? Asked so that its power can be
+cut at that moment.
+
+This is no check: what is found here is no violation, but a good moment for a power cut. The checks judge what follows
+from it.
+
+Sources: The Part-Time Parliament, 2.2 (the ledger); Paxos Made Live, 5.1 and 5.5.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from harness.paxos.oracles.acceptor_memory import AcceptorMemory
+from harness.paxos.oracles.ballots import Ballots
+from harness.paxos.oracles.decisions import Decisions
+
+Step = tuple[str, Any, int, Any, Any]
+"""(kind, ballot, slot, value, extra) of a step of an agent."""
+
+HEARD = frozenset({"started", "recovered", "recovered_round", "restored", "chosen", "applied"})
+"""Kinds of steps that show what an agent knows."""
+
+
+class Recall:
+    """Compares the first steps after a restart with what is known of the agent and of what is chosen."""
+
+    def __init__(self, ballots: Ballots, decisions: Decisions, memory: AcceptorMemory) -> None:
+        self.ballots = ballots
+        self.decisions = decisions
+        self.memory = memory
+
+    def would_forget(self, agent: int, steps: Iterable[Step]) -> bool:
+        """``steps``: the agent's steps while it reads what a power cut would leave, of the kinds in ``HEARD``."""
+        return any(self._is_wrong(agent, *step) for step in steps)
+
+    def _is_wrong(self, agent: int, kind: str, ballot: Any, slot: int, value: Any, extra: Any) -> bool:
+        match kind:
+            case "started":
+                return bool(extra["commit"] < self.memory.snapshots.get(agent, 0))
+            case "recovered":
+                return self.memory.is_missing(agent, ballot, slot, dict(extra or ()))
+            case "recovered_round":
+                return bool(ballot[0] < self.ballots.highest_shown.get(agent, -1))
+            case "chosen" | "applied":
+                known = self.decisions.chosen.get(slot)
+                return known is not None and value is not None and known[0] is not value and known[0] != value
+            case "restored":
+                state = self.decisions.state.get(slot)
+                return state is not None and extra is not None and state[0] != extra
+        return False

@@ -1,0 +1,71 @@
+"""Returned votes: what was gone after one restart does not come back after a later one.
+
+Rule
+----
+* vote/returned: after a restart an acceptor has no vote or promise that it neither had after the restart before nor
+  gave since.
+
+An acceptor knows what it read from its log and what it did since (Part-Time Parliament 2.2, the ledger; Paxos Made Live
+5.1). A record that was truncated during a restart was never sent to anybody. If it comes back after records that were
+written at its place, the log contradicts itself: an old vote stands after a new one, or a commit index confirms votes
+that are gone.
+
+Assumptions about the events
+----------------------------
+* Without ``sync_begun`` nothing is checked: only where syncs are seen is every vote and promise reported before the
+  process ends.
+* ``Promises`` and ``Votes`` handle ``recovered`` afterwards: they still know what the acceptor had before the restart.
+* An *older* vote or promise may come back if the newer one was not durable, and so may one in a slot that was taken for
+  cut if the checkpoint was not durable.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from harness.paxos.oracles.durable_votes import DurableVotes
+from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.promises import Promises
+from harness.paxos.oracles.votes import Votes
+from harness.record.rows import Ballot
+
+
+class ReturnedVotes:
+    """Compares what an acceptor has after a restart with what it knew before."""
+
+    def __init__(self, sink: Sink, promises: Promises, votes: Votes, durable: DurableVotes) -> None:
+        self.sink = sink
+        self.promises = promises
+        self.votes = votes
+        self.durable = durable
+        self.recovered: set[int] = set()
+        """Acceptors that have restarted at least once."""
+        self.handlers: dict[str, Handler] = {"recovered": self.on_recovered}
+
+    def on_recovered(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any, extra: Any
+    ) -> None:
+        first = agent not in self.recovered
+        self.recovered.add(agent)
+        if first or not self.durable.sees_syncs or agent not in self.votes.voters:
+            return
+        promised = self.promises.promise.get(agent)
+        if promised is not None and ballot is not None and ballot > promised:
+            self._returned(agent, time_ns, ballot, None, f"a promise of {show(ballot)}")
+            return
+        had, floor = self.votes.latest[agent], self.votes.floor[agent]
+        for at, voted in extra or ():
+            vote = int(voted[0]), int(voted[1])
+            if at > floor and (at not in had or had[at] < vote):
+                self._returned(agent, time_ns, vote, int(at), f"a vote at {show(vote)} in slot {at}")
+                return
+
+    def _returned(self, agent: int, time_ns: int, ballot: Ballot, slot: int | None, what: str) -> None:
+        self.sink.add(
+            "vote/returned",
+            f"{self.sink.name(agent)} restarts with {what} that it neither had after the restart before nor gave since",
+            time_ns,
+            (agent,),
+            slot,
+            ballot=ballot,
+        )

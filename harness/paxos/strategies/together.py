@@ -1,0 +1,58 @@
+"""Together: several of the optional rules in one plan. Members change and disks are lost while leaders answer reads from their
+state, replicas compare checksums, and operations are bound to epochs.
+
+Each of these rules may be right alone and wrong beside another: a node that has forgotten a leader confirms a read, or a
+snapshot leaves out the members. Drawn one by one they hardly ever meet.
+
+The portfolio draws this for a part of its plans.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from harness.paxos.strategies.checksums import can_compare, with_checksums
+from harness.paxos.strategies.forgetful import can_forget, with_lost_memory
+from harness.paxos.strategies.members import can_change, with_changes
+from harness.paxos.strategies.multi_ops import with_multi_ops
+from harness.paxos.strategies.reads import with_old_leaders
+from nemesis.draws import choice, stream
+from nemesis.plan import Plan, Reads
+from nemesis.strategies.frame import Frame
+from nemesis.strategies.ways_of_reads import with_reads
+
+SHARE = 0.1
+"""Of the plans of the portfolio in the collapsed deployment."""
+_EACH = 0.5
+"""Share of these plans that has any one of the rules."""
+_WAYS: tuple[Reads, ...] = ("log", "index", "lease")
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    from harness.paxos.strategies.portfolio import plain  # which imports this module
+
+    frame = replace(frame, deployment=frame.deployment or "collapsed")
+    return replace(with_several(plain(seed, frame), frame), strategy="together")
+
+
+def draws_several(plan: Plan) -> bool:
+    """Whether the portfolio's plan of this seed has several of the rules."""
+    return plan.cluster.deployment == "collapsed" and stream(f"{plan.seed}/several")() < SHARE
+
+
+def with_several(plan: Plan, frame: Frame) -> Plan:
+    draw = stream(f"{plan.seed}/together")
+    old_leaders, forgets, changes, binds, compares = (draw() < _EACH for _ in range(5))
+    drawn: Reads = choice(draw, _WAYS)
+    way = frame.reads or drawn
+    if old_leaders and way != "log":
+        plan = with_old_leaders(plan, way, frame)
+    if forgets and can_forget(plan):
+        plan = with_lost_memory(plan)
+    if changes and can_change(plan):
+        plan = with_changes(plan, frame)
+    if binds and frame.workload is None:
+        plan = with_multi_ops(replace(plan, workload=replace(plan.workload, bound=0.5)))
+    if compares and frame.limits is None:
+        plan = with_checksums(plan, damages=can_compare(plan))
+    return with_reads(plan, way)

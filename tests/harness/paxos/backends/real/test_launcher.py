@@ -1,0 +1,88 @@
+"""The launcher: the parent of a run's processes."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from harness.backends.link_orders import Setup
+from harness.backends.same_code import ROOT
+from harness.errors import UserError
+from harness.paxos.backends.lockstep.world import run_in_lockstep
+from harness.paxos.backends.real.launcher import Launcher
+from harness.runs.run import run_real
+from nemesis.faults import Fault
+from nemesis.plan import MILLISECOND, Plan, encode_plan
+from paxos_impl.process.panel import PANEL_BYTES
+
+START_S = 60.0
+
+
+def memory() -> int:
+    fd = os.memfd_create("panels")
+    os.ftruncate(fd, 3 * PANEL_BYTES)
+    return fd
+
+
+def test_a_plan_longer_than_any_message_starts_too(tmp_path: Path) -> None:
+    (tmp_path / "logs").mkdir()
+    faults = (Fault("kill", "one", at_ns=MILLISECOND, duration_ns=MILLISECOND),) * 100_000
+    plan = encode_plan(Plan(faults=faults))
+    assert len(plan) > 8 << 20
+    panels = memory()
+    launcher = Launcher(Setup(plan, str(tmp_path), str(tmp_path), 1), panels)
+    try:
+        started, queue = launcher.start_switchboard(START_S)
+        assert started.role == "switchboard"
+        queue.close()
+    finally:
+        launcher.close()
+        os.close(panels)
+
+
+def test_whoever_kills_the_launcher_is_told_of_it(tmp_path: Path) -> None:
+    (tmp_path / "logs").mkdir()
+    panels = memory()
+    launcher = Launcher(Setup(encode_plan(Plan()), str(tmp_path), str(tmp_path), 1), panels)
+    _, queue = launcher.start_switchboard(START_S)
+    launcher.spawn("client", 1000, 1)
+    launcher.process.kill()
+    launcher.process.wait()
+    with pytest.raises(
+        EOFError, match="killed by signal 9, not by the harness; the system does so when memory runs out"
+    ):
+        while True:
+            launcher.listen()
+    queue.close()
+    launcher.close()
+    os.close(panels)
+
+
+@pytest.mark.parametrize("run", [lambda path: run_real(Plan(), path), lambda path: run_in_lockstep(Plan())])
+def test_on_other_systems_linux_is_named_before_anything_is_made(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, run: Callable[[Path], object]
+) -> None:
+    monkeypatch.setattr("sys.platform", "darwin")
+    with pytest.raises(UserError, match=r"on Linux only, and this is darwin: .* `torture simulate` runs everywhere"):
+        run(tmp_path)
+    assert not list(tmp_path.iterdir())
+
+
+def test_a_system_that_leaves_orphans_is_refused(tmp_path: Path) -> None:
+    """As in a sandbox without prctl."""
+    refuse = "import ctypes; ctypes.CDLL = lambda *_, **__: object()"
+    (tmp_path / "sitecustomize.py").write_text(refuse)
+    script = (
+        "import os; from pathlib import Path; from harness.runs.run import run_real; from nemesis.plan import Plan\n"
+        "print(run_real(Plan(), Path('store')).errors[0])"
+    )
+    environment = os.environ | {"PYTHONPATH": f"{tmp_path}{os.pathsep}{ROOT}"}
+    ran = subprocess.run(
+        [sys.executable, "-c", script], cwd=tmp_path, env=environment, capture_output=True, text=True, check=False
+    )
+    assert "this system does not end processes with their parent" in ran.stdout, ran.stderr

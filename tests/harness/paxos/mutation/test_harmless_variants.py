@@ -1,0 +1,28 @@
+"""Changes that break nothing, written blind, break no rule: no oracle asks that things are done just as this code does them."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from harness.paxos.mutation.matrix import Task, run_trial
+from paxos_impl.mutants.registry import find
+
+FOLDER = Path(__file__).parents[3] / "blind_bugs"
+IDS = [f"harmless.py:V{number:02}" for number in range(1, 31)]
+IDS += [f"harmless_newer.py:Y{number:02}" for number in range(1, 13)]
+
+
+@pytest.mark.parametrize("name", IDS)
+def test_each_says_why_it_is_harmless(name: str) -> None:
+    (one,) = find(f"{FOLDER}/{name}")
+    assert one.equivalent
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", IDS)
+def test_a_harmless_variant_breaks_no_rule(name: str) -> None:
+    done = run_trial(Task(f"{FOLDER}/{name}", "portfolio", 40, 12))
+    assert not done.killed, f"{done.rule} at seed {done.seed}: {done.sentence}"
+    assert not done.clean_violations
