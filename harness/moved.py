@@ -304,6 +304,15 @@ MOVED = {
     "nemesis.strategies.twins": "harness.paxos.strategies.twins",
     "nemesis.strategies.untimely": "harness.paxos.strategies.untimely",
     "nemesis.strategies.usurp": "harness.paxos.strategies.usurp",
+    "harness.checkers.outside": "harness.checkers.blackbox",
+    "harness.checkers.outside.consistency": "harness.checkers.blackbox.consistency",
+    "harness.checkers.outside.facts": "harness.checkers.blackbox.facts",
+    "harness.checkers.outside.lost_from_queues": "harness.checkers.blackbox.lost_from_queues",
+    "harness.checkers.outside.lost_writes": "harness.checkers.blackbox.lost_writes",
+    "harness.checkers.outside.protocol": "harness.checkers.blackbox.protocol",
+    "harness.checkers.outside.recovery": "harness.checkers.blackbox.recovery",
+    "harness.checkers.outside.set_up": "harness.checkers.blackbox.set_up",
+    "harness.checkers.outside.whole": "harness.checkers.blackbox.whole",
 }
 """Old path -> where the module is now."""
 

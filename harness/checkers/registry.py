@@ -1,91 +1,72 @@
-"""All checkers, in the order they judge. A new one is a file in ``recorded/`` and a line here.
+"""The built-in checkers, in the order in which they run. To add one, write a module and add it to a list below.
 
-Each module has NAME, ABOUT and ``check(case) -> CheckResult``. It judges recorded runs, and the end of simulated ones too,
-from what is in memory; one that cannot, or need not, says why in NOT_SIMULATED. The record's own check stands first, because it
-reads everything and notes what is missing before the others rest on it.
+A checker module has ``NAME``, ``ABOUT`` and ``check(case)``, which returns a ``CheckResult``, or None if the check does not apply
+to the run. Checkers of one particular system belong in its system file instead (``harness.Checker``).
 """
 
 from __future__ import annotations
 
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from importlib import import_module
+from types import ModuleType
+from typing import Any, TypeVar
 
+from harness.checkers.blackbox import consistency, lost_writes, protocol, recovery, set_up, whole
 from harness.checkers.case import Case
-from harness.checkers.outside import consistency, lost_writes, protocol, recovery, set_up, whole
-from harness.checkers.recorded import availability, linearizable
-from harness.paxos.checkers import (
-    agreement,
-    applied_order,
-    completeness,
-    crashes,
-    durability,
-    exactly_once,
-    invariants,
-    liveness,
-    local_reads,
-    sessions,
-    validity,
-    witness,
+from harness.checkers.recorded import (
+    availability,
 )
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import RecordedRun
 from nemesis.plan import Plan
 
 Check = Callable[[Case], CheckResult]
+Result = TypeVar("Result", bound=CheckResult | None)
 
-MODULES = (
-    completeness,
-    crashes,
-    agreement,
-    validity,
-    exactly_once,
-    sessions,
-    applied_order,
-    durability,
-    witness,
-    local_reads,
-    linearizable,
-    invariants,
-    liveness,
+EVERY_SYSTEM: tuple[ModuleType, ...] = (
     availability,
-)
-CHECKERS: list[tuple[str, str, Check]] = [(module.NAME, module.ABOUT, module.check) for module in MODULES]
-"""(name, the property it verifies, check)"""
-SIMULATED: tuple[Check, ...] = tuple(module.check for module in MODULES if not hasattr(module, "NOT_SIMULATED"))
-"""Those that also judge the end of a simulated run."""
+)  # fmt: skip
+"""Checkers of every run: users' systems, bundled systems and the built-in Paxos."""
+BLACK_BOX = (whole, set_up, lost_writes, consistency, recovery)
+"""Checkers of every system but the built-in Paxos. The record check is first because it notes what the others would miss."""
+_PAXOS = "harness.paxos.checkers.registry"
 
-OUTSIDE: list[tuple[str, str, Check]] = [
-    (module.NAME, module.ABOUT, module.check)
-    for module in (whole, set_up, lost_writes, consistency, recovery, availability)
-]
-"""Those of a run whose program is not ours: by what its clients saw alone."""
 
+def entries(modules: Iterable[ModuleType]) -> list[tuple[str, str, Check]]:
+    """(name, the property it verifies, check function) of each module."""
+    return [(module.NAME, module.ABOUT, module.check) for module in modules]
+
+
+OUTSIDE = entries((*BLACK_BOX, *EVERY_SYSTEM))
 OF_MAELSTROM = (protocol.NAME, protocol.ABOUT, protocol.check)
-"""Beside those, if the program speaks Maelstrom's protocol."""
+"""Also runs if the program speaks Maelstrom's protocol."""
+
+
+def __getattr__(name: str) -> Any:
+    """The lists of the built-in Paxos were released in this module."""
+    if name in ("MODULES", "CHECKERS", "SIMULATED"):
+        return getattr(import_module(_PAXOS), name)
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 def judge(run: RecordedRun, plan: Plan) -> tuple[CheckResult, ...]:
-    """What every checker says of a recorded run, from the record alone. Never raises for what is in the record."""
+    """Run every checker on a recorded run. Nothing in the record makes this raise."""
     return judge_case(Case(run, plan))
 
 
 def judge_case(case: Case) -> tuple[CheckResult, ...]:
-    checkers = CHECKERS if case.plan.system is None else OUTSIDE
+    checkers = import_module(_PAXOS).CHECKERS if case.plan.system is None else OUTSIDE
     if case.plan.cluster.deployment == "maelstrom":
         checkers = [*checkers, OF_MAELSTROM]
-    return tuple(guarded(name, about, check, case) for name, about, check in checkers)
+    results = (guarded(name, about, check, case) for name, about, check in checkers)
+    return tuple(result for result in results if result is not None)
 
 
-def guarded(name: str, about: str, check: Check, case: Case) -> CheckResult:
-    """A checker's own exception is ERROR with the traceback in its stats, never a pass."""
+def guarded(name: str, about: str, check: Callable[[Case], Result], case: Case) -> Result | CheckResult:
+    """Run one checker. If it raises, the result is ERROR with the traceback in its stats, never a pass."""
     try:
         return check(case)
     except Exception as error:
-        return CheckResult(
-            name,
-            Verdict.ERROR,
-            f"the checker broke: {type(error).__name__}: {error}",
-            (),
-            {"traceback": traceback.format_exc()},
-            about,
-        )
+        summary = f"the checker raised {type(error).__name__}: {error}"
+        return CheckResult(name, Verdict.ERROR, summary, (), {"traceback": traceback.format_exc()}, about)

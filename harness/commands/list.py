@@ -149,7 +149,7 @@ def _in_a_line(one: FaultParameter) -> str:
 
 def _checks() -> list[dict[str, Any]]:
     from harness.checkers.recorded import evidence
-    from harness.checkers.registry import CHECKERS
+    from harness.paxos.checkers.registry import CHECKERS
 
     checks = [(name, about) for name, about, *_ in CHECKERS]
     return [{"check": name, "about": about} for name, about in [*checks, (evidence.NAME, evidence.ABOUT)]]

@@ -298,8 +298,8 @@ class _Watch:
         self._show_logs()
 
     def _first_verdict(self, directory: Path) -> None:
+        from harness.checkers.blackbox.consistency import check
         from harness.checkers.case import Case
-        from harness.checkers.outside.consistency import check
         from harness.record.rows import RecordedRun
 
         found = check(Case(RecordedRun(directory), self._plan))

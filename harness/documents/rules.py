@@ -11,7 +11,7 @@ from importlib import import_module
 import msgspec
 
 from harness import checkers
-from harness.checkers import outside, recorded
+from harness.checkers import blackbox, recorded
 from harness.checkers.linearizability.explain import RULES
 from harness.checkers.linearizability.outcome import NAME
 from harness.checkers.recorded import linearizable
@@ -55,7 +55,7 @@ def judges() -> Iterator[tuple[str, str, list[Rule]]]:
     """(file, its first paragraph, its rules) of each checker and oracle that has any."""
     modules = {
         module.name: package.__name__
-        for package in (checkers, oracles, paxos_checkers, recorded, outside)
+        for package in (checkers, oracles, paxos_checkers, recorded, blackbox)
         for module in pkgutil.iter_modules(package.__path__)
         if not module.ispkg and module.name != _OVERVIEW
     }

@@ -17,10 +17,10 @@ import msgspec
 
 from harness.checkers.linearizability.models import MODELS
 from harness.checkers.recorded import evidence
-from harness.checkers.registry import CHECKERS
 from harness.commands.list import parameters
 from harness.documents.commands import EXIT_CODES
 from harness.histories.registry import FORMATS
+from harness.paxos.checkers.registry import CHECKERS
 from harness.workloads.catalogue import WORKLOADS
 from nemesis.faults import KINDS, TARGETS
 from nemesis.faults.fault import Fault

@@ -14,11 +14,11 @@ from typing import Any
 
 import msgspec
 
+from harness.checkers.blackbox.facts import note, notes
 from harness.checkers.case import Call, Case
 from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.recorded import history_of
 from harness.checkers.linearizability.registers import MultiRegister
-from harness.checkers.outside.facts import note, notes
 from harness.checkers.transactions.check import check_level
 from harness.maelstrom.messages import BAD_LINES
 from harness.maelstrom.setting import read_setting

@@ -18,7 +18,7 @@ from typing import Any
 
 from harness.checkers.case import Case, Chosen, Learner, rule_of_problem
 from harness.checkers.recorded import linearizable
-from harness.checkers.registry import SIMULATED
+from harness.paxos.checkers.registry import SIMULATED
 from harness.record.results import Violation
 from harness.record.rows import AgentEvent, FaultEvent, Operation, RecordedRun
 from nemesis.plan import Plan

@@ -11,7 +11,7 @@ from tests.harness.documents.examples import BLOCK, check_examples, run_python
 ROOT = DOCS.parent
 LISTS = {
     "nemesis/faults/__init__.py": ("reorder", "every_second"),
-    "harness/checkers/registry.py": ("sessions", "patience"),
+    "harness/checkers/registry.py": ("availability", "patience"),
 }
 """List -> a name that it has, and the one that the page adds."""
 

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
+from harness.checkers.blackbox.protocol import check
 from harness.checkers.case import Call
-from harness.checkers.outside.protocol import check
 from harness.record.rows import FaultEvent
 
 

@@ -14,8 +14,8 @@ import re
 from collections import Counter
 from collections.abc import Iterable
 
+from harness.checkers.blackbox.facts import notes
 from harness.checkers.case import Call, Case, conclude
-from harness.checkers.outside.facts import notes
 from harness.maelstrom.messages import BAD_LINES
 from harness.record.log_lines import last_lines
 from harness.record.results import CheckResult, Violation

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
+from harness.checkers.blackbox import lost_writes
 from harness.checkers.case import Call
-from harness.checkers.outside import lost_writes
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import FaultEvent
 

@@ -17,9 +17,9 @@ from typing import Any
 
 import msgspec
 
+from harness.checkers.blackbox import lost_from_queues
+from harness.checkers.blackbox.facts import last_blow, last_reads, notes
 from harness.checkers.case import Call, Case, conclude
-from harness.checkers.outside import lost_from_queues
-from harness.checkers.outside.facts import last_blow, last_reads, notes
 from harness.record.results import CheckResult, Verdict, Violation
 
 NAME = "durability"

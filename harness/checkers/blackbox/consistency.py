@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from harness.checkers.blackbox.facts import note, notes
 from harness.checkers.case import Case
 from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.history import UNKNOWN
 from harness.checkers.linearizability.outcome import ABOUT, NAME
 from harness.checkers.linearizability.recorded import history_of
-from harness.checkers.outside.facts import note, notes
 from harness.checkers.recorded.linearizable import judge_history
 from harness.record.results import CheckResult, Verdict
 

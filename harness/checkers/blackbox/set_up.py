@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
+from harness.checkers.blackbox.facts import note, notes
 from harness.checkers.case import Call, Case
-from harness.checkers.outside.facts import note, notes
 from harness.paxos.checkers.liveness import TIMED_OUT
 from harness.record.results import CheckResult, Verdict
 

@@ -11,8 +11,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from harness.checkers.blackbox.facts import last_blow, last_reads, notes
 from harness.checkers.case import Case, conclude
-from harness.checkers.outside.facts import last_blow, last_reads, notes
 from harness.record.results import CheckResult, Verdict, Violation
 
 NAME = "recovery"

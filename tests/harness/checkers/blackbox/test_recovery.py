@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
+from harness.checkers.blackbox import recovery
 from harness.checkers.case import Call
-from harness.checkers.outside import recovery
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent
 

@@ -1,1 +1,0 @@
-"""Checkers of a run whose program is not ours: they know what clients saw, and nothing else."""
