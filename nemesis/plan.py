@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Literal, TypeVar, get_args, get_type_hints
 
@@ -17,6 +18,7 @@ import msgspec
 
 from nemesis.checks import problems
 from nemesis.faults import KINDS, Fault, Parameter
+from nemesis.shorthand import ShorthandError, expand
 from nemesis.suggest import did_you_mean
 
 PLAN_VERSION = 1
@@ -305,13 +307,19 @@ def load_plan(path: Path) -> Plan:
     return decode_plan(path.read_bytes(), str(path))
 
 
-def decode_plan(data: bytes, where: str = "the plan") -> Plan:
-    """A plan from its JSON text, checked; ``where`` names it in errors. Raises PlanError."""
+def decode_plan(
+    data: bytes, where: str = "the plan", complete: Callable[[dict[str, Any]], dict[str, Any]] | None = None
+) -> Plan:
+    """A plan from its JSON text, checked; ``where`` names it in errors. ``complete`` may fill in what the text leaves out.
+    Raises PlanError."""
     encoding = json.detect_encoding(data)
     if encoding != "utf-8":  # a byte-order mark, or UTF-16, as Windows saves text
         data = data.decode(encoding, "replace").encode("utf-8", "replace")
     try:
-        plan = msgspec.json.decode(data, type=Plan)
+        written = expand(msgspec.json.decode(data), Plan())
+        plan = msgspec.convert(complete(written) if complete and isinstance(written, dict) else written, Plan)
+    except ShorthandError as error:
+        raise PlanError(where, [str(error)]) from None
     except msgspec.ValidationError as error:
         raise PlanError(where, [_newer_version(data) or _type_problem(str(error))]) from None
     except (msgspec.DecodeError, UnicodeDecodeError) as error:

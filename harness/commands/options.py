@@ -6,7 +6,6 @@ import contextlib
 import difflib
 import math
 import os
-import re
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -28,8 +27,6 @@ Function = TypeVar("Function", bound=Callable[..., Any])
 _kept: int | None = None
 """A descriptor of standard output, while nothing but a JSON object may go there."""
 
-_UNITS = {"ms": 1_000_000, "s": 1_000_000_000, "m": 60_000_000_000, "h": 3_600_000_000_000, "": 1_000_000_000}
-
 
 class Duration(click.ParamType[int]):
     """A length of time: 500ms, 60s, 2m, 1h; a bare number is seconds; more than none, a week at most. Nanoseconds."""
@@ -39,17 +36,12 @@ class Duration(click.ParamType[int]):
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
         if isinstance(value, int):
             return value
-        match = re.fullmatch(r"(\d+(?:\.\d+)?)\s*(ms|s|m|h|)", str(value).strip())
-        if match is None:
-            self.fail(f"{value!r} is no length of time; write 500ms, 60s, 2m or 1h", param, ctx)
-        length_ns = int(float(match[1]) * _UNITS[match[2]])
-        if length_ns <= 0:
-            self.fail(f"{value!r} is no time at all; write 500ms, 60s, 2m or 1h", param, ctx)
-        from nemesis.checks import LONGEST_NS
+        from nemesis.durations import positive_duration
 
-        if length_ns > LONGEST_NS:
-            self.fail(f"{value!r} is more than a week; write 500ms, 60s, 2m or 1h", param, ctx)
-        return length_ns
+        try:
+            return positive_duration(str(value))
+        except ValueError as error:
+            self.fail(str(error), param, ctx)
 
 
 class Rate(click.FloatRange):

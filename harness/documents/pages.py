@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from harness.documents import planted_bugs, rules
+from harness.documents import plan_schema, planted_bugs, rules
 from harness.documents.commands import reference
 from harness.documents.tables import fill
 from harness.known_bugs.page import document as real_bugs
@@ -25,6 +25,7 @@ PAGES: dict[str, Callable[[str], str]] = {
     "kill-matrix.md": lambda _: kill_matrix(read_recorded(DOCS / "kill-matrix.json")),
     "real-bugs.md": lambda _: real_bugs(read_rows(), State(read_rows(), read_lines(DOCS / "real-bugs.jsonl"))),
     "plans.md": fill,
+    "schemas/plan.schema.json": lambda _: plan_schema.document(),
     "verdicts.md": fill,
     "histories.md": fill,
 }

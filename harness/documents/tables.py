@@ -79,7 +79,7 @@ def fields() -> str:
 
 
 def _fields(record: type[msgspec.Struct], prefix: str) -> Iterator[Row]:
-    about = _field_docstrings(record)
+    about = field_descriptions(record)
     parts: list[tuple[str, type[msgspec.Struct]]] = []
     for field in msgspec.structs.fields(record):
         if field.name == "faults":
@@ -107,7 +107,7 @@ def _value(value: Any) -> str:
     return "none" if text in ('""', "null") else f"`{text}`"
 
 
-def _field_docstrings(record: type) -> dict[str, str]:
+def field_descriptions(record: type) -> dict[str, str]:
     """Field -> the text that stands below it in the source."""
     module = ast.parse(inspect.getsource(sys.modules[record.__module__]))
     body = next(node.body for node in module.body if isinstance(node, ast.ClassDef) and node.name == record.__name__)

@@ -9,10 +9,10 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import UserError
-from harness.systems.find import load, must_have_packages, named
+from harness.systems.find import load, must_have_packages, named, parse_settings
 from harness.workloads.catalogue import find_workload
 from nemesis.checks import is_name
-from nemesis.plan import SECOND, Cluster, Plan, Workload, validate
+from nemesis.plan import SECOND, Cluster, Plan, SystemUsed, Workload, validate
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 from nemesis.strategies.torture import TIMING
@@ -25,7 +25,8 @@ SET_UP_NS = 5 * SECOND
 class Asked(msgspec.Struct, frozen=True):
     """The options of ``torture run --system …``; None: not given."""
 
-    system: str
+    system: str | SystemUsed
+    """As ``--system`` takes it, or already resolved."""
     settings: tuple[str, ...] = ()
     """NAME=VALUE each."""
     workload: str | None = None
@@ -40,18 +41,24 @@ class Asked(msgspec.Struct, frozen=True):
     name: str | None = None
 
 
-def plan_for(asked: Asked) -> Plan:
-    """Raises UserError if the system cannot be used, or no such plan can be made."""
-    used = named(asked.system, asked.settings)
+def system_used(asked: Asked) -> SystemUsed:
+    """The system with its settings, as a plan stores it. Raises UserError."""
+    if isinstance(asked.system, str):
+        return named(asked.system, asked.settings)
+    return replace(asked.system, settings=asked.system.settings | parse_settings(asked.settings))
+
+
+def base_plan(asked: Asked) -> Plan:
+    """The plan before a strategy adds faults. Raises UserError if the system cannot be used."""
+    used = system_used(asked)
     system = load(used)
     must_have_packages(system)
     if asked.workload:
         find_workload(asked.workload)
         used = replace(used, workload=asked.workload)
-    seed = asked.seed if asked.seed is not None else int(time.time()) % 1_000_000
     workload = Workload(clients=asked.clients or Workload().clients, rate=RATE if asked.rate is None else asked.rate)
     nodes = asked.nodes or system.nodes
-    base = Plan(
+    return Plan(
         name=asked.name or run_name(used.name),
         cluster=Cluster("system", nodes),
         settle_ns=int(system.recovery_s * SECOND),
@@ -59,7 +66,13 @@ def plan_for(asked: Asked) -> Plan:
         workload=workload,
         system=used,
     )
-    frame = Frame(base, "system", nodes, asked.duration_ns, base.settle_ns, workload)
+
+
+def plan_for(asked: Asked) -> Plan:
+    """Raises UserError if the system cannot be used, or no such plan can be made."""
+    base = base_plan(asked)
+    seed = asked.seed if asked.seed is not None else int(time.time()) % 1_000_000
+    frame = Frame(base, "system", base.cluster.nodes, asked.duration_ns, base.settle_ns, base.workload)
     plan = generate(asked.strategy, seed, frame)
     if asked.kinds is not None:
         plan = _with_only(plan, set(asked.kinds), asked)

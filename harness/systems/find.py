@@ -50,14 +50,18 @@ class SystemMistake(UserError):
 
 def named(text: str, settings: Sequence[str] = ()) -> SystemUsed:
     """What a plan says of the system that is meant by ``--system TEXT --set NAME=VALUE …``. Raises SystemMistake."""
-    used = _named(text)
+    return msgspec.structs.replace(_named(text), settings=parse_settings(settings))
+
+
+def parse_settings(settings: Sequence[str]) -> dict[str, str]:
+    """The values of ``--set NAME=VALUE …``. Raises SystemMistake."""
     chosen = {}
     for one in settings:
         name, equals, value = one.partition("=")
         if not equals:
             raise SystemMistake(f"--set {one!r}: write NAME=VALUE, for instance --set {one or 'reads'}=replica")
         chosen[name.strip()] = value.strip()
-    return msgspec.structs.replace(used, settings=chosen)
+    return chosen
 
 
 def _named(text: str) -> SystemUsed:

@@ -160,7 +160,7 @@ def test_every_option_has_a_help_text() -> None:
         (["run", "--plan", "nothing.json"], "no such plan file: nothing.json"),
         (["run", "--faults", "kil"], "did you mean 'kill'?"),
         (["run", "--faults", ""], "unknown kind of fault ''"),
-        (["run", "--duration", "0"], "'0' is no time at all"),
+        (["run", "--duration", "0"], "'0' is not a positive duration"),
         (["run", "--name", "a/b"], "'a/b' cannot name a directory"),
         (["run", "--mix", "read"], "is not F=SHARE"),
         (["simulate", "--mutant", "A9O"], "'A09'"),

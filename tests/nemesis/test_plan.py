@@ -54,8 +54,8 @@ def test_a_plan_comes_back_as_it_was_written(tmp_path: Path) -> None:
         ({"faults": [{"kind": "kill", "at_ns": 10**12}]}, "is not before the end of the plan"),
         ({"faults": [{"kind": "kill"}]}, r"faults\[0\]: has neither at_ns nor trigger"),
         ({"faults": [{"kind": "kill", "at_ns": 1, "trigger": "leader"}]}, "has both at_ns and trigger"),
-        ({"faults": [{"kind": "kill", "at_ns": "soon"}]}, r"faults\[0\]\.at_ns: expected int \| null, got str"),
-        ({"faults": [{"kind": "kill", "at": 3}]}, r"faults\[0\]: unknown field 'at'; allowed: kind, target, at_ns"),
+        ({"faults": [{"kind": "kill", "at_ns": "soon"}]}, r"faults\[0\]\.at_ns: 'soon' is not a duration"),
+        ({"faults": [{"kind": "kill", "when": 3}]}, r"faults\[0\]: unknown field 'when'; allowed: kind, target, at_ns"),
         ({"faults": [{"kind": "kill", "at_ns": 0, "duration_ns": -2}]}, r"\.duration_ns: must be at least 0"),
         ({"faults": [{"kind": "delay", "at_ns": 0}]}, "a delay of no length does nothing"),
         ({"faults": [{"kind": "kill", "at_ns": 0, "target": "leadr"}]}, r"faults\[0\]\.target.*did you mean 'leader'"),
@@ -125,8 +125,8 @@ def test_text_that_is_no_json_is_shown_by_line_and_column() -> None:
         decode_plan(b"{\n  oops: 1}")
     with pytest.raises(PlanError, match="not JSON"):
         decode_plan(b"")
-    with pytest.raises(PlanError, match="top level: expected object, got array"):
-        decode_plan(b"[]")
+    with pytest.raises(PlanError, match="top level: expected object, got int"):
+        decode_plan(b"3")
 
 
 def test_a_written_plan_holds_its_defaults_so_that_it_outlives_them() -> None:

@@ -1,0 +1,144 @@
+"""Plans that a user wrote or stored, completed from the system under test and from the options.
+
+* What the plan leaves out comes from the options, then from the system's own defaults.
+* An option that contradicts the plan is refused. The exceptions are ``--system`` and ``--set``: they replace the plan's
+  system, which is how you try a stored plan on a fixed version.
+* A stored plan contains a copy of the system file, and that copy is what runs.
+"""
+
+from __future__ import annotations
+
+import shlex
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from harness.errors import UserError
+from harness.runs.system_plan import Asked, base_plan, system_used
+from harness.systems.find import named
+from nemesis.plan import SECOND, Plan, SystemUsed, decode_plan
+
+Written = dict[str, Any]
+AFTER_LAST_FAULT_NS = 5 * SECOND
+"""If a plan has no duration, the load continues this long after its last fault."""
+WITH_TRIGGERS_NS = 30 * SECOND
+"""The shortest default duration of a plan whose faults wait for triggers."""
+FIELDS = {
+    "seed": ("--seed", "", "seed"),
+    "name": ("--name", "", "name"),
+    "duration_ns": ("--duration", "", "duration_ns"),
+    "nodes": ("--nodes", "cluster", "nodes"),
+    "clients": ("--clients", "workload", "clients"),
+    "rate": ("--rate", "workload", "rate"),
+    "workload": ("--workload", "system", "workload"),
+}
+"""Field of ``Asked`` -> its option, and the section and field of the plan that it sets."""
+
+
+def read_plan(path: Path, asked: Asked | None = None) -> Plan:
+    """The plan in a file. Raises UserError or PlanError."""
+    if not path.is_file():
+        raise UserError(f"no such plan file: {path}")
+    return complete_plan(path.read_bytes(), str(path), asked, path.parent)
+
+
+def complete_plan(data: bytes, where: str, asked: Asked | None = None, folder: Path = Path()) -> Plan:
+    """The plan in a JSON text. A system file that it names is looked for in ``folder``, then in the working directory."""
+    return decode_plan(data, where, partial(_completed, asked=asked or Asked(""), folder=folder, where=where))
+
+
+def _completed(written: Written, *, asked: Asked, folder: Path, where: str) -> Written:
+    stored = written.get("system")
+    if stored is None and not asked.system:
+        return written
+    cluster = written.get("cluster")
+    if isinstance(cluster, dict) and cluster.get("deployment") in ("collapsed", "classic") and asked.system:
+        raise UserError(
+            f"{where} is a plan for the built-in Paxos, so --system cannot run it; copy its faults into a file of their "
+            'own, {"faults": […]}'
+        )
+    decided = [
+        option for name, (option, *at) in FIELDS.items() if getattr(asked, name) is not None and _has(written, *at)
+    ]
+    if decided:
+        raise UserError(f"{', '.join(decided)}: the plan decides that; change it there, or leave out --plan")
+    try:
+        used = _system(stored, asked, folder)
+    except msgspec.ValidationError:
+        return written  # the type check reports it, with its place in the file
+    base: Written = msgspec.to_builtins(base_plan(replace(asked, system=used, settings=())))
+    base |= {"seed": asked.seed or 0, "duration_ns": asked.duration_ns or _duration_ns(written.get("faults"))}
+    if used.name == "maelstrom":
+        base["cluster"]["deployment"] = "maelstrom"
+    merged = {
+        name: base[name] | value if isinstance(base.get(name), dict) and isinstance(value, dict) else value
+        for name, value in written.items()
+        if name != "system"
+    }
+    return base | merged
+
+
+def _has(written: Written, section: str, field: str) -> bool:
+    part = written.get(section) if section else written
+    return isinstance(part, dict) and field in part
+
+
+def _system(stored: Any, asked: Asked, folder: Path) -> SystemUsed:
+    """The system that runs: the one asked for, else the plan's. The plan's workload stays, and for the same system so do its
+    settings."""
+    if stored is None:
+        return system_used(asked)
+    old = named(_found(stored, folder)) if isinstance(stored, str) else msgspec.convert(stored, SystemUsed)
+    if asked.system:
+        new = system_used(asked)
+        same = Path(new.name).name == Path(old.name).name
+        return replace(new, workload=old.workload, settings=(old.settings if same else {}) | new.settings)
+    if old.text is None and ".py" in old.name:
+        file = named(_found(shlex.quote(old.name), folder))
+        old = replace(old, name=file.name, text=file.text)
+    return system_used(replace(asked, system=old))
+
+
+def _found(system: str, folder: Path) -> str:
+    """``system`` as ``--system`` takes it, with its file in ``folder`` if it is there."""
+    try:
+        name, *arguments = shlex.split(system)
+    except ValueError:
+        return system
+    return shlex.join([str(folder / name), *arguments]) if _file_of(str(folder / name)).is_file() else system
+
+
+def _file_of(name: str) -> Path:
+    return Path(name.partition(".py:")[0].removesuffix(".py") + ".py")
+
+
+def _duration_ns(faults: Any) -> int:
+    ends_ns = [0]
+    for fault in faults if isinstance(faults, list) else ():
+        if isinstance(fault, dict):
+            times = [fault.get(name) for name in ("at_ns", "after_ns", "duration_ns")]
+            ends_ns.append(sum(max(0, one) for one in times if isinstance(one, int)))
+            if fault.get("trigger"):
+                ends_ns.append(WITH_TRIGGERS_NS - AFTER_LAST_FAULT_NS)
+    return max(ends_ns) + AFTER_LAST_FAULT_NS
+
+
+def stale_copy_note(plan: Plan) -> str:
+    """A note for the user if the system file has changed since the plan copied it; otherwise empty."""
+    used = plan.system
+    if used is None or used.text is None:
+        return ""
+    file = _file_of(used.name)
+    try:
+        if file.read_text("utf-8-sig") == used.text:
+            return ""
+    except (OSError, UnicodeDecodeError):
+        return ""
+    current = shlex.quote(shlex.join([used.name, *used.arguments]))
+    return (
+        f"{file} has changed since this plan was stored. The copy in the plan is running; to run the current file, add "
+        f"--system {current}"
+    )

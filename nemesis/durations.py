@@ -1,0 +1,31 @@
+"""Durations as people write them: ``500ms``, ``3s``, ``2m``."""
+
+from __future__ import annotations
+
+import re
+from decimal import Decimal
+
+from nemesis.checks import LONGEST_NS
+
+UNITS_NS = {"ns": 1, "us": 10**3, "ms": 10**6, "s": 10**9, "m": 60 * 10**9, "h": 3600 * 10**9}
+PATTERN = rf"(\d{{1,20}}(?:\.\d{{1,20}})?) *({'|'.join(UNITS_NS)})"
+EXAMPLES = "write 500ms, 60s, 2m or 1h"
+
+
+def parse_duration(text: str, bare_unit: str = "") -> int:
+    """Nanoseconds. ``bare_unit`` is the unit of a number without one; by default that is an error. Raises ValueError."""
+    match = re.fullmatch(PATTERN, text.strip()) or re.fullmatch(PATTERN, text.strip() + bare_unit)
+    if match is None:
+        raise ValueError(f"{text[:40]!r} is not a duration; {EXAMPLES}")
+    length_ns = int(Decimal(match[1]) * UNITS_NS[match[2]])
+    if length_ns > LONGEST_NS:
+        raise ValueError(f"{text!r} is more than a week; {EXAMPLES}")
+    return length_ns
+
+
+def positive_duration(value: str | float) -> int:
+    """Nanoseconds of an option's value, in which a bare number means seconds. Raises ValueError."""
+    length_ns = parse_duration(value if isinstance(value, str) else f"{value:f}", "s")
+    if not length_ns:
+        raise ValueError(f"{value!r} is not a positive duration; {EXAMPLES}")
+    return length_ns
