@@ -3,7 +3,7 @@
 Order of things (a process that waits for the disk dies only when it is answered):
 
     kill          SIGKILL to the whole program, ``let_go()``, wait for its death
-    power cut     SIGKILL to the whole program, ``power_off()``, wait for its death, ``power_cut(…)``, start it anew
+    power cut     SIGKILL to each process (or it would see EIO), ``power_off()``, wait for its death, ``power_cut(…)``, start it anew
     wipe, damage  the same with ``wipe()`` or ``corrupt(…)``; the mount stays
 """
 
@@ -23,6 +23,8 @@ from nemesis.port import Evidence
 
 ANSWER_S = 60.0
 """Longest wait for an answer; a power cut on gigabytes takes seconds."""
+CLOSE_S = 1.0
+"""A server that has not begun to close within this time is given up."""
 MESSAGE_BYTES_MAX = 1 << 16
 
 Moment = Literal["appended", "synced"]
@@ -70,16 +72,23 @@ class DiskControl:
         control.setblocking(False)
         self._socket = control
         self._events: deque[DiskEvent] = deque()
+        self._unanswered = 0
 
     def fileno(self) -> int:
-        """Readable when there may be events."""
+        """Readable when there may be events. Check ``has_events`` before you wait for it."""
         return self._socket.fileno()
+
+    def has_events(self) -> bool:
+        """Whether events arrived while an answer was awaited. They have left the socket, so no poll reports them."""
+        return bool(self._events)
 
     def read_events(self) -> list[DiskEvent]:
         """What was reported since the last call. Never waits. Raises DiskGone."""
         while (notice := self._read()) is not None:
             if isinstance(notice, DiskEvent):
                 self._events.append(notice)
+            else:
+                self._unanswered -= 1
         events = list(self._events)
         self._events.clear()
         return events
@@ -88,9 +97,9 @@ class DiskControl:
         """Report these moments from now on, and no others; words that are no moments of a disk are passed over."""
         self._ask("watch", [kind for kind in MOMENTS if kind in frozenset(kinds)])
 
-    def go_on(self) -> None:
-        """After an event. No effect if nothing is held."""
-        self._ask("go_on")
+    def go_on(self, kind: str = "", number: int = 0) -> None:
+        """Release the request that is held at this event, or at any if none is named. No effect if it is not held any more."""
+        self._ask("go_on", kind, number)
 
     def let_go(self) -> None:
         """Answer all that waits (an operation held at a watched moment, slow syncs), so that a killed program can die."""
@@ -117,8 +126,8 @@ class DiskControl:
         self._ask("set_full", on)
 
     def sync_error(self, on: bool) -> None:
-        """The next sync fails with EIO, and what it covered is gone: the program reads what the disk has, and later syncs
-        succeed. (ext4 and xfs do the same, but may drop the lost bytes from memory later.)"""
+        """The next sync fails with EIO, and the bytes it covered are lost. Every other descriptor that is open on the file gets
+        the error at its next sync; later syncs succeed. (ext4 and xfs may keep the lost bytes readable for a while.)"""
         self._ask("sync_error", on)
 
     def slow_sync(self, delay_ns: int) -> None:
@@ -126,46 +135,58 @@ class DiskControl:
         self._ask("slow_sync", delay_ns)
 
     def counts(self) -> dict[str, int]:
-        """Since the server began: writes, written_bytes, syncs, appends_refused, syncs_failed, syncs_slowed; and now:
-        unsynced_bytes, unsynced_names."""
+        """Since the server began: writes, written_bytes, syncs, appends_refused, syncs_failed, syncs_slowed, holds_expired;
+        and now: unsynced_bytes, unsynced_names."""
         counts: dict[str, int] = self._ask("counts")
         return counts
 
-    def close(self) -> None:
-        """End the server: its files get their names back in the backing folder. Returns when that is done."""
+    def close(self, within_s: float = CLOSE_S) -> bool:
+        """End the server. Returns whether its files have their names back in the backing folder: not if the server is gone, or
+        does not react ``within_s``."""
         try:
-            self._ask("close")
+            self._ask("close", within_s=within_s)
+            self._answer("close", ANSWER_S)
         except DiskGone:
-            pass
+            return False
         finally:
             self._socket.close()
+        return True
 
     def _treat(self, name: str, *arguments: Any) -> Evidence:
         evidence: Evidence = self._ask(name, *arguments)
         return evidence
 
-    def _ask(self, name: str, *arguments: Any) -> Any:
+    def _ask(self, name: str, *arguments: Any, within_s: float = ANSWER_S) -> Any:
         try:
             self._socket.send(encode(Order(name, list(arguments))))
         except OSError as error:
             raise DiskGone(f"the server of a disk is gone ({error.strerror})") from error
-        until = time.monotonic() + ANSWER_S
+        self._unanswered += 1
+        while self._unanswered > 1:  # an earlier wait was interrupted
+            self._answer(name, within_s)
+            self._unanswered -= 1
+        answer = self._answer(name, within_s)
+        self._unanswered -= 1
+        if answer.error:
+            raise DiskGone(f"the server of a disk failed at {name}: {answer.error}")
+        return answer.value
+
+    def _answer(self, name: str, within_s: float) -> Answer:
+        until = time.monotonic() + within_s
         while True:
             notice = self._read()
             if isinstance(notice, DiskEvent):
                 self._events.append(notice)
             elif notice is not None:
-                if notice.error:
-                    raise DiskGone(f"the server of a disk failed at {name}: {notice.error}")
-                return notice.value
+                return notice
             elif not self.wait(until - time.monotonic()):
-                raise DiskGone(f"the server of a disk did not answer {name} within {ANSWER_S:g} s")
+                raise DiskGone(f"the server of a disk did not answer {name} within {within_s:g} s")
 
     def wait(self, timeout_s: float) -> bool:
         """Whether something was reported in time."""
         poll = select.poll()
         poll.register(self._socket, select.POLLIN)
-        return timeout_s > 0 and bool(poll.poll(timeout_s * 1000))
+        return bool(poll.poll(max(0.0, timeout_s) * 1000))
 
     def _read(self) -> DiskEvent | Answer | None:
         """None: nothing there yet."""

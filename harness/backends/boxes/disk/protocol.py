@@ -43,6 +43,7 @@ class Operation(IntEnum):
     FSYNCDIR = 30
     CREATE = 35
     INTERRUPT = 36
+    IOCTL = 39
     BATCH_FORGET = 42
     FALLOCATE = 43
     READDIRPLUS = 44
@@ -52,14 +53,13 @@ class Operation(IntEnum):
 
 
 class Ability(IntFlag):
-    """What kernel and server can agree on in INIT."""
+    """What kernel and server agree on in INIT. ASYNC_DIO is left out: with it, ``io_submit`` on a file with O_DSYNC asks for
+    no sync, so that no sync could fail or be slow."""
 
     ASYNC_READ = 1 << 0
     BIG_WRITES = 1 << 5
     DO_READDIRPLUS = 1 << 13
     READDIRPLUS_AUTO = 1 << 14
-    ASYNC_DIO = 1 << 15
-    NO_OPEN_SUPPORT = 1 << 17
     PARALLEL_DIROPS = 1 << 18
     MAX_PAGES = 1 << 22
     CACHE_SYMLINKS = 1 << 23
@@ -102,7 +102,16 @@ flags"""
 SETATTR = Struct("=IIQQQQQQIIIIIIII")
 """valid, padding, handle, size, lock owner, atime, mtime, ctime, nanoseconds of these, mode, unused, uid, gid, unused"""
 OPENED = Struct("=QII")
-"""handle, flags, padding"""
+"""handle, flags, padding; also how RELEASE and FSYNC begin"""
+KEEP_CACHE = 2
+"""Flag of an opened file: its cached pages stay valid."""
+DATA_ONLY = 1
+"""Flag of a sync: it is an fdatasync."""
+IOCTL = Struct("=QII")
+"""handle, flags, command; more follows that we do not need"""
+IOCTL_DONE = bytes(16)
+SYNC_ALL = 0x7401
+"""Our own ioctl, _IO('t', 1): syncfs(2), which the kernel does not pass on to a FUSE server."""
 MKNOD = Struct("=IIII")
 """mode, device, umask, padding; the name follows"""
 MKDIR = Struct("=II")

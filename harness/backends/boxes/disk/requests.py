@@ -1,7 +1,7 @@
 """What the kernel asks of a disk, answered from its volume.
 
-All requests but writes and syncs, which are events of the harness (``server.py``). There is no state for open files: the kernel
-holds a reference to each file that is open, so a file without a name lives until that one is given back.
+All requests but writes and syncs, which are events of the harness (``server.py``). The kernel holds a reference to each open
+file, so a file without a name lives until that reference is given back.
 """
 
 from __future__ import annotations
@@ -37,7 +37,11 @@ class Requests:
         self.last_node = ROOT_NODE
         self.listings: dict[int, list[tuple[bytes, Inode | None]]] = {}
         """Of opened folders, by handle."""
-        self.last_listing = 0
+        self.last_handle = 0
+        self.handles: dict[Inode, set[int]] = {}
+        """Open file descriptions of each file."""
+        self.owed_errors: set[int] = set()
+        """Handles whose next sync reports a writeback error, as fsync(2) promises to all that were open."""
         self.answers: dict[int, Callable[[Inode, memoryview], Reply]] = {
             Operation.LOOKUP: self.look_up,
             Operation.GETATTR: self.get_attributes,
@@ -53,7 +57,7 @@ class Requests:
             Operation.LINK: self.link,
             Operation.READ: self.read,
             Operation.STATFS: self.tell_room,
-            Operation.RELEASE: self.release,
+            Operation.OPEN: self.open,
             Operation.INIT: self.begin,
             Operation.OPENDIR: self.open_folder,
             Operation.READDIR: self.list_names,
@@ -64,8 +68,8 @@ class Requests:
             Operation.FALLOCATE: self.allocate,
             Operation.LSEEK: self.seek,
         }
-        """All others are answered by ENOSYS, which the kernel takes as: never ask again, do it yourself or refuse it. So OPEN
-        costs nothing, and extended attributes are refused without a question for each write."""
+        """All others are answered by ENOSYS, which the kernel takes as: never ask again, do it yourself or refuse it. So
+        extended attributes are refused without a question for each write."""
 
     def known(self, node: int) -> Inode:
         inode = self.nodes.get(node)
@@ -76,6 +80,8 @@ class Requests:
     def forget_all(self) -> None:
         """The kernel is told to forget all it knows but the top folder."""
         self.listings.clear()
+        self.handles.clear()
+        self.owed_errors.clear()
         for node, inode in list(self.nodes.items()):
             if node != ROOT_NODE:
                 del self.nodes[node]
@@ -137,11 +143,12 @@ class Requests:
     def create(self, folder: Inode, body: memoryview) -> Reply:
         _, mode, _, _ = protocol.CREATE.unpack_from(body)
         inode = self.volume.make(folder, _name(body, protocol.CREATE.size), mode, self.uid, self.gid)
-        return self.entry(inode) + protocol.OPENED.pack(0, 0, 0)
+        return self.entry(inode) + self.open(inode, body)
 
     def create_nameless(self, folder: Inode, body: memoryview) -> Reply:
         _, mode, _, _ = protocol.CREATE.unpack_from(body)
-        return self.entry(self.volume.make_nameless(mode, self.uid, self.gid, folder)) + protocol.OPENED.pack(0, 0, 0)
+        inode = self.volume.make_nameless(mode, self.uid, self.gid, folder)
+        return self.entry(inode) + self.open(inode, body)
 
     def remove(self, folder: Inode, body: memoryview) -> Reply:
         self.volume.remove(folder, _name(body))
@@ -171,9 +178,9 @@ class Requests:
     # -- folders ------------------------------------------------------------------------------------------------------
 
     def open_folder(self, folder: Inode, body: memoryview) -> Reply:
-        self.last_listing += 1
-        self.listings[self.last_listing] = []
-        return protocol.OPENED.pack(self.last_listing, 0, 0)
+        self.last_handle += 1
+        self.listings[self.last_handle] = []
+        return protocol.OPENED.pack(self.last_handle, 0, 0)
 
     def close_folder(self, folder: Inode, body: memoryview) -> Reply:
         self.listings.pop(protocol.OPENED.unpack_from(body)[0], None)
@@ -249,8 +256,17 @@ class Requests:
             raise OSError(errno.EINVAL, "the kernel does the others")
         return protocol.SOUGHT.pack(self.volume.seek(inode, offset, whence))
 
-    def release(self, inode: Inode, body: memoryview) -> Reply:
-        return b""
+    def open(self, inode: Inode, body: memoryview) -> bytes:
+        self.last_handle += 1
+        self.handles.setdefault(inode, set()).add(self.last_handle)
+        return protocol.OPENED.pack(self.last_handle, protocol.KEEP_CACHE, 0)
+
+    def close(self, inode: Inode, handle: int) -> bool:
+        """Returns whether it was the file's last handle."""
+        self.owed_errors.discard(handle)
+        handles = self.handles.get(inode, set())
+        handles.discard(handle)
+        return not handles and self.handles.pop(inode, None) is not None
 
     # -- the whole disk -----------------------------------------------------------------------------------------------
 

@@ -6,6 +6,8 @@ Rules
 * The kernel keeps no writes back (no writeback cache): each write of the program is here before its ``write`` returns. Bytes
   that are written through a shared mapping come with msync, munmap or the end of the process; they are no watched moments, for
   a killed process ends only when they are written.
+* A watched moment holds the disk for ``HOLD_S`` at most. If the harness has not answered by then it may itself be waiting for
+  this disk, so the disk goes on, and holds nothing until it hears from the harness again.
 * It never opens anything on its own mount. Locks (flock and POSIX) are the kernel's.
 * It ends when the control socket closes, whoever closes it. Then the kernel fails all that still waits: nobody hangs.
 """
@@ -21,7 +23,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.backends.boxes.disk import control as wire
 from harness.backends.boxes.disk import protocol
@@ -31,6 +33,27 @@ from harness.backends.boxes.disk.requests import WRITE_BYTES_MAX, Reply, Request
 from harness.backends.boxes.disk.volume import Inode
 from nemesis.draws import stream
 from nemesis.port import Evidence
+
+HOLD_S = 2.0
+
+
+class _Sync(NamedTuple):
+    """A request to sync."""
+
+    unique: int
+    inode: Inode
+    handle: int = 0
+    data_only: bool = False
+    whole_disk: bool = False
+
+
+class _Held(NamedTuple):
+    """A request that waits at a watched moment."""
+
+    event: wire.DiskEvent
+    unique: int
+    answer: Callable[[], None]
+    until_ns: int
 
 
 def serve(fuse_fd: int, backing: Path, control: socket.socket, uid: int = 0, gid: int = 0) -> None:
@@ -56,13 +79,16 @@ class Server:
         self.volume = take_in(backing, uid, gid)
         self.unique = 0
         """Of the request at hand."""
-        self.counts = dict.fromkeys(("writes", "written_bytes", "syncs", "syncs_failed", "syncs_slowed"), 0)
+        self.counts = dict.fromkeys(
+            ("writes", "written_bytes", "syncs", "syncs_failed", "syncs_slowed", "holds_expired"), 0
+        )
         self.watched: frozenset[str] = frozenset()
-        self.held: Callable[[], None] | None = None
-        """Answers the request that waits for ``go_on``; the disk stands still."""
-        self.held_unique = 0
-        self.slow_syncs: list[tuple[int, int, Inode]] = []
-        """(when it ends, request, file), in the order in which they came."""
+        self.held: _Held | None = None
+        """While it is set the disk stands still."""
+        self.attended = True
+        """False from when a hold has expired until the harness is heard again."""
+        self.slow_syncs: list[tuple[int, _Sync]] = []
+        """Each with the time at which it ends, in the order in which they came."""
         self.slow_sync_ns = 0
         self.fail_sync = False
         self.power = True
@@ -73,6 +99,8 @@ class Server:
             Operation.WRITE: self.write,
             Operation.FSYNC: self.sync,
             Operation.FSYNCDIR: self.sync,
+            Operation.IOCTL: self.sync_all,
+            Operation.RELEASE: self.release,
         }
 
     # -- the loop -----------------------------------------------------------------------------------------------------
@@ -81,23 +109,35 @@ class Server:
         poll = select.poll()
         poll.register(self.control, select.POLLIN)
         poll.register(self.fuse_fd, select.POLLIN)
-        listening = True
+        mounted = listening = True
         while not self.ended:
-            if listening != (self.held is None):
+            if mounted and listening != (self.held is None):
                 listening = not listening
                 poll.modify(self.fuse_fd, select.POLLIN if listening else 0)
-            for fd, events in poll.poll(self._until_slow_sync_ms()):
-                if fd == self.fuse_fd:
-                    if events & select.POLLIN:
-                        self.answer_kernel()
-                    elif events & (select.POLLERR | select.POLLHUP):
-                        poll.unregister(fd)  # unmounted
-                        self.held = None
-                        listening = True
-                else:
+            for fd, events in poll.poll(self._timeout_ms()):
+                if fd != self.fuse_fd:
                     self.obey()
-            if self.slow_syncs and self.slow_syncs[0][0] <= time.monotonic_ns():
-                self._end_slow_sync()
+                elif events & (select.POLLERR | select.POLLHUP):
+                    poll.unregister(fd)
+                    mounted, self.held = False, None
+                else:
+                    self.answer_kernel()
+            if self._timeout_ms() == 0:
+                self._on_timeout()
+
+    def _timeout_ms(self) -> float | None:
+        if self.held is None and not self.slow_syncs:
+            return None
+        due_ns = self.slow_syncs[0][0] if self.held is None else self.held.until_ns
+        return max(0.0, (due_ns - time.monotonic_ns()) / 1e6)
+
+    def _on_timeout(self) -> None:
+        if self.held is None:
+            self._end_slow_sync()
+            return
+        self.counts["holds_expired"] += 1
+        self.attended = False
+        self.go_on()
 
     def answer_kernel(self) -> None:
         """One request."""
@@ -144,48 +184,70 @@ class Server:
         counts["writes"] += 1
         counts["written_bytes"] += written
         synced = flags & os.O_DSYNC and not self.fail_sync
-        """Kernels ask for the sync too, but not all of them do: it is that one that fails or is slow."""
+        """The kernel asks for a sync too, and it is that one that fails or is slow."""
         reply = protocol.WRITTEN.pack(written, 0)
-        if "appended" in self.watched and not way & protocol.WRITE_FROM_MAPPING:
+        if self._holds_at("appended") and not way & protocol.WRITE_FROM_MAPPING:
             return self.hold("appended", counts["writes"], inode, reply, synced=bool(synced))
         if synced:
-            self.volume.sync(inode)
+            self.volume.sync(inode, data_only=True)
         return reply
 
     def sync(self, inode: Inode, body: memoryview) -> Reply:
+        handle, flags, _ = protocol.OPENED.unpack_from(body)
+        return self._begin_sync(_Sync(self.unique, inode, handle, bool(flags & protocol.DATA_ONLY)))
+
+    def sync_all(self, inode: Inode, body: memoryview) -> Reply:
+        if protocol.IOCTL.unpack_from(body)[2] != protocol.SYNC_ALL:
+            raise OSError(errno.ENOTTY, "unknown ioctl")
+        return self._begin_sync(_Sync(self.unique, inode, whole_disk=True))
+
+    def _begin_sync(self, sync: _Sync) -> Reply:
         if self.slow_sync_ns:
             self.counts["syncs_slowed"] += 1
-            self.slow_syncs.append((time.monotonic_ns() + self.slow_sync_ns, self.unique, inode))
+            self.slow_syncs.append((time.monotonic_ns() + self.slow_sync_ns, sync))
             return None
-        return self._sync(inode)
+        return self._sync(sync)
 
-    def _sync(self, inode: Inode) -> Reply:
+    def _sync(self, sync: _Sync) -> Reply:
         if self.fail_sync:
-            self.fail_sync = False
-            self.counts["syncs_failed"] += 1
-            self.volume.fail_sync(inode)
-            self._tell_kernel([protocol.invalidate_inode(inode.node)])
-            raise OSError(errno.EIO, "the disk did not take it")
-        self.volume.sync(inode)
+            self._fail(sync)
+            raise OSError(errno.EIO, "writeback failed")
+        if sync.whole_disk:
+            self.volume.all_synced()
+        else:
+            self.volume.sync(sync.inode, sync.data_only)
+        if sync.handle in self.requests.owed_errors:
+            self.requests.owed_errors.remove(sync.handle)
+            raise OSError(errno.EIO, "writeback failed since this descriptor was last synced")
         self.counts["syncs"] += 1
-        return b"" if "synced" not in self.watched else self.hold("synced", self.counts["syncs"], inode, b"")
+        reply = protocol.IOCTL_DONE if sync.whole_disk else b""
+        return self.hold("synced", self.counts["syncs"], sync.inode, reply) if self._holds_at("synced") else reply
 
-    def _until_slow_sync_ms(self) -> float | None:
-        if not self.slow_syncs or self.held is not None:
-            return None
-        return max(0.0, (self.slow_syncs[0][0] - time.monotonic_ns()) / 1e6)
+    def _fail(self, sync: _Sync) -> None:
+        self.fail_sync = False
+        self.counts["syncs_failed"] += 1
+        files = [one for one in self.volume.files() if one.unsynced] if sync.whole_disk else [sync.inode]
+        for inode in files:
+            self.volume.fail_sync(inode)
+            self.requests.owed_errors |= self.requests.handles.get(inode, set())
+        self.requests.owed_errors.discard(sync.handle)
+        self._tell_kernel([protocol.invalidate_inode(inode.node) for inode in files if inode.lookups])
 
     def _end_slow_sync(self) -> None:
-        if self.held is not None:
-            return
-        _, self.unique, inode = self.slow_syncs.pop(0)
+        _, sync = self.slow_syncs.pop(0)
+        self.unique = sync.unique
         try:
-            reply = self._sync(inode)
+            reply = self._sync(sync)
         except OSError as error:
-            self.reply(self.unique, b"", error.errno or errno.EIO)
+            self.reply(sync.unique, b"", error.errno or errno.EIO)
             return
         if reply is not None:
-            self.reply(self.unique, reply)
+            self.reply(sync.unique, reply)
+
+    def release(self, inode: Inode, body: memoryview) -> Reply:
+        if self.requests.close(inode, protocol.OPENED.unpack_from(body)[0]) and self.volume.evict(inode):
+            self._tell_kernel([protocol.invalidate_inode(inode.node)])
+        return b""
 
     # -- orders of the harness ----------------------------------------------------------------------------------------
 
@@ -199,43 +261,49 @@ class Server:
             self.ended = True
             return
         order = wire.decode_order(data)
+        self.attended = True
         try:
             answer = wire.Answer(self._orders[order.name](self, *order.arguments))
         except OSError as error:
             answer = wire.Answer(error=str(error))
-        if not self.close_asked:
-            self.tell(answer)
+        self.tell(answer)
 
     def tell(self, notice: wire.Answer | wire.DiskEvent) -> None:
         try:
             self.control.send(wire.encode(notice))
-        except OSError:
+        except (BrokenPipeError, ConnectionResetError):
             self.ended = True
 
     def tell_closed(self) -> None:
         if self.close_asked:
             self.tell(wire.Answer())
 
+    def _holds_at(self, kind: wire.Moment) -> bool:
+        return self.attended and kind in self.watched
+
     def hold(self, kind: wire.Moment, number: int, inode: Inode, reply: bytes, synced: bool = False) -> Reply:
-        """``synced``: the file, once the answer is given."""
-        unique = self.held_unique = self.unique
+        """Report the moment, and answer the request at ``go_on``. ``synced``: sync the file before the answer."""
+        unique = self.unique
 
         def answer() -> None:
             if synced:
-                self.volume.sync(inode)
+                self.volume.sync(inode, data_only=True)
             self.reply(unique, reply)
 
-        self.held = answer
-        self.tell(wire.DiskEvent(kind, number, inode.name.decode(errors="backslashreplace")))
+        event = wire.DiskEvent(kind, number, inode.name.decode(errors="backslashreplace"))
+        self.held = _Held(event, unique, answer, time.monotonic_ns() + int(HOLD_S * 1e9))
+        self.tell(event)
         return None
 
     def watch(self, kinds: Iterable[str]) -> None:
         self.watched = frozenset(kinds)
 
-    def go_on(self) -> None:
-        if self.held is not None:
-            answer, self.held = self.held, None
-            answer()
+    def go_on(self, kind: str = "", number: int = 0) -> None:
+        """Answer the held request; if a moment is named, only if that one is still held."""
+        held = self.held
+        if held is not None and (not kind or (kind, number) == (held.event.kind, held.event.number)):
+            self.held = None
+            held.answer()
 
     def let_go(self) -> None:
         watched, self.watched = self.watched, frozenset()
@@ -246,10 +314,10 @@ class Server:
 
     def power_off(self) -> None:
         self.power = False
-        waiting = [unique for _, unique, _ in self.slow_syncs]
+        waiting = [sync.unique for _, sync in self.slow_syncs]
         self.slow_syncs.clear()
         if self.held is not None:
-            waiting.append(self.held_unique)
+            waiting.append(self.held.unique)
             self.held = None
         for unique in waiting:
             self.reply(unique, b"", errno.EIO)
@@ -276,7 +344,8 @@ class Server:
 
     def _tell_kernel(self, notices: list[bytes]) -> None:
         """It may have to ask us something before it has done what it is told."""
-        at_hand = self.unique
+        at_hand, watched = self.unique, self.watched
+        self.watched = frozenset()  # a held write would keep a page locked for which the notice waits
         telling = threading.Thread(target=self._write_notices, args=(notices,))
         telling.start()
         poll = select.poll()
@@ -284,7 +353,7 @@ class Server:
         while telling.is_alive():
             if any(events & select.POLLIN for _, events in poll.poll(1)):
                 self.answer_kernel()
-        self.unique = at_hand
+        self.unique, self.watched = at_hand, watched
 
     def _write_notices(self, notices: list[bytes]) -> None:
         for notice in notices:
@@ -314,6 +383,7 @@ class Server:
         }
 
     def close(self) -> None:
+        """Answered twice: at once, and when the files have their names back."""
         self.ended = self.close_asked = True
 
     _orders: dict[str, Callable[..., Any]] = {  # noqa: RUF012

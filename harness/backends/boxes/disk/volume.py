@@ -6,7 +6,7 @@ What a sync makes durable (as ext4 and xfs do; POSIX promises less)
   sync of a file or folder takes with it all changes of names, anywhere on the disk, up to the last change of that file or
   folder. So a new file that was synced has its name, and so have the folders above it; a rename is durable by a sync of its
   folder, or of any file that was written later. A rename alone is not, nor does it sync the bytes of what was renamed (which
-  ext4 tries to do).
+  ext4 tries to do). For ``fdatasync`` an overwrite in place is no change of the file: it needs no journal commit.
 * *Mode, owner and times* at once; a power cut does not take them back.
 * What a kernel writes by itself after a while (``EXPIRE_NS``): a power cut takes back younger changes only.
 * The oldest changes, when so much is unsynced that remembering it would fill our memory or the backing folder
@@ -65,11 +65,14 @@ class Inode:
         "held",
         "links",
         "lookups",
+        "lost_tail",
         "mode",
         "mtime_ns",
         "name",
         "node",
         "number",
+        "reserved",
+        "reshaped",
         "size",
         "target",
         "uid",
@@ -98,6 +101,12 @@ class Inode:
         """By which number, and how often, the kernel knows it."""
         self.changed = 0
         """Number of the latest change of names when it was changed last: its sync makes them durable up to there."""
+        self.reshaped = 0
+        """Like ``changed``, but for changes of its names, size or blocks only: what ``fdatasync`` commits."""
+        self.reserved: list[tuple[int, int]] = []
+        """Ranges (start, end) for which ``fallocate`` has reserved space; sorted and disjoint."""
+        self.lost_tail: Change | None = None
+        """The growth whose bytes a failed sync has lost."""
         self.unsynced: list[Change] = []
         self.fd = -1
         """Of its bytes, while they are open."""
@@ -205,18 +214,18 @@ class Volume:
         now = time.time_ns()
         for folder, name, inode in changes:
             self._set_name(folder, name, inode)
-            folder.changed = self._names_changed
+            folder.changed = folder.reshaped = self._names_changed
             folder.mtime_ns = folder.ctime_ns = now
         removed = 0
         for _, _, previous in before:
             if previous is not None:
                 previous.held += 1
-                previous.changed = self._names_changed
+                previous.changed = previous.reshaped = self._names_changed
                 previous.ctime_ns = now
                 removed += 0 if previous.links else previous.size
         for _, _, inode in changes:
             if inode is not None:
-                inode.changed = self._names_changed
+                inode.changed = inode.reshaped = self._names_changed
                 inode.ctime_ns = now
         self._names.append(NameChange(self._names_changed, before, removed, now))
         self._removed_bytes += removed
@@ -278,8 +287,10 @@ class Volume:
         fd = inode.fd if inode.fd >= 0 else self._open_bytes(inode)
         size = inode.size
         end = offset + len(data)
-        if end > size:
+        if self.full and end > size and not _is_reserved(inode, max(offset, size), end):
             self._need_room()
+        if inode.reshaped < self._names_changed and (end > size or os.lseek(fd, offset, os.SEEK_HOLE) < end):
+            inode.reshaped = self._names_changed
         old = os.pread(fd, min(end, size) - offset, offset) if offset < size else b""
         written = os.pwrite(fd, data, offset)
         now = time.time_ns()
@@ -296,8 +307,8 @@ class Volume:
         return written
 
     def resize(self, inode: Inode, size: int) -> None:
-        if size > inode.size:
-            self._need_room()
+        if size <= inode.size:
+            inode.reserved = [(start, min(end, size)) for start, end in inode.reserved if start < size]
         fd, now = self._open_bytes(inode), time.time_ns()
         if inode.size - size > OLD_BYTES_MAX:
             self._forget_changes(inode)
@@ -307,18 +318,20 @@ class Volume:
         os.ftruncate(fd, size)
         inode.size = size
         inode.mtime_ns = inode.ctime_ns = now
-        inode.changed = self._names_changed
+        inode.changed = inode.reshaped = self._names_changed
 
     def allocate(self, inode: Inode, offset: int, length: int, mode: int) -> None:
-        """fallocate(2): room is not reserved, but holes are made and zeros written."""
+        """fallocate(2): reserves space, which a full disk still lets you write, or writes zeros."""
         end = offset + length
         if mode & ~(_KEEP_SIZE | _PUNCH_HOLE | _ZERO_RANGE):
             raise OSError(errno.EOPNOTSUPP, "this way to allocate is not supported")
         if mode & (_PUNCH_HOLE | _ZERO_RANGE):
             for start in range(offset, min(end, inode.size), len(_ZEROS)):
                 self.write(inode, start, _ZEROS[: min(end, inode.size) - start])
-        else:
+        elif end > inode.size and not _is_reserved(inode, max(offset, inode.size), end):
             self._need_room()
+        if not mode & _PUNCH_HOLE:
+            inode.reserved = _merged([*inode.reserved, (offset, end)])
         if end > inode.size and not mode & _KEEP_SIZE:
             self.resize(inode, end)
 
@@ -349,8 +362,8 @@ class Volume:
 
     # -- syncs --------------------------------------------------------------------------------------------------------
 
-    def sync(self, inode: Inode) -> None:
-        """A file or a folder."""
+    def sync(self, inode: Inode, data_only: bool = False) -> None:
+        """fsync(2) of a file or a folder; ``data_only``: fdatasync(2)."""
         changes = inode.unsynced
         if changes:
             last = changes[-1]
@@ -358,15 +371,41 @@ class Volume:
                 self._newest = (inode, last.last, last.offset + last.length)
             self._forget_changes(inode)
         if self._names:
-            self._sync_names(inode.changed)
+            self._sync_names(inode.reshaped if data_only else inode.changed)
 
     def fail_sync(self, inode: Inode) -> None:
-        """The bytes never got to the disk, and nobody will try again."""
-        if inode.unsynced:
-            size = inode.unsynced[0].size
-            unsynced.undo(self._open_bytes(inode), inode.unsynced)
-            self._forget_changes(inode)
-            inode.size = size
+        """Writeback failed, and the kernel has dropped the pages: they read as before, or as zeros where the file grew.
+
+        The file keeps its size, and a truncation is not undone."""
+        changes = inode.unsynced
+        first = max((place + 1 for place, change in enumerate(changes) if not change.length), default=0)
+        failed = changes[first:]
+        if not failed:
+            return
+        fd = self._open_bytes(inode)
+        unsynced.undo(fd, failed)
+        os.ftruncate(fd, inode.size)
+        self._drop_last_changes(inode, len(failed))
+        if failed[0].size < inode.size:
+            inode.lost_tail = Change(inode.size, 0, b"", failed[0].size, time.time_ns())
+            self._remember(inode, inode.lost_tail)
+
+    def evict(self, inode: Inode) -> bool:
+        """The last descriptor of the file is closed. If a failed sync was the last thing that happened to it, it returns to the
+        size that it has on the disk (as on xfs). Returns whether the size has changed."""
+        tail, inode.lost_tail = inode.lost_tail, None
+        if tail is None or not inode.unsynced or inode.unsynced[-1] is not tail:
+            return False
+        unsynced.undo(self._open_bytes(inode), [tail])
+        self._drop_last_changes(inode, 1)
+        inode.size = tail.size
+        return True
+
+    def _drop_last_changes(self, inode: Inode, count: int) -> None:
+        self._old_bytes -= sum(len(change.old) + CHANGE_BYTES for change in inode.unsynced[-count:])
+        del inode.unsynced[-count:]
+        if not inode.unsynced:
+            del self._unsynced[inode]
 
     # -- power and damage (nothing runs that uses the disk) -----------------------------------------------------------
 
@@ -506,13 +545,29 @@ class Volume:
             del self._open[inode]
 
 
+def _is_reserved(inode: Inode, start: int, end: int) -> bool:
+    return any(first <= start and end <= last for first, last in inode.reserved)
+
+
+def _merged(ranges: list[tuple[int, int]]) -> list[tuple[int, int]]:
+    merged: list[tuple[int, int]] = []
+    for start, end in sorted(ranges):
+        if merged and start <= merged[-1][1]:
+            merged[-1] = (merged[-1][0], max(end, merged[-1][1]))
+        else:
+            merged.append((start, end))
+    return merged
+
+
 def _written_ranges(fd: int, until: int) -> list[tuple[int, int]]:
     ranges = []
     end = 0
     while end < until:
         try:
             start = os.lseek(fd, end, os.SEEK_DATA)
-        except OSError:
+        except OSError as error:
+            if error.errno != errno.ENXIO:  # only a hole follows
+                raise
             break
         if start >= until:
             break

@@ -107,7 +107,7 @@ def test_a_failed_sync_is_told_once_and_its_bytes_are_gone(tmp_path: Path) -> No
     with refused(errno.EIO):
         os.fsync(file)
     os.fsync(file)
-    assert (disk.folder / "log").read_bytes() == b"a" * 4096
+    assert (disk.folder / "log").read_bytes() == b"a" * 4096 + bytes(4096)
     os.write(file, b"c" * 4096)
     os.fsync(file)
     os.close(file)

@@ -186,7 +186,7 @@ def test_what_a_power_cut_leaves(tmp_path: Path, unsynced: str) -> None:
                 expected.truncate(tree[name], size)
             elif what == "sync":
                 file = os.open(path, os.O_RDONLY)
-                os.fdatasync(file)
+                os.fsync(file)
                 os.close(file)
                 expected.sync(tree[name])
             elif what == "rename" and name != other:
