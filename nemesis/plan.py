@@ -152,6 +152,8 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Stop after this many operations; 0: at the end of the plan."""
     malformed: float = 0.0
     """Share of the operations beside which a request is sent that is malformed or too long. For this project's own Paxos."""
+    pinned: bool = False
+    """With `system`: each node also has a client and a reader that never leave it, so load reaches both sides of a fault."""
 
 
 class Network(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -455,7 +457,10 @@ def encode_plan(plan: Plan) -> bytes:
         del told["cluster"]["reads"]
     if not told["cluster"]["spares"]:
         del told["cluster"]["spares"]
-    for part, name in (("limits", "checksum_every"), ("workload", "bound"), ("workload", "malformed")):
+    for part, name in (
+        ("limits", "checksum_every"),
+        *(("workload", name) for name in ("bound", "malformed", "pinned")),
+    ):
         if not told[part][name]:
             del told[part][name]
     return msgspec.json.format(msgspec.json.encode(told), indent=2) + b"\n"

@@ -1,66 +1,86 @@
-"""Clients of a program that is not ours: a user's own objects, whose methods block, one thread for each.
+"""The clients of a system under test: the user's own objects, one thread for each.
 
-Rules
------
-* Operations are wanted by the clock, not when the last one ended. An idle client takes the next time at which one is wanted and
-  sleeps until then. If none is idle the times wait, the oldest first; what would wait too long is shed and counted.
-* The invocation is recorded before the client is asked, its end when the client has answered.
-* ``Refused`` is ``fail``: it surely did nothing; so is a connection that could not be made, since nothing was asked then. Any
-  other exception is ``info``: it may have happened, or may happen later.
-* An operation has a time limit. A client that exceeds it is given up (``info``), whatever it does later, and another one takes
-  its place at the next node. A client that raised, or was refused, is replaced by one of the next node too.
+* The load is an open loop: operations are due by the clock. An idle client takes the next due time and sleeps until then. If no
+  client is idle, operations queue up; those that would wait too long are shed and counted.
+* The invocation is recorded before the call, the completion after it. ``Refused`` and a failure to connect are ``fail``. Any
+  other exception is ``info``: the operation may have happened, or may happen later. So is exceeding the operation timeout.
+* A *roaming* client moves to the next node after every operation that did not succeed.
+* With ``workload.pinned`` in the plan, each node also has a *pinned* client and a pinned reader. They never move, so a node that
+  is cut off is still asked. If one is kept waiting, a fresh one takes its place while it waits on. The load on the healthy side
+  therefore resumes as soon as the system does, even though all roaming clients are still blocked.
 """
 
 from __future__ import annotations
 
+import math
 import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any
+from typing import Any, Literal
 
-from harness.paxos.checkers.liveness import TIMED_OUT
-from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, Operation, OperationType
-from harness.systems.system import Cluster, Refused, System
+from harness.clients.declining import Declining
+from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, TIMED_OUT, Operation, OperationType
+from harness.systems.awaiting import awaited
+from harness.systems.system import Cluster, Refused, System, serves_cluster
 from harness.workloads.workload import Request, Workload, ask
-from nemesis.draws import stream
+from nemesis.draws import Draw, stream
 from nemesis.plan import Plan
 
 REPORT_NS = 100_000_000
-LOOK_S = 0.02
-"""How often clients are looked at that may have exceeded their time."""
+LOOK_S = 0.05
+"""Interval between checks for clients that are overdue."""
 WAITING_PER_CLIENT = 10
 LONG_WAIT_NS = 100_000_000
 AFTER_FAILURE_S = 0.02
-"""Who could not connect, or was refused, waits so long before it asks again."""
+"""Pause after an operation that did not succeed."""
+LONGEST_BACKOFF_S = 1.0
+"""A pinned client pauses up to this long at a node that keeps failing."""
+BACKOFF = 0.1
+"""Its pause, as a share of the time for which it has been failing."""
+PATIENCE_NS = 200_000_000
+"""A pinned client is relieved after this, or after ``PATIENCE_LATENCIES`` usual latencies if that is longer."""
+PATIENCE_LATENCIES = 8
+READS_WITHOUT_RATE = 50.0
+"""Reads a second of each pinned reader when the load has no rate."""
 LOST_MAX = 2000
-"""Clients that never came back, in one process: their threads cannot be ended. Past it no client is replaced any more."""
+"""Limit on threads that are stuck in a client and cannot be ended. Beyond it, no client is replaced."""
 STACK_BYTES = 1 << 19
 NOBODY = -1
 NO_CONNECTION = "no connection"
-"""How the error of an operation begins whose client could not connect."""
+"""Prefix of the error of an operation whose client could not connect."""
+OBSERVING = frozenset({"read", "poll"})
+"""Functions that change nothing."""
+
+Role = Literal["roaming", "pinned", "reader"]
 
 
 class Client:
-    """A place in the load, with the thread that serves it now."""
+    """One logical client, served by one thread."""
 
-    def __init__(self, index: int, process: int) -> None:
+    def __init__(self, index: int, process: int, role: Role = "roaming") -> None:
         self.index = index
+        """Its place in the load; a replacement has the same."""
         self.process = process
-        """Its number in the history; another one after an ``info``."""
+        """Its number in the history, which changes after an ``info``."""
+        self.role = role
         self.seq = 0
         self.turn = index
-        """Which node it asks."""
+        """Selects the node that it asks."""
         self.connection: Any = None
         self.began_ns = 0
         """Of the operation in flight; 0: none."""
         self.request: Request | None = None
+        self.declined = False
+        """Its last operation was declined by a node that seems healthy."""
+        self.relieved = False
+        """Another client has its place. Its operation in flight is its last, and is still recorded."""
         self.given_up = False
-        """It was replaced: what its thread still hears is nobody's business."""
+        """Its operation was recorded as timed out; a late answer is ignored."""
 
 
 class ForeignClients:
-    """All clients of one process. ``system`` gives them; ``workload`` tells what they ask."""
+    """All clients of one process. ``system`` connects them; ``workload`` says what they ask."""
 
     def __init__(
         self, plan: Plan, system: System, cluster: Cluster, workload: Workload, record: Callable[[Operation], None]
@@ -72,102 +92,159 @@ class ForeignClients:
         self.workload = workload
         self.record = record
         self.counts = {"invoke": 0, "ok": 0, "fail": 0, "info": 0}
+        self.changes = 0
+        """Successful operations other than reads."""
         self.shed = 0
         self.lost = 0
-        """Threads that were given up and have not come back."""
+        """Threads that were given up and have not returned."""
         self.ok_counts = [0] * plan.workload.clients
+        """Of the roaming clients. Only they must make progress: a pinned client may be at a node that serves nobody."""
         self.marked = list(self.ok_counts)
         self._marked = threading.Event()
         self._lock = threading.Lock()
-        """Held for what the threads share: workload, record and counts; never while a client is asked."""
+        """Guards the workload, the record and the counts. Never held during a call of a client."""
         self._serial = 0
         self._draw = stream(f"{plan.seed}/load")
-        self._interval_ns = 1e9 / plan.workload.rate if plan.workload.rate > 0 else 0.0
+        self._pinned = plan.workload.pinned and not serves_cluster(system)
+        rate, read_share = plan.workload.rate, workload.delegate_reads() if self._pinned else 0.0
+        self._interval_ns = 1e9 / (rate * (1 - read_share)) if rate > 0 else 0.0
+        self._reader_rate = read_share and (rate * read_share / len(self.nodes) or READS_WITHOUT_RATE)
         self._next_ns = 0
-        """When the next operation is wanted that no client has taken."""
+        """Due time of the next operation that no client has taken."""
         self._running = False
         self._timeout_ns = plan.timing.operation_timeout_ns
+        self._latency_ns = 0.0
         self._clients: list[Client] = []
+        self._declining = Declining()
+        self._pauses: dict[int, threading.Event] = {}
+        """Node -> the end of the pause of its clients."""
+        self.paused = 0
+        """How often a client was paused."""
 
     # -- the load -----------------------------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Begin the schedule."""
+        """Begin the load."""
         threading.stack_size(STACK_BYTES)
         self._running = True
         self._next_ns = time.monotonic_ns()
-        self._clients = [self._new_client(index) for index in range(self.plan.workload.clients)]
+        roaming = len(self.ok_counts)
+        for index in range(roaming):
+            self._add_client(index, index, "roaming")
+        for node in range(len(self.nodes)):
+            if self._pinned and self.workload.stateless_clients:
+                self._add_client(roaming + node, node, "pinned")
+            if self._reader_rate:
+                self._add_client(roaming + len(self.nodes) + node, node, "reader")
 
     def stop(self) -> None:
-        """No new operations; those in flight end by themselves."""
+        """Begin no more operations. Those in flight end by themselves."""
         self._running = False
 
+    def pause(self, node: int) -> None:
+        """Each client of that node stops after its next successful operation, keeping whatever it then holds."""
+        self._pauses.setdefault(node, threading.Event())
+
+    def resume(self, node: int) -> None:
+        self._pauses.pop(node, threading.Event()).set()
+
     def look(self) -> None:
-        """To be called every ``LOOK_S``: give up who has exceeded its time."""
+        """Replace the clients that are overdue. Call it every ``LOOK_S``."""
         now_ns = time.monotonic_ns()
-        for place, client in enumerate(self._clients):
-            if client.began_ns and now_ns - client.began_ns > self._timeout_ns:
-                with self._lock:
-                    if not client.began_ns:
-                        continue
+        patience_ns = max(PATIENCE_NS, PATIENCE_LATENCIES * self._latency_ns)
+        for client in list(self._clients):
+            with self._lock:
+                waited_ns = now_ns - client.began_ns if client.began_ns else 0
+                if waited_ns > self._timeout_ns:
                     self._end(client, "info", TIMED_OUT)
                     client.given_up = True
                     self.lost += 1
-                if self.lost <= LOST_MAX:
-                    self._clients[place] = self._new_client(client.index, client.turn + 1)
+                replace = not client.relieved and (
+                    client.given_up or (client.role != "roaming" and waited_ns > patience_ns)
+                )
+                client.relieved |= replace
+                if client.relieved and not client.began_ns:
+                    self._clients.remove(client)
+            if replace and self._running and self.lost <= LOST_MAX:
+                self._add_client(client.index, client.turn + (client.role == "roaming"), client.role)
 
     def progress(self) -> dict[str, Any]:
-        """As ``ClientProcess.progress`` tells it."""
+        """The counts that the run follows."""
         return {
             **self.counts,
+            "changes": self.changes,
             "shed": self.shed,
             "in_flight": sum(client.began_ns != 0 for client in self._clients),
             "clients": len(self.ok_counts),
             "progressed": sum(now > before for now, before in zip(self.ok_counts, self.marked, strict=True)),
             "lost": self.lost,
+            "paused": self.paused,
         }
 
     def mark(self) -> None:
-        """Count progress from here. Who would wait long for his time asks at once."""
+        """Count progress from here on. A client whose next operation is far off asks at once."""
         self.marked = list(self.ok_counts)
         self._marked.set()
 
-    def _has_progressed(self, client: Client) -> bool:
-        return self._marked.is_set() and self.ok_counts[client.index] > self.marked[client.index]
+    def _owes_progress(self, client: Client) -> bool:
+        if client.role != "roaming":
+            return False
+        return not self._marked.is_set() or self.ok_counts[client.index] <= self.marked[client.index]
 
     # -- one client ---------------------------------------------------------------------------------------------------
 
-    def _new_client(self, index: int, turn: int | None = None) -> Client:
-        client = Client(index, self._new_process())
-        client.turn = index if turn is None else turn
+    def _add_client(self, index: int, turn: int, role: Role) -> None:
+        with self._lock:
+            client = Client(index, self._new_process(), role)
+        client.turn = turn
+        self._clients.append(client)
         threading.Thread(target=self._serve, args=(client,), name=f"client {index}", daemon=True).start()
-        return client
 
     def _new_process(self) -> int:
         self._serial += 1
         return FIRST_CLIENT_ADDRESS << CLIENT_SERIAL_BITS | self._serial
 
     def _serve(self, client: Client) -> None:
-        """Until the load ends, or the client is given up."""
-        while not client.given_up:
-            intended_ns = self._take_time()
-            wait_ns = intended_ns - time.monotonic_ns()
-            if wait_ns > LONG_WAIT_NS and not self._has_progressed(client):
-                self._marked.wait(wait_ns / 1e9)
-            elif wait_ns > 0:
-                time.sleep(wait_ns / 1e9)
+        """Until the load ends or the client is replaced."""
+        draw = stream(f"{self.plan.seed}/client/{client.process}")
+        failing_s = 0.0
+        while not client.relieved:
+            intended_ns = self._wait_until_due(client, draw, retry=failing_s > 0)
             if not self._running:
                 break
+            node = client.turn % len(self.nodes)
             with self._lock:
-                request = self.workload.next(client.index)
-            if request is None or self.ask(client, request, intended_ns)[0] != "ok":
-                time.sleep(AFTER_FAILURE_S)
-        _close(client.connection)
+                request = self.workload.probe(node) if client.role == "reader" else self.workload.next(client.index)
+            if request is not None and self.ask(client, request, intended_ns)[0] == "ok":
+                failing_s = 0.0
+                if (pause := self._pauses.get(node)) is not None:
+                    self.paused += 1
+                    pause.wait()
+            elif not client.relieved:
+                backoff_s = 0.0 if client.role == "roaming" else min(BACKOFF * failing_s, LONGEST_BACKOFF_S)
+                failing_s += AFTER_FAILURE_S + backoff_s
+                time.sleep(AFTER_FAILURE_S + backoff_s)
+        close(client.connection)
         if client.given_up:
-            self.lost -= 1
+            with self._lock:
+                self.lost -= 1
+
+    def _wait_until_due(self, client: Client, draw: Draw, *, retry: bool) -> int:
+        """Sleeps until the client's next operation is due, and returns that time."""
+        if client.role == "reader":
+            if client.seq and not retry:  # else it asks at once: a node's first answers after trouble matter most
+                time.sleep(-math.log(1 - draw()) / self._reader_rate)
+            return time.monotonic_ns()
+        intended_ns = self._take_time()
+        wait_ns = intended_ns - time.monotonic_ns()
+        if wait_ns > LONG_WAIT_NS and self._owes_progress(client):
+            self._marked.wait(wait_ns / 1e9)
+        elif wait_ns > 0:
+            time.sleep(wait_ns / 1e9)
+        return intended_ns
 
     def _take_time(self) -> int:
-        """When the next operation is wanted, which the caller will do."""
+        """The due time of the next operation, which is now the caller's."""
         now_ns = time.monotonic_ns()
         if not self._interval_ns:
             return now_ns
@@ -181,13 +258,14 @@ class ForeignClients:
         return taken_ns
 
     def visitor(self, node: int) -> Client:
-        """A client beside the load, which its caller serves; it begins at that node and is nobody's place."""
-        client = Client(NOBODY, self._new_process())
+        """A client of that node outside the load. The caller's thread serves it."""
+        with self._lock:
+            client = Client(NOBODY, self._new_process(), "pinned")
         client.turn = node
         return client
 
     def ask(self, client: Client, request: Request, intended_ns: int) -> tuple[OperationType, str, Any]:
-        """Ask, and record it; returns how it ended, why, and the answer."""
+        """Perform one operation and record it. Returns its outcome, the error and the answer."""
         with self._lock:
             client.seq += 1
             client.request = request
@@ -199,36 +277,42 @@ class ForeignClients:
                 return "info", TIMED_OUT, None
             self._end(client, type_, error, answer)
         if type_ != "ok":
-            _close(client.connection)
+            close(client.connection)
             client.connection = None
-            client.turn += 1
+            client.turn += client.role == "roaming"
         return type_, error, answer
 
     def _outcome(self, client: Client, request: Request) -> tuple[OperationType, str, Any]:
-        """How it ended, why, and the answer. Whatever a user's code raises is an outcome, also what ends a program."""
-        if client.connection is None:
-            try:
-                client.connection = self.system.connect(self.nodes[client.turn % len(self.nodes)], self.cluster)
-            except BaseException as error:
-                return "fail", f"{NO_CONNECTION}: {told(error)}", None
+        """Anything that the user's code raises is an outcome, even ``SystemExit``."""
+        node, raised = self.nodes[client.turn % len(self.nodes)], None
         try:
-            return "ok", "", plain(ask(client.connection, request))
-        except Refused as error:
-            return "fail", told(error), None
+            if client.connection is None:
+                client.connection = awaited(self.system.connect(node, self.cluster))
+            return "ok", "", plain(awaited(ask(client.connection, request)))
         except BaseException as error:
-            return "info", told(error), None
+            raised, client.declined = error, self._declining.recognizes(error)
+            if client.connection is None:
+                return "fail", f"{NO_CONNECTION}: {told(error)}", None
+            return "fail" if isinstance(error, Refused) else "info", told(error), None
+        finally:
+            if client.index != NOBODY and client.connection is not None:
+                self._declining.learn(node.number, request.f, raised)
 
     def _end(self, client: Client, type_: OperationType, error: str, answer: Any = None) -> None:
-        """Record how the operation in flight ended. With the lock held."""
+        """Record the completion of the operation in flight. The caller holds the lock."""
         request = client.request
         assert request is not None
-        now_ns, client.began_ns = time.monotonic_ns(), 0
-        if client.index != NOBODY:
-            if type_ == "ok":
+        now_ns = time.monotonic_ns()
+        latency_ns, client.began_ns = now_ns - client.began_ns, 0
+        if client.index != NOBODY and type_ == "ok":
+            if client.role == "roaming":
                 self.ok_counts[client.index] += 1
-                self.workload.answered(client.index, request, answer)
-            elif type_ == "fail":
-                self.workload.refused(client.index, request)
+            self.changes += request.function not in OBSERVING
+            # The cap keeps the few operations that sat out a fault from raising the estimate much.
+            self._latency_ns += (min(latency_ns, 2 * self._latency_ns + 1e6) - self._latency_ns) / 16
+            self.workload.answered(client.index, request, answer)
+        elif client.index != NOBODY and type_ == "fail":
+            self.workload.refused(client.index, request)
         self._tell(client, type_, now_ns, answer, error=error)
         if type_ == "info":
             client.process = self._new_process()
@@ -236,7 +320,7 @@ class ForeignClients:
     def _tell(
         self, client: Client, type_: OperationType, now_ns: int, value: Any, intended_ns: int = 0, error: str = ""
     ) -> None:
-        """A row of the history, as ``linearizability.recorded`` reads it. What a change asked for stands in its end again."""
+        """Record a row as ``linearizability.recorded`` reads it. The completion of a change repeats its argument."""
         request = client.request
         assert request is not None
         self.counts[type_] += 1
@@ -252,7 +336,7 @@ class ForeignClients:
                 applied, *found = value if isinstance(value, list) else [value]
                 applied, seen = bool(applied), found[0] if found else None
         key = "" if request.key is None else str(request.key)
-        node = -1 if type_ != "ok" else self.nodes[client.turn % len(self.nodes)].number
+        node = -1 if serves_cluster(self.system) else client.turn % len(self.nodes)
         self.record(
             Operation(
                 type_,
@@ -272,12 +356,12 @@ class ForeignClients:
 
 
 def told(error: BaseException) -> str:
-    """An exception in a line."""
+    """An exception in one line."""
     return f"{type(error).__name__}: {error}".partition("\n")[0].rstrip(": ")[:200]
 
 
 def plain(answer: Any) -> Any:
-    """An answer as the record can hold it; text in bytes is text."""
+    """An answer in a form that the record can hold. Bytes become text."""
     if isinstance(answer, bytes):
         return answer.decode("utf-8", "replace")
     if answer is None or isinstance(answer, (str, bool, int, float)):
@@ -289,8 +373,9 @@ def plain(answer: Any) -> Any:
     return repr(answer)
 
 
-def _close(connection: Any) -> None:
-    close = getattr(connection, "close", None)
-    if callable(close):
+def close(connection: Any) -> None:
+    """Close a client, if it can be closed."""
+    method = getattr(connection, "close", None)
+    if callable(method):
         with suppress(Exception):
-            close()
+            awaited(method())

@@ -1,7 +1,8 @@
-"""The processes in the clients' box: one carries the load, one asks the nodes whether they are ready and who leads.
+"""The processes on the clients' machine: one carries the load, and one asks the nodes whether they are ready and who leads.
 
-Orders to the load, ``[word, number]``: start, mark, stop, read_back, finish, as for our own clients. Reports of
-both, ten a second: a map. A node is asked by a thread of its own, so that one that hangs keeps no other from being asked.
+Orders to the load are ``[word, number]``. The words are start, mark, stop, read_back, finish, ``pause NODE``, ``resume NODE`` and
+``act ID ACTION NODE``. Both processes report with a map when something has changed. Each node is asked by its own thread, so
+that a node that hangs holds up no other.
 """
 
 from __future__ import annotations
@@ -11,17 +12,21 @@ import queue
 import sys
 import threading
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
-from harness.clients.foreign import LOOK_S, ForeignClients, told
+from harness.clients.actions import Operator
+from harness.clients.declining import declines
+from harness.clients.foreign import LOOK_S, ForeignClients, close, told
 from harness.clients.last_reads import LastReads
 from harness.record.rows import Operation, RowWriter
+from harness.systems.awaiting import awaited
 from harness.systems.find import load
-from harness.systems.system import Cluster, Node, Refused, System, asks_leader, functions_of
+from harness.systems.system import Cluster, Node, System, asks_leader, functions_of
 from harness.workloads.catalogue import find_workload
 from nemesis.draws import stream
 from nemesis.plan import Plan, decode_plan
@@ -30,8 +35,14 @@ from paxos_impl.process.mailbox import SeqQueue
 REPORT_NS = 100_000_000
 ASK_S = 0.1
 LEADER_S = 0.25
+"""Interval between questions for the leader."""
+NO_LEADER_S = 0.05
+"""The same while nobody leads, and for ``UNSETTLED_S`` after a change."""
+UNSETTLED_S = 0.5
+IDLE_S = 5.0
+"""Interval between reports when nothing changes. They fail if the harness is gone."""
 HANGS_S = 5.0
-"""A client that does not come back for so long is told to hang."""
+"""A client that has not returned after this is reported as hanging."""
 _encode = msgspec.msgpack.Encoder().encode
 
 
@@ -45,38 +56,41 @@ def opened(plan_text: bytes) -> tuple[Plan, System]:
 
 
 def carry_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str, directory: str) -> None:
-    """What the load's process does, until its orders end or tell it to finish."""
+    """The load's process. It runs until it is told to finish, or its orders end."""
     plan, system = opened(plan_text)
     writer = RowWriter(Path(directory) / "history" / "clients.rows")
     rows: list[Operation] = []
     asked = find_workload(workload)(stream(f"{plan.seed}/workload"), "v", plan.workload.clients)
     clients = ForeignClients(plan, system, cluster, asked, rows.append)
+    operator = Operator(system, cluster)
+    orders: dict[str, Callable[..., None]] = {
+        "start": clients.start,
+        "mark": clients.mark,
+        "stop": clients.stop,
+        "pause": lambda node: clients.pause(int(node)),
+        "resume": lambda node: clients.resume(int(node)),
+        "act": lambda key, action, node: operator.begin(key, action, cluster.nodes[int(node)]),
+    }
     last_reads: LastReads | None = None
-    obeyed = next_report_ns = 0
+    obeyed, reported = 0, {}
     while True:
         with suppress(queue.Empty):
-            word, obeyed = msgspec.msgpack.decode(line.get(timeout=LOOK_S))
-            next_report_ns = 0
-            if word == "start":
-                clients.start()
-            elif word == "mark":
-                clients.mark()
-            elif word == "stop":
-                clients.stop()
-            elif word == "read_back":
-                last_reads = LastReads(clients)
-            elif word == "finish":
+            order, obeyed = msgspec.msgpack.decode(line.get(timeout=LOOK_S))
+            word, *arguments = order.split()
+            if word == "finish":
                 break
+            if word == "read_back":
+                last_reads = LastReads(clients)
+            else:
+                orders[word](*arguments)
         clients.look()
-        if rows:  # a client may add one meanwhile: what is written is what is taken out
-            count = len(rows)
+        if count := len(rows):  # a client may append meanwhile, so only what was written is removed
             writer.write(rows[:count])
             del rows[:count]
-        now_ns = time.monotonic_ns()
-        if now_ns >= next_report_ns:
-            next_report_ns = now_ns + REPORT_NS
-            reads = {} if last_reads is None else {"read_back": last_reads.states(), "whole": last_reads.whole()}
-            line.put(_encode({"order": obeyed, **clients.progress(), **reads}))
+        reads = {} if last_reads is None else {"read_back": last_reads.states(), "whole": last_reads.whole()}
+        report = {"order": obeyed, **clients.progress(), **reads, "actions": dict(operator.outcomes)}
+        if report != reported:
+            line.put(_encode(reported := report))
     writer.write(rows)
 
 
@@ -86,6 +100,8 @@ class _Asked:
     def __init__(self, system: System, node: Node, cluster: Cluster) -> None:
         self._state = "nobody has asked it yet"
         self._file = sys.modules[type(system).__module__].__file__ or ""
+        self.enough = False
+        """Set when the cluster serves, so that a node that refuses is not asked for ever."""
         self._since_s = time.monotonic()
         """When it was asked last."""
         self._thread = threading.Thread(target=self._ask, args=(system, node, cluster), daemon=True)
@@ -94,19 +110,17 @@ class _Asked:
     def state(self) -> str:
         """ready, refuses, or why it is not ready."""
         waited_s = time.monotonic() - self._since_s
-        if self._state == "ready" or waited_s < HANGS_S:
+        if self._state == "ready" or self.enough or waited_s < HANGS_S:
             return self._state
         return f"its client has not come back for {waited_s:.0f} s{_place(self._thread, self._file)}"
 
     def _ask(self, system: System, node: Node, cluster: Cluster) -> None:
-        while self._state != "ready":
+        while self._state != "ready" and not self.enough:
             self._since_s = time.monotonic()
             try:
-                self._state = "ready" if system.ready(node, cluster) else "ready() says no"
-            except Refused:
-                self._state = "refuses"
+                self._state = "ready" if awaited(system.ready(node, cluster)) else "ready() says no"
             except BaseException as error:
-                self._state = told(error)
+                self._state = "refuses" if declines(error) else told(error)
             time.sleep(ASK_S)
 
 
@@ -121,26 +135,36 @@ def _place(thread: threading.Thread, file: str) -> str:
 
 
 class _Leader:
-    """Who leads, asked again and again."""
+    """Keeps asking who leads, and sets ``changed`` when the answer changes."""
 
-    def __init__(self, system: System, cluster: Cluster) -> None:
+    def __init__(self, system: System, cluster: Cluster, changed: threading.Event) -> None:
         self.name: str | None = None
-        threading.Thread(target=self._ask, args=(system, cluster), daemon=True).start()
+        threading.Thread(target=self._ask, args=(system, cluster, changed), daemon=True).start()
 
-    def _ask(self, system: System, cluster: Cluster) -> None:
+    def _ask(self, system: System, cluster: Cluster, changed: threading.Event) -> None:
+        changed_s = 0.0
         while True:
+            asked_s, before = time.monotonic(), self.name
             with suppress(Exception):
-                self.name = system.leader(cluster)
-            time.sleep(LEADER_S)
+                self.name = awaited(system.leader(cluster))
+            now_s = time.monotonic()
+            if self.name != before:
+                changed_s = now_s
+                changed.set()
+            unsettled = self.name is None or now_s < changed_s + UNSETTLED_S
+            # An expensive question must not become a load of its own.
+            time.sleep(min(max(NO_LEADER_S, now_s - asked_s), LEADER_S) if unsettled else LEADER_S)
 
 
 def ask_nodes(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
-    """Tell which nodes are ready, what a client offers, and who leads, until the harness is gone."""
+    """Report which nodes are ready, what a client offers and who leads, until the harness is gone."""
     _, system = opened(plan_text)
     nodes = {node.name: _Asked(system, node, cluster) for node in cluster.nodes}
-    leader = _Leader(system, cluster) if asks_leader(system) else None
+    changed = threading.Event()
+    leader = _Leader(system, cluster, changed) if asks_leader(system) else None
     offered: tuple[str, ...] = ()
     while True:
+        changed.clear()
         states = {name: node.state() for name, node in nodes.items()}
         if not offered:
             offered = _offered(system, cluster, [name for name, state in states.items() if state == "ready"])
@@ -149,7 +173,10 @@ def ask_nodes(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
             line.put(_encode(report))
         except EOFError:
             return
-        time.sleep(ASK_S)
+        serves = bool(offered) and set(states.values()) <= {"ready", "refuses"}
+        for node in nodes.values():
+            node.enough |= serves
+        changed.wait(IDLE_S if serves else ASK_S)
 
 
 def replace_node(line: SeqQueue, plan_text: bytes, cluster: Cluster, node: Node, within_s: float) -> None:
@@ -158,7 +185,7 @@ def replace_node(line: SeqQueue, plan_text: bytes, cluster: Cluster, node: Node,
     until_s = time.monotonic() + within_s
     while True:
         try:
-            system.replace(node, cluster)
+            awaited(system.replace(node, cluster))
             line.put(_encode(""))
             return
         except Exception as error:
@@ -172,9 +199,7 @@ def _offered(system: System, cluster: Cluster, ready: list[str]) -> tuple[str, .
     for node in cluster.nodes:
         if node.name in ready:
             with suppress(Exception):
-                client = system.connect(node, cluster)
-                close = getattr(client, "close", None)
-                if callable(close):
-                    close()
+                client = awaited(system.connect(node, cluster))
+                close(client)
                 return functions_of(client)
     return ()

@@ -39,6 +39,8 @@ from nemesis.evidence import landed as landed
 
 MALFORMED_SERIAL = (1 << 32) - 1
 """Of the client id under which requests are sent that must be refused."""
+TIMED_OUT = "timeout"
+"""The error of an operation that got no answer in time."""
 CLIENT_SERIAL_BITS = 32
 FIRST_CLIENT_ADDRESS = 1000
 OperationType = Literal["invoke", "ok", "fail", "info"]

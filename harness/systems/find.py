@@ -31,7 +31,7 @@ from nemesis.suggest import did_you_mean
 FOLDER = Path(__file__).parent
 SHIPPED = (
     *("etcd", "redis", "zookeeper", "rabbitmq", "nats", "beanstalkd", "gearmand", "mosquitto", "memcached"),
-    *("postgresql", "mariadb", "tarantool", "antietcd", "pysyncobj", "pyraft", "paxos_package", "maelstrom"),
+    *("postgresql", "mariadb", "tarantool", "antietcd", "pysyncobj", "pyraft", "paxos_package", "raft_kv", "maelstrom"),
 )
 """The systems that come with the harness: each a file here, with one class."""
 OURS = "multi-paxos"
@@ -224,7 +224,7 @@ def _must_be_complete(class_: type[System], file: Path) -> None:
             place = f"{file}, line {value.__code__.co_firstlineno}" if inspect.isfunction(value) else str(file)
             raise SystemMistake(f"{place}: {class_.__name__}.{name} means nothing here; did you mean {near[0]}?")
     for name in MUST_SAY:
-        if getattr(class_, name) is getattr(System, name):
+        if getattr(class_, name) is getattr(System, name) and (name != "connect" or "connect_cluster" not in own):
             what = {"command": "how a node starts", "connect": "how a client asks it"}[name]
             raise SystemMistake(
                 f"{file}: {class_.__name__} does not say {what}; add the method {name}(self, node, cluster)"

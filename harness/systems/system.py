@@ -26,6 +26,8 @@ from typing import ClassVar
 
 import msgspec
 
+from harness.systems.awaiting import awaited
+
 
 class Node(msgspec.Struct, frozen=True):
     """One of the machines that the system runs on."""
@@ -75,6 +77,9 @@ class System:
     bug_line: ClassVar[str] = ""
     """Regular expression for a line by which the program admits a bug, such as a failed assertion. A node that prints it and
     ends fails the run, also while faults go on: for any other reason it may end then."""
+    actions: ClassVar[tuple[str, ...]] = ()
+    """Names of methods ``(self, node, cluster)`` that do what an operator does, such as compacting a node. The default strategy
+    calls them between and during faults. They may block, and may fail."""
     missing: ClassVar[str] = ""
     """What to install if the program is not there, for instance ``apt install etcd-server``."""
 
@@ -100,6 +105,10 @@ class System:
 
     def connect(self, node: Node, cluster: Cluster) -> object:
         """A client of this node. It may fail as long as the node is not there."""
+        return self.connect_cluster(cluster)
+
+    def connect_cluster(self, cluster: Cluster) -> object:
+        """Instead of ``connect``: a client that chooses its node itself, such as a driver that follows the leader."""
         raise NotImplementedError
 
     def environment(self, node: Node, cluster: Cluster) -> dict[str, str]:
@@ -114,15 +123,15 @@ class System:
         """Whether clients can use this node. Asked again and again after the start; an exception means: not yet.
 
         By default: ``connect`` succeeds, and the client, if it can read, answers."""
-        client = self.connect(node, cluster)
+        client = awaited(self.connect(node, cluster))
         try:
             read = getattr(client, "read", None)
             if read is not None:
-                read("ready")
+                awaited(read("ready"))
         finally:
             close = getattr(client, "close", None)
             if close is not None:
-                close()
+                awaited(close())
         return True
 
     def replace(self, node: Node, cluster: Cluster) -> None:
@@ -138,6 +147,8 @@ class System:
 MUST_SAY = ("command", "connect")
 MAY_SAY = (
     *(
+        "connect_cluster",
+        "actions",
         "environment",
         "files",
         "ready",
@@ -177,6 +188,11 @@ def offers(system: System) -> tuple[str, ...]:
     except (NameError, TypeError, AttributeError):  # an annotation that names nothing is no reason to stop
         return ()
     return functions_of(returned) if isinstance(returned, type) else ()
+
+
+def serves_cluster(system: System) -> bool:
+    """Whether its clients choose their node themselves."""
+    return type(system).connect is System.connect
 
 
 def replaces_nodes(system: System) -> bool:

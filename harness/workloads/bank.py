@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import ClassVar
+
 from harness.workloads.workload import Request, Workload
 
 ACCOUNTS = (0, 1, 2, 3, 4)
@@ -14,9 +16,11 @@ class Bank(Workload):
     about = "transfers between five accounts (0 to 4), and reads of all balances"
     needs = ("transfer", "balances")
     model = "bank"
+    mix: ClassVar[dict[str, float]] = {"balances": 0.5, "transfer": 0.5}
+    stateless_clients = True
 
     def next(self, client: int) -> Request:
-        if self.draw() < 0.5:
+        if self.function() == "balances":
             return Request("balances", recorded="read")
         source = self.choose(*ACCOUNTS)
         target = self.choose(*(account for account in ACCOUNTS if account != source))

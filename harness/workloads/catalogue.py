@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import math
+from collections.abc import Collection
+from contextlib import suppress
 from typing import Any
 
 from harness.errors import UserError
@@ -46,8 +49,8 @@ WORKLOADS: dict[str, type[Workload]] = {
 
 
 def find_workload(name: str) -> type[Workload]:
-    """A workload of the list, or ``FILE.py[:Class]``. ``append@serializable,keys=20``: judged at that level, with that setting.
-    Raises UserError."""
+    """A workload of the list, or ``FILE.py[:Class]``. ``append@serializable,keys=20``: at that level, with that setting;
+    ``register@read=1,write=9``: with that mix. Raises UserError."""
     name, _, more = name.partition("@")
     if more:
         return _changed(find_workload(name), more.split(","))
@@ -59,16 +62,68 @@ def find_workload(name: str) -> type[Workload]:
     raise UserError(f"unknown workload {name!r}{did_you_mean(name, WORKLOADS)}; {there}")
 
 
+def choose_workload(asked: str, offered: Collection[str], system: str) -> str:
+    """The full name of the workload for clients that offer these methods. If ``asked`` holds no name before its ``@``,
+    this is the first workload of the list that fits. Raises UserError."""
+    name, at, options = asked.partition("@")
+    methods = ", ".join(sorted(offered)) or "no method"
+    if name:
+        if missing := [one for one in find_workload(asked).needs if one not in offered]:
+            raise UserError(
+                f"workload {name} needs {', '.join(missing)}, and the clients of {system} offer {methods} only; "
+                "`torture list workloads` shows what each needs"
+            )
+        return asked
+    fitting = [f"{name}{at}{options}" for name, one in WORKLOADS.items() if set(one.needs) <= set(offered)]
+    if not fitting:
+        raise UserError(
+            f"{system}: its clients offer {methods}, and no workload runs with that; `torture list workloads` shows what "
+            "each needs. read and write are enough"
+        )
+    for candidate in fitting:
+        with suppress(UserError):
+            find_workload(candidate)
+            return candidate
+    find_workload(fitting[0])  # raises the reason why the options do not fit
+    return fitting[0]
+
+
+def with_options(name: str, keys: int | None, mix: str | None) -> str:
+    """The workload's name, which may be empty, with ``--keys`` and ``--mix`` as its options. Raises UserError."""
+    shares = [part.strip() for part in mix.split(",")] if mix else []
+    for part in shares:
+        function, _, share = part.partition("=")
+        if _share(share) is None or not function.strip():
+            raise UserError(f"--mix {mix!r}: {part!r} is not F=SHARE, for example read=0.5,write=0.5")
+    options = ",".join([*([f"keys={keys}"] if keys else []), *shares])
+    return f"{name}{',' if '@' in name else '@'}{options}" if options else name
+
+
+def _share(text: str) -> float | None:
+    with suppress(ValueError):
+        if 0 <= float(text) < math.inf:
+            return float(text)
+    return None
+
+
 def _changed(found: type[Workload], words: list[str]) -> type[Workload]:
-    """A workload with an isolation level and settings of one's own."""
+    """The workload with another isolation level, other settings or another mix."""
     changes: dict[str, Any] = {"settings": dict(found.settings)}
+    mixable = list(found(lambda: 0.0, "", 1).shares)
     for word in words:
-        name, equals, number = word.partition("=")
+        name, equals, number = (part.strip() for part in word.partition("="))
         if not equals:
             changes["level"] = name
         elif name in found.settings and number.isdecimal() and int(number):
             changes["settings"][name] = int(number)
+        elif name in mixable and (share := _share(number)) is not None:
+            changes.setdefault("mix", {})[name] = share
         else:
-            there = f"it takes {', '.join(found.settings)}, each a number above 0" if found.settings else "it has none"
-            raise UserError(f"workload {found.name}, setting {word!r}: {there}")
+            settings = (
+                f"it takes {', '.join(found.settings)}, each a number above 0" if found.settings else "it has none"
+            )
+            mix = f"its mix has {', '.join(mixable)}" if mixable else "its mix is fixed"
+            raise UserError(f"workload {found.name}, setting {word!r}: {settings}; {mix}")
+    if "mix" in changes and not any(changes["mix"].values()):
+        raise UserError(f"workload {found.name}: the mix asks for nothing; give one function a positive share")
     return type(found.__name__, (found,), changes)

@@ -14,6 +14,7 @@ class Counting(Workload):
     about = "adds small numbers to a counter and reads it"
     needs = ("increment", "count")
     model = "counter"
+    mix: ClassVar[dict[str, float]] = {"count": 0.5, "increment": 0.5}
     amounts: ClassVar[tuple[int, ...]] = (1, 1, 2, 3)
 
     def __init__(self, *args: Any, **options: Any) -> None:
@@ -21,7 +22,7 @@ class Counting(Workload):
         self._sum = 0
 
     def next(self, client: int) -> Request:
-        if self.draw() < 0.5:
+        if self.function() == "count":
             return Request("count", KEY, recorded="read")
         return Request("increment", KEY, (self.choose(*self.amounts),), recorded="add")
 

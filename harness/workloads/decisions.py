@@ -17,6 +17,8 @@ class Decisions(Workload):
     about = "values proposed for many instances, each decided once: compare-and-sets from nothing, and reads"
     needs: ClassVar[tuple[str, ...]] = ("read", "cas")
     model = "cas-register"
+    mix: ClassVar[dict[str, float]] = {"read": 0.3, "cas": 0.7}
+    stateless_clients = True
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
@@ -26,7 +28,7 @@ class Decisions(Workload):
         self._asked += 1
         newest = self._asked // (2 * self.clients) + OPEN
         key = f"i{newest - self.choose(*range(OPEN))}"
-        return Request("read", key) if self.draw() < 0.3 else Request("cas", key, (None, self.unique()))
+        return Request("read", key) if self.function() == "read" else Request("cas", key, (None, self.unique()))
 
     def last(self, client: int) -> list[Request]:
         newest = self._asked // (2 * self.clients) + OPEN

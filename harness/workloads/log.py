@@ -14,6 +14,7 @@ class Logs(Workload):
     about = "sends to three logs, and polls them by offset (as with Kafka)"
     needs = ("send", "poll")
     model = "log"
+    mix: ClassVar[dict[str, float]] = {"poll": 0.5, "send": 0.5}
     settings: ClassVar[dict[str, int]] = {"keys": 3, "writes": 0}
 
     def __init__(self, *args: Any, **options: Any) -> None:
@@ -26,7 +27,7 @@ class Logs(Workload):
 
     def next(self, client: int) -> Request:
         topic: str = self.choose(*self._topics)
-        if self.draw() < 0.5:
+        if self.function() == "poll":
             return self._poll(client, topic)
         self._count_of[topic] += 1
         if self._count_of[topic] == self.settings["writes"]:

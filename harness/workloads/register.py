@@ -1,55 +1,110 @@
-"""Reads, writes and compare-and-sets over a few registers, every value written once."""
+"""Reads, writes and compare-and-sets on registers. Every value is written once.
+
+A key is written a few times and then *retires*: a fresh key takes its place. A lost write therefore stays visible until
+somebody reads it, instead of being overwritten within milliseconds.
+"""
 
 from __future__ import annotations
 
+import math
 from typing import Any, ClassVar
 
 from harness.workloads.workload import Request, Workload
 
 KEYS = ("r0", "r1", "r2", "r3", "r4")
+"""The first keys of a run."""
+LIVES = (1, 2, 2, 3, 4, 4, 8, 24)
+"""Writes after which a key retires; one is drawn for each key. Short lives keep evidence, long ones bring contention."""
+SLOWING = 200
+"""Lives grow by their first length with each so many keys, which keeps the final reads of a long run few."""
+DELEGATED = 0.7
+"""Share of the reads that pinned readers take over."""
+RECENT = 6
+"""Mean age, in acknowledged writes, of what a pinned reader reads when it does not read the newest."""
 
 
 class Registers(Workload):
+    """``keys``: in use at a time. ``writes``: to one key before it retires; 0: drawn for each key."""
+
     name = "register"
-    about = "reads, writes and compare-and-sets over five registers"
+    about = "reads, writes and compare-and-sets; a key retires after a few writes"
     needs: ClassVar[tuple[str, ...]] = ("read", "write", "cas")
     model = "cas-register"
+    settings: ClassVar[dict[str, int]] = {"keys": len(KEYS), "writes": 0}
+    mix: ClassVar[dict[str, float]] = {"read": 0.5, "write": 0.3, "cas": 0.2}
+    stateless_clients = True
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
         self._seen: dict[str, Any] = {}
+        self._live: dict[int, str] = {}
+        """Place -> the key in use there."""
+        self._writes_left: dict[str, int] = {}
+        """Of every key that was ever used."""
+        self._next_number = self.settings.get("keys", len(KEYS))
+        self._places = self._next_number
+        self._acknowledged: list[str] = []
+        """The key of each acknowledged change, in order."""
 
     def next(self, client: int) -> Request:
-        key, kind = self.choose(*KEYS), self.draw()
-        if kind < 0.5:
+        place, function = int(self.draw() * self._places), self.function()
+        key = self._live.get(place) or self._open(place, place)
+        if function == "read":
             return Request("read", key)
-        if kind < 0.8:
+        self._writes_left[key] -= 1
+        if self._writes_left[key] <= 0:
+            self._open(place, self._next_number)
+            self._next_number += 1
+        if function == "write":
             return Request("write", key, (self.unique(),))
         return Request("cas", key, (self._seen.get(key), self.unique()))
 
+    def _open(self, place: int, number: int) -> str:
+        key = self._live[place] = f"r{number}"
+        retired = self._next_number - self._places
+        self._writes_left[key] = self.settings.get("writes") or self.choose(*LIVES) * (1 + retired // SLOWING)
+        return key
+
+    def delegate_reads(self) -> float:
+        delegated = DELEGATED * self.shares.get("read", 0.0)
+        share = delegated / sum(self.shares.values())
+        if delegated:
+            self.shares["read"] -= delegated
+        return share
+
+    def probe(self, node: int) -> Request:
+        """Mostly the key that changed last, which exposes a stale node; else a recent one; now and then any."""
+        if not self._acknowledged:
+            return Request("read", KEYS[0])
+        kind, count = self.draw(), len(self._acknowledged)
+        age = 0 if kind < 0.5 else -RECENT * math.log(1 - self.draw()) if kind < 0.8 else count ** self.draw()
+        return Request("read", self._acknowledged[max(0, count - 1 - int(age))])
+
     def answered(self, client: int, request: Request, answer: Any) -> None:
-        """The next compare-and-set expects what was seen or put there last."""
+        """The next compare-and-set expects the value that was last seen or written."""
+        swapped, *found = answer if request.f == "cas" and isinstance(answer, (list, tuple)) and answer else [answer]
         if request.f == "read":
             self._seen[request.key] = answer
-        elif request.f == "write":
-            self._seen[request.key] = request.arguments[0]
-        elif answer is True:
-            self._seen[request.key] = request.arguments[1]
-        elif isinstance(answer, (list, tuple)):
-            self._seen[request.key] = answer[1]
+        elif request.f == "write" or swapped:
+            self._seen[request.key] = request.arguments[-1]
+            self._acknowledged.append(request.key)
+        elif found:
+            self._seen[request.key] = found[0]
+
+    def refused(self, client: int, request: Request) -> None:
+        if request.f != "read" and request.key in self._writes_left:
+            self._writes_left[request.key] += 1
 
     def last(self, client: int) -> list[Request]:
-        return [Request("read", key) for key in KEYS]
+        """Every key, the newest first."""
+        return [Request("read", key) for key in reversed(list(self._writes_left) or KEYS)]
 
 
 class PlainRegisters(Registers):
     """For systems without compare-and-set."""
 
     name = "plain-register"
-    about = "reads and writes over five registers"
+    about = "reads and writes; a key retires after a few writes"
     needs = ("read", "write")
     model = "register"
-
-    def next(self, client: int) -> Request:
-        key = self.choose(*KEYS)
-        return Request("read", key) if self.draw() < 0.5 else Request("write", key, (self.unique(),))
+    mix: ClassVar[dict[str, float]] = {"read": 0.5, "write": 0.5}

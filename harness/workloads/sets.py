@@ -15,14 +15,16 @@ class Sets(Workload):
     needs = ("add", "members")
     model = "set"
     reads: ClassVar[float] = 0.1
-    """Share of them."""
+    """Share of them, unless ``mix`` is set."""
+    stateless_clients = True
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
+        self.shares = self.shares or {"members": self.reads, "add": 1 - self.reads}
         self._added: set[Any] = set()
 
     def next(self, client: int) -> Request:
-        if self.draw() < self.reads:
+        if self.function() == "members":
             return Request("members", KEY, recorded="read")
         return Request("add", KEY, (self.unique(),))
 

@@ -13,6 +13,7 @@ class _Transactions(Workload):
 
     needs = ("txn",)
     model = "multi-register"
+    stateless_clients = True
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)

@@ -21,6 +21,8 @@ from typing import Any, ClassVar
 
 import msgspec
 
+from nemesis.draws import weighted
+
 METHODS = {
     "read": "the value of a register; None if it has none: read(key)",
     "write": "write(key, value)",
@@ -87,17 +89,35 @@ class Workload:
     """What ``NAME@setting=3`` can change, with what it is otherwise."""
     level: ClassVar[str | None] = None
     """Of transactions: the isolation level that they must keep; None: the strictest."""
+    mix: ClassVar[dict[str, float]] = {}
+    """Method -> its share of the requests, for ``function``. ``--mix`` replaces it."""
+    stateless_clients: ClassVar[bool] = False
+    """A client holds nothing between requests, such as a lock or an offset. The harness may then add clients, with numbers from
+    ``clients`` on, and replace one that is still waiting for an answer."""
 
     def __init__(self, draw: Callable[[], float], writer: str = "", clients: int = 1) -> None:
         """``draw``: floats in [0, 1). ``writer``: no other object of the run has the same; it makes values unique."""
         self.draw = draw
         self.writer = writer
         self.clients = clients
+        self.shares = dict(self.mix)
         self._count = 0
 
     def next(self, client: int) -> Request | None:
         """What this client asks next; None: nothing now."""
         raise NotImplementedError
+
+    def function(self) -> str:
+        """A method, drawn according to ``mix``."""
+        return weighted(self.draw, self.shares)
+
+    def delegate_reads(self) -> float:
+        """Leave some reads to readers that are pinned to nodes and call ``probe``. Returns their share of all requests."""
+        return 0.0
+
+    def probe(self, node: int) -> Request | None:
+        """What the reader that is pinned to this node asks next."""
+        return None
 
     def answered(self, client: int, request: Request, answer: Any) -> None:
         """Learn from an answer."""

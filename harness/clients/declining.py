@@ -1,0 +1,43 @@
+"""Tells a healthy node that leaves requests to the leader from a node that is broken.
+
+This decides only whether the harness waits for a node, at the start and for the final reads. It never changes the history: a
+write counts as failed only if the client raises ``Refused``.
+"""
+
+from __future__ import annotations
+
+import re
+
+from harness.systems.system import Refused
+
+_NOT_THE_LEADER = re.compile(
+    r"not.{0,14}(leader|primary|master)|\bmoved\b|redirect|follower|secondary|standby|read.?only(?! file)", re.IGNORECASE
+)
+
+
+def declines(error: BaseException) -> bool:
+    """Whether the error itself says that another node is responsible."""
+    return isinstance(error, Refused) or bool(_NOT_THE_LEADER.search(f"{type(error).__name__} {error}"))
+
+
+class Declining:
+    """Learns how followers decline: from the errors of nodes that have never served the function that was asked for."""
+
+    def __init__(self) -> None:
+        self._served: set[tuple[int, str]] = set()
+        self._usual: set[str] = set()
+
+    def learn(self, node: int, function: str, error: BaseException | None) -> None:
+        """``error`` None: the operation succeeded."""
+        if error is None:
+            self._served.add((node, function))
+        elif (node, function) not in self._served and not isinstance(error, (ConnectionError, TimeoutError, EOFError)):
+            self._usual.add(_signature(error))
+
+    def recognizes(self, error: BaseException) -> bool:
+        return declines(error) or _signature(error) in self._usual
+
+
+def _signature(error: BaseException) -> str:
+    """Its type and text without the numbers, which name keys, nodes or terms."""
+    return re.sub(r"\d+", "", f"{type(error).__name__}: {error}")[:80]

@@ -1,0 +1,69 @@
+"""The example Raft server, ``harness/examples/raft_kv.py``: torture run --system "raft_kv --bug NAME"."""
+
+from __future__ import annotations
+
+import json
+import socket
+import sys
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import Any, ClassVar
+
+from harness.systems.system import Cluster, Node, Refused, System
+
+SERVER, PORT = Path(__file__).parents[1] / "examples" / "raft_kv.py", 7000
+
+
+class RaftKv(System):
+    name = "raft_kv"
+    about = "a small Raft key-value server in Python, with planted bugs (--bug NAME)"
+    log_events: ClassVar[dict[str, str]] = {"elected": r"became leader"}
+    agreement: ClassVar[dict[str, str]] = {
+        "entry": r"applied (?P<key>\d+): (?P<value>.*)\n",
+        "leader of term": r"became leader in term (?P<key>\d+)\n",
+    }
+
+    def command(self, node: Node, cluster: Cluster) -> list[str]:
+        nodes = ",".join(one.address for one in cluster.nodes)
+        return [sys.executable, "-S", str(SERVER), f"--me={node.address}", f"--nodes={nodes}", f"--data={node.folder}"]
+
+    def connect(self, node: Node, cluster: Cluster) -> Client:
+        return Client(node.address)
+
+    def leader(self, cluster: Cluster) -> str | None:
+        claims = []
+        for node in cluster.nodes:
+            with suppress(OSError, ValueError), closing(Client(node.address, timeout_s=0.2)) as client:
+                status = client._ask(op="status")
+                if status["role"] == "leader":
+                    claims.append((status["term"], node.name))
+        return max(claims)[1] if claims else None
+
+
+class Client:
+    def __init__(self, address: str, timeout_s: float = 6.0) -> None:
+        self._socket = socket.create_connection((address, PORT), timeout=timeout_s)
+        self._lines = self._socket.makefile("rb")
+
+    def read(self, key: str) -> Any:
+        return self._ask(op="read", key=key)
+
+    def write(self, key: str, value: Any) -> None:
+        self._ask(op="write", key=key, value=value)
+
+    def cas(self, key: str, expected: Any, new: Any) -> tuple[bool, Any]:
+        done, found = self._ask(op="cas", key=key, expected=expected, value=new)
+        return done, found
+
+    def close(self) -> None:
+        self._lines.close()
+        self._socket.close()
+
+    def _ask(self, **question: Any) -> Any:
+        self._socket.sendall(json.dumps(question).encode() + b"\n")
+        answer = json.loads(self._lines.readline())
+        if "refused" in answer:
+            raise Refused(answer["refused"])
+        if "unknown" in answer:
+            raise OSError(answer["unknown"])
+        return answer["ok"]
