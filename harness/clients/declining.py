@@ -11,7 +11,8 @@ import re
 from harness.systems.system import Refused
 
 _NOT_THE_LEADER = re.compile(
-    r"not.{0,14}(leader|primary|master)|\bmoved\b|redirect|follower|secondary|standby|read.?only(?! file)", re.IGNORECASE
+    r"not.{0,14}(leader|primary|master)|\bmoved\b|redirect|follower|secondary|standby|read.?only(?! file)",
+    re.IGNORECASE,
 )
 
 

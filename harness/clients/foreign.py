@@ -5,9 +5,9 @@
 * The invocation is recorded before the call, the completion after it. ``Refused`` and a failure to connect are ``fail``. Any
   other exception is ``info``: the operation may have happened, or may happen later. So is exceeding the operation timeout.
 * A *roaming* client moves to the next node after every operation that did not succeed.
-* With ``workload.pinned`` in the plan, each node also has a *pinned* client and a pinned reader. They never move, so a node that
-  is cut off is still asked. If one is kept waiting, a fresh one takes its place while it waits on. The load on the healthy side
-  therefore resumes as soon as the system does, even though all roaming clients are still blocked.
+* With ``workload.pinned`` in the plan, each node also has a *pinned* client and a pinned reader. They never move, so a node
+  that is cut off is still asked. If one is kept waiting, a fresh one takes its place while it waits on. The load on the
+  healthy side therefore resumes as soon as the system does, even if all roaming clients are still blocked.
 """
 
 from __future__ import annotations

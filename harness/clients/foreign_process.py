@@ -1,8 +1,8 @@
 """The processes on the clients' machine: one carries the load, and one asks the nodes whether they are ready and who leads.
 
-Orders to the load are ``[word, number]``. The words are start, mark, stop, read_back, finish, ``pause NODE``, ``resume NODE`` and
-``act ID ACTION NODE``. Both processes report with a map when something has changed. Each node is asked by its own thread, so
-that a node that hangs holds up no other.
+Orders to the load are ``[word, number]``. The words are start, mark, stop, read_back, finish, ``pause NODE``,
+``resume NODE`` and ``act ID ACTION NODE``. Both processes report with a map when something has changed. Each node is asked by
+its own thread, so that a node that hangs holds up no other.
 """
 
 from __future__ import annotations

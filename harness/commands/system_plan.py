@@ -10,7 +10,7 @@ from harness.commands.options import asked_for, loading
 from harness.errors import UserError
 from nemesis.plan import Plan
 
-OURS = ("deployment", "reads", "mutant", "keys", "mix", "value_bytes", "disk")
+OURS = ("deployment", "reads", "mutant", "value_bytes", "disk")
 """Options that mean something for our Paxos only."""
 
 
@@ -34,6 +34,8 @@ def system_plan(options: dict[str, Any]) -> Plan:
                 options["clients"],
                 options["rate"],
                 options["name"],
+                options["keys"],
+                options["mix"],
             )
         )
 

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from harness.errors import UserError
 from harness.systems.find import load, must_have_packages, named, parse_settings
-from harness.workloads.catalogue import find_workload
+from harness.workloads.catalogue import find_workload, with_options
 from nemesis.checks import is_name
 from nemesis.plan import SECOND, Cluster, Plan, SystemUsed, Workload, validate
 from nemesis.strategies import generate
@@ -39,6 +39,9 @@ class Asked(msgspec.Struct, frozen=True):
     clients: int | None = None
     rate: float | None = None
     name: str | None = None
+    keys: int | None = None
+    mix: str | None = None
+    """F=SHARE,…"""
 
 
 def system_used(asked: Asked) -> SystemUsed:
@@ -53,9 +56,10 @@ def base_plan(asked: Asked) -> Plan:
     used = system_used(asked)
     system = load(used)
     must_have_packages(system)
-    if asked.workload:
-        find_workload(asked.workload)
-        used = replace(used, workload=asked.workload)
+    if named_workload := with_options(asked.workload or used.workload, asked.keys, asked.mix):
+        if not named_workload.startswith("@"):
+            find_workload(named_workload)
+        used = replace(used, workload=named_workload)
     workload = Workload(clients=asked.clients or Workload().clients, rate=RATE if asked.rate is None else asked.rate)
     nodes = asked.nodes or system.nodes
     return Plan(

@@ -18,7 +18,7 @@ from harness.errors import UserError
 from harness.runs.run import _Run
 from harness.systems.find import load
 from harness.systems.system import System
-from harness.workloads.catalogue import WORKLOADS, find_workload
+from harness.workloads.catalogue import choose_workload, find_workload
 from nemesis.patient_conductor import PatientConductor
 from nemesis.plan import SECOND
 from nemesis.port import Evidence
@@ -117,21 +117,8 @@ class SystemRun(_Run):
         """What clients ask for: what the plan names, else the first of the list that fits the system."""
         assert self.plan.system is not None
         offered = set(self.nodes.offered)
-        name = self.plan.system.workload or next(
-            (name for name, one in WORKLOADS.items() if offered.issuperset(one.needs)), ""
-        )
-        if not name:
-            raise UserError(
-                f"{self.system.name}: its clients offer {', '.join(sorted(offered)) or 'no method'}, and no workload is "
-                "content with that; `torture list workloads` tells what each needs: read and write are enough for one"
-            )
+        name = choose_workload(self.plan.system.workload, offered, self.system.name)
         workload = find_workload(name)
-        missing = [one for one in workload.needs if one not in offered]
-        if missing:
-            raise UserError(
-                f"workload {name} needs {', '.join(missing)}, and the clients of {self.system.name} offer "
-                f"{', '.join(sorted(offered))} only; `torture list workloads` tells what each needs"
-            )
         facts = {
             "name": name,
             "model": workload.model,

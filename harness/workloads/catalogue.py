@@ -109,7 +109,7 @@ def _share(text: str) -> float | None:
 def _changed(found: type[Workload], words: list[str]) -> type[Workload]:
     """The workload with another isolation level, other settings or another mix."""
     changes: dict[str, Any] = {"settings": dict(found.settings)}
-    mixable = list(found(lambda: 0.0, "", 1).shares)
+    mixable = list(found(lambda: 0.0, "", 1).weights)
     for word in words:
         name, equals, number = (part.strip() for part in word.partition("="))
         if not equals:

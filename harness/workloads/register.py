@@ -66,10 +66,10 @@ class Registers(Workload):
         return key
 
     def delegate_reads(self) -> float:
-        delegated = DELEGATED * self.shares.get("read", 0.0)
-        share = delegated / sum(self.shares.values())
+        delegated = DELEGATED * self.weights.get("read", 0.0)
+        share = delegated / sum(self.weights.values())
         if delegated:
-            self.shares["read"] -= delegated
+            self.weights["read"] -= delegated
         return share
 
     def probe(self, node: int) -> Request:

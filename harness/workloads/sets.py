@@ -20,7 +20,7 @@ class Sets(Workload):
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        self.shares = self.shares or {"members": self.reads, "add": 1 - self.reads}
+        self.weights = self.weights or {"members": self.reads, "add": 1 - self.reads}
         self._added: set[Any] = set()
 
     def next(self, client: int) -> Request:

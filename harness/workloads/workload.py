@@ -17,6 +17,7 @@ means that the operation surely did nothing; with any other one it may have happ
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import cached_property
 from typing import Any, ClassVar
 
 import msgspec
@@ -100,16 +101,20 @@ class Workload:
         self.draw = draw
         self.writer = writer
         self.clients = clients
-        self.shares = dict(self.mix)
         self._count = 0
 
     def next(self, client: int) -> Request | None:
         """What this client asks next; None: nothing now."""
         raise NotImplementedError
 
+    @cached_property
+    def weights(self) -> dict[str, float]:
+        """This object's own copy of ``mix``."""
+        return dict(self.mix)
+
     def function(self) -> str:
         """A method, drawn according to ``mix``."""
-        return weighted(self.draw, self.shares)
+        return weighted(self.draw, self.weights)
 
     def delegate_reads(self) -> float:
         """Leave some reads to readers that are pinned to nodes and call ``probe``. Returns their share of all requests."""

@@ -36,14 +36,13 @@ from harness.checkers.roster import client_of
 from harness.paxos.checkers.crashes import excused, failed_disks, killed_by_others, lost_majority, without_memory
 from harness.paxos.checkers.durability import final_positions
 from harness.record.results import CheckResult, Verdict, Violation
+from harness.record.rows import TIMED_OUT as TIMED_OUT
 from harness.record.rows import Operation, client_name
 from paxos_impl.client import OUTDATED
 
 NAME = "liveness"
 SETTLED_TIMEOUTS = 10
 """Election timeouts after the heal within which the leadership must have settled."""
-TIMED_OUT = "timeout"
-"""What a history says of an operation without an answer."""
 NOT_TAKEN = "no leader took it"
 """What it says if every attempt was refused until the client gave up."""
 EXPIRED = "session expired"
