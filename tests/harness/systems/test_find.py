@@ -114,7 +114,7 @@ def test_every_system_that_comes_along_can_be_loaded_and_says_what_it_offers() -
         system = load(SystemUsed(name))
         assert system.about
         assert offers(system)
-        assert system.missing
+        assert system.missing or name == "raft_kv"  # its server is part of the project
 
 
 def test_a_plan_waits_only_for_what_can_be_seen(write) -> None:
