@@ -313,6 +313,7 @@ MOVED = {
     "harness.checkers.outside.recovery": "harness.checkers.blackbox.recovery",
     "harness.checkers.outside.set_up": "harness.checkers.blackbox.set_up",
     "harness.checkers.outside.whole": "harness.checkers.blackbox.whole",
+    "harness.runs.system_run": "harness.runs.black_box",
 }
 """Old path -> where the module is now."""
 
@@ -360,3 +361,30 @@ def names_of(module: str) -> Callable[[str], Any]:
             raise AttributeError(f"{module} has no {name!r}") from None
 
     return find
+
+
+RENAMED = {
+    "harness.runs.run": {
+        "BOXED": "harness.backends.registry:BOXED",
+        "CLIENTS_PER_PROCESS": "harness.paxos.backends.real.cluster:CLIENTS_PER_PROCESS",
+        "CLIENT_PROCESSES_MAX": "harness.paxos.backends.real.cluster:CLIENT_PROCESSES_MAX",
+        "client_processes": "harness.paxos.backends.real.cluster:client_processes",
+        "REPORTED_NS": "harness.runs.progress:REPORTED_NS",
+        "STEP_S": "harness.backends.process_world:STEP_S",
+        "STOPPED_NS": "harness.backends.process_world:STOPPED_NS",
+    },
+    "harness.runs.black_box": {"SystemRun": "harness.runs.run:Run"},
+}
+"""Module -> released name -> ``module:name`` of what it means now."""
+
+
+def keep_old_names(module: str) -> None:
+    """Make the module's names in ``RENAMED`` available; they are imported on first use. Call it at the end of the module."""
+
+    def find(name: str) -> Any:
+        if name not in RENAMED[module]:
+            raise AttributeError(f"module {module!r} has no attribute {name!r}")
+        home, _, new_name = RENAMED[module][name].partition(":")
+        return getattr(import_module(home), new_name)
+
+    vars(sys.modules[module])["__getattr__"] = find

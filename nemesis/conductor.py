@@ -35,7 +35,7 @@ from nemesis.faults import KINDS, Fault, Parameter, fault_params, ignores_target
 from nemesis.faults.members import changes
 from nemesis.links import link_rules
 from nemesis.plan import Plan, fault_key
-from nemesis.port import Evidence, NotSupported, World
+from nemesis.port import EndsTheRun, Evidence, NotSupported, World
 from nemesis.targets import VOTING_ROLES, resolve
 from nemesis.triggers import Triggers
 
@@ -232,6 +232,8 @@ class Conductor:
             self._record("begin", index, fault.kind, names, active.evidence)
             self._end(index)
             return
+        except EndsTheRun:
+            raise
         except Exception as error:
             evidence["error"] = self._failed(f"faults[{index}] ({fault.kind}) did not begin", error)
         active.evidence = evidence
@@ -252,6 +254,8 @@ class Conductor:
             return
         try:
             evidence = self._undo(active)
+        except EndsTheRun:
+            raise
         except Exception as error:
             evidence = {"error": self._failed(f"faults[{index}] ({active.fault.kind}) could not be undone", error)}
         self._active.pop(index, None)

@@ -21,6 +21,10 @@ class NotSupported(Exception):
     """This world or machine cannot inject that fault; the text says why and what would help."""
 
 
+class EndsTheRun(Exception):
+    """Raised by a backend, it passes through the scheduler instead of counting as one failed fault."""
+
+
 class AgentView(msgspec.Struct, frozen=True):
     """What the nemesis may know of an agent."""
 

@@ -1,28 +1,31 @@
-"""What the worlds of real processes have in common, whoever wrote the program: signals, links, and healing at the end.
+"""What the real-time backends have in common: the clock, signals to processes, link faults, and the final heal.
 
-A world says how its processes start, and what else can be faulted in them.
+Each of them adds how its processes start, and which other faults it can inject.
 """
 
 from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, ClassVar, Generic, TypeVar
 
-import msgspec
+import psutil
 
+from harness.backends.contract import BackendError
+from harness.backends.contract import Note as Note
+from harness.backends.contract import WatchedEvent as WatchedEvent
 from harness.backends.switchboard import Line
 from harness.errors import HarnessFault
 from nemesis.faults import Parameter
 from nemesis.faults.members import MemberChange
+from nemesis.plan import MILLISECOND, SECOND
 from nemesis.port import AgentView, Evidence, LinkRule, NotSupported
 from nemesis.processes import ProcessFaults, Victim
 
-Note = Callable[[str, tuple[str, ...], Evidence], None]
-"""(kind, names, evidence) of something nobody asked for."""
 Step = Callable[[str, Callable[[], Evidence]], None]
 """Does one step of healing, and notes what came of it."""
 NO_OPERATOR = "only the members of this project's own Paxos can be changed"
@@ -31,17 +34,12 @@ NO_OPERATOR = "only the members of this project's own Paxos can be changed"
 NO_MEMORY = "nobody can change an entry in the memory of a real process from outside; replay the plan in the simulator"
 
 
-class WorldError(HarnessFault):
-    """The harness's own processes failed; the run cannot go on. The text says which one and where to look."""
-
-
-class WatchedEvent(msgspec.Struct, frozen=True):
-    """An agent has come to a watched moment, and waits there until ``go_on``."""
-
-    agent: int
-    kind: str
-    slot: int
-    number: int
+STEP_S = 0.05
+STOPPED_NS = 2 * SECOND
+"""A gap this long between two steps means that the harness was suspended, by Ctrl-Z for instance."""
+PROBE_NS = SECOND
+"""How often the backend's own processes must answer, so that a frozen one stalls the run instead of failing the system."""
+WorldError = BackendError
 
 
 class Member:
@@ -68,7 +66,7 @@ AnyMember = TypeVar("AnyMember", bound=Member)
 
 
 class ProcessWorld(Generic[AnyMember]):
-    """Half of ``nemesis.port.World``. ``directory``: where the run is recorded."""
+    """The common half of ``contract.Backend``. ``directory``: where the run is recorded."""
 
     death_s: ClassVar[float] = 30.0
     """Longest wait for a killed process to be reaped."""
@@ -84,6 +82,10 @@ class ProcessWorld(Generic[AnyMember]):
         self._faults = ProcessFaults()
         self._links_on: set[int] = set()
         self._line: Line | None = None
+        self.heartbeats = 0
+        self._clock_runs = False
+        self._suspended_ns = 0
+        self._awake_ns = self._probed_ns = time.monotonic_ns()
 
     # -- said by each world -------------------------------------------------------------------------------------------
 
@@ -101,6 +103,14 @@ class ProcessWorld(Generic[AnyMember]):
     def restart(self, agents: list[int]) -> Evidence:
         raise NotImplementedError
 
+    def _root_pid(self) -> int | None:
+        """The process from which all others descend, if it has been started."""
+        raise NotImplementedError
+
+    def _probe(self) -> None:
+        """Ask the processes that carry the system's traffic for an answer."""
+        self.network()
+
     def _let_die(self, members: list[AnyMember]) -> None:
         """They are killed: answer whatever they wait for in the kernel."""
 
@@ -111,10 +121,43 @@ class ProcessWorld(Generic[AnyMember]):
         """Whether one that is down is started again at the end."""
         return True
 
-    # -- processes ----------------------------------------------------------------------------------------------------
+    # -- clock and lifecycle ------------------------------------------------------------------------------------------
+
+    def start_clock(self) -> None:
+        self.started_ns = self._awake_ns = time.monotonic_ns()
+        self._clock_runs, self._suspended_ns = True, 0
 
     def now_ns(self) -> int:
-        return time.monotonic_ns() - self.started_ns
+        """Without the time in which the harness was suspended: what is planned comes that much later."""
+        return time.monotonic_ns() - self.started_ns - self._suspended_ns
+
+    def record_ns(self) -> int:
+        return time.monotonic_ns()
+
+    def step(self, longest_ns: int) -> None:
+        self.listen(min(longest_ns / 1e9, STEP_S))
+        now_ns = time.monotonic_ns()
+        gap_ns, self._awake_ns = now_ns - self._awake_ns, now_ns
+        if gap_ns > STOPPED_NS:
+            self._suspended_ns += gap_ns
+            self.note("stopped", (), {"harness_ms": gap_ns // MILLISECOND})
+        if now_ns - self._probed_ns > PROBE_NS:
+            self._probed_ns = now_ns
+            self._probe()
+
+    def abort(self) -> None:
+        if (pid := self._root_pid()) is None:
+            return
+        with suppress(psutil.NoSuchProcess):
+            root = psutil.Process(pid)
+            for process in (*root.children(recursive=True), root):
+                with suppress(psutil.NoSuchProcess, psutil.AccessDenied):
+                    process.kill()
+
+    def facts(self) -> Mapping[str, Any]:
+        return {}
+
+    # -- processes ----------------------------------------------------------------------------------------------------
 
     def agents(self) -> list[AgentView]:
         self.listen()
@@ -163,13 +206,17 @@ class ProcessWorld(Generic[AnyMember]):
         self.listen()
         return [victim for one in agents if (victim := self._members[one].victim) is not None]
 
-    def _wait(self, done: Callable[[], bool], timeout_s: float) -> bool:
+    def _wait(self, done: Callable[[], bool], timeout_s: float, *, for_system: bool = False) -> bool:
+        """Listen until ``done()``. Once the load has begun, a long wait is a stall of the harness, unless it is ``for_system``:
+        for something that the system under test may take its time with."""
         until = time.monotonic() + timeout_s
         while not done():
             left = until - time.monotonic()
             if left <= 0:
                 return False
             self.listen(min(left, 0.1))
+            self._awake_ns = time.monotonic_ns()
+            self.heartbeats += for_system or not self._clock_runs
         return True
 
     # -- links --------------------------------------------------------------------------------------------------------

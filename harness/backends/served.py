@@ -5,14 +5,15 @@ from __future__ import annotations
 import queue
 import time
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 import msgspec
 
-from harness.backends.boxes.world import BoxedWorld
+from harness.backends.boxes.world import BoxedWorld, unsupported
 from harness.backends.process_world import Note, WatchedEvent
 from harness.backends.with_load import Helper, WithLoad, reports_of
 from harness.clients.foreign_process import ask_nodes, carry_load, replace_node
+from harness.systems.resolve import system_of
 from harness.systems.system import Node, System, replaces_nodes
 from nemesis.plan import Plan, encode_plan
 
@@ -23,7 +24,7 @@ END_S = 5.0
 
 
 class ServedWorld(WithLoad, BoxedWorld):
-    """What a run needs of a world: the nemesis's port, and orders to the clients."""
+    """The backend ``boxes``. Implements ``contract.BlackBoxBackend``."""
 
     nodes_listen = True
     """On addresses of their own, where clients connect."""
@@ -36,6 +37,16 @@ class ServedWorld(WithLoad, BoxedWorld):
         """Functions of the system's clients; none: nobody could connect yet."""
         self._leader: str | None = None
         self._asker: Helper | None = None
+
+    @classmethod
+    def open(cls, plan: Plan, directory: Path, data: Path, note: Note) -> Self:
+        return cls(plan, system_of(plan), directory, data, note)
+
+    unsupported_kinds = staticmethod(unsupported)
+
+    def _root_pid(self) -> int | None:
+        supervisor = self._supervisor
+        return None if supervisor is None else supervisor.process.pid
 
     def ask_nodes(self) -> None:
         """From now on ``nodes``, ``offered`` and ``leader()`` are kept up to date."""
@@ -74,7 +85,7 @@ class ServedWorld(WithLoad, BoxedWorld):
             return ""
         arguments = (encode_plan(self.plan), self.cluster, node, REPLACE_S)
         helper = self.run_in_clients_box(replace_node, *arguments)
-        if not self._wait(lambda: not helper.alive(), REPLACE_S + END_S):
+        if not self._wait(lambda: not helper.alive(), REPLACE_S + END_S, for_system=True):
             return f"replace() has not come back within {REPLACE_S + END_S:g} s"
         try:
             failure: str = msgspec.msgpack.decode(helper.queue.get(block=False))

@@ -11,16 +11,13 @@ import re
 import socket
 import struct
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from harness.backends.contract import BlackBoxBackend
 from harness.backends.output import FIRST_BYTES
 from harness.errors import UserError
 from harness.systems.system import System
 from nemesis.port import Evidence
-
-if TYPE_CHECKING:
-    from harness.backends.maelstrom.world import MaelstromWorld
-    from harness.backends.served import ServedWorld
 
 LISTENS = "0A"
 """State of a listening socket in /proc/net/tcp."""
@@ -32,7 +29,7 @@ NOT_THERE = re.compile(r"not found|could not find", re.IGNORECASE)
 class SetUp:
     """What is known of a run's start, and the message if it failed."""
 
-    def __init__(self, system: System, world: ServedWorld | MaelstromWorld, directory: Path) -> None:
+    def __init__(self, system: System, world: BlackBoxBackend, directory: Path) -> None:
         self.system = system
         self.world = world
         self.logs = directory / "logs"

@@ -45,7 +45,7 @@ class WithLoad:
     """For a world: orders to the load's process, and what it reports."""
 
     directory: Path
-    _wait: Callable[[Callable[[], bool], float], bool]
+    _wait: Callable[..., bool]
     _load: Helper | None = None
     _orders = 0
     _told: dict[str, Any] = {}  # noqa: RUF012 (it is replaced, never changed)

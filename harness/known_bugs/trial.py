@@ -15,8 +15,7 @@ from harness.errors import UserError
 from harness.known_bugs.rows import Row
 from harness.known_bugs.state import Smallest, Trial
 from harness.record.results import Results, Violation, times_ns
-from harness.runs.judgement import judge_run
-from harness.runs.run import run_real
+from harness.runs.execute import execute
 from harness.runs.system_plan import plan_for
 from harness.search.shrink_by_trying import TryingShrinker
 from harness.systems.find import load, must_have_packages, named
@@ -54,10 +53,10 @@ def _said(command: Sequence[str]) -> str | None:
 
 def run_trial(row: Row, seed: int, version: str, store: Path) -> tuple[Trial, Path]:
     """Also returns the directory of the run, below ``store``."""
-    outcome = run_real(plan_for(row.asked(seed)), store, drawn=True)
-    if outcome.interrupted:
+    outcome = execute(plan_for(row.asked(seed)), store, adaptive=True, report=False)
+    results = outcome.results
+    if results.interrupted:
         raise KeyboardInterrupt
-    results = judge_run(outcome.directory, errors=outcome.errors)
     load_s = (results.healed_ns or results.duration_ns) / 1e9
     first = min(found(row, results, outcome.directory), key=lambda one: seen_ns(results, one), default=None)
     told = {} if first is None else {"rule": first.rule, "sentence": first.sentence}

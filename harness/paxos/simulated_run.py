@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 
 from harness.checkers.case import SEEN
-from harness.paxos.backends.simulated.world import simulate
+from harness.paxos.backends.simulated.world import SimulatedRun, simulate
 from harness.record.results import Results, Violation
 from harness.record.rows import FaultEvent
 from harness.record.store import add_faults, environment, write_environment, write_plan, write_rows
@@ -18,15 +18,25 @@ from nemesis.plan import Plan
 def write_simulated_run(plan: Plan, directory: Path) -> Results:
     """Run ``plan`` once more, write its run directory (it exists) and judge it. What the simulator itself found goes into
     env.json as ``rule`` and ``digest``, so that a replay can be compared; what of it no row shows is noted in the record."""
-    run = simulate(plan, record=True)
+    return _write(plan, simulate(plan, record=True), directory, {"world": "simulated", "backend": "simulator"})
+
+
+def write_lockstep_run(plan: Plan, directory: Path) -> Results:
+    """Like ``write_simulated_run``, on processes that the simulator steps."""
+    from harness.paxos.backends.lockstep.world import run_in_lockstep
+
+    return _write(plan, run_in_lockstep(plan, record=True), directory, {"world": "lockstep", "backend": "lockstep"})
+
+
+def _write(plan: Plan, run: SimulatedRun, directory: Path, backend: dict[str, str]) -> Results:
     assert run.recording is not None
     first = run.violations[0] if run.violations else None
     write_plan(directory, plan)
     write_environment(
         directory,
         environment()
+        | backend
         | {
-            "world": "simulated",
             "digest": run.digest,
             "rule": first.rule if first else "",
             "sentence": first.sentence if first else "",

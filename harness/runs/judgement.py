@@ -8,8 +8,9 @@ from pathlib import Path
 
 import msgspec
 
+from harness.backends.registry import recorded_backend
 from harness.checkers.verdict import assemble
-from harness.record.results import EXIT_CODES, RANK, CheckResult, Results, Verdict, write_results
+from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, RANK, CheckResult, Results, Verdict, write_results
 from harness.record.rows import RecordedRun
 from harness.record.store import read_environment
 from nemesis.plan import load_plan
@@ -28,21 +29,20 @@ def judge_run(directory: Path, warnings: list[str] | None = None, errors: Sequen
     plan = load_plan(directory / "plan.json")
     environment = read_environment(directory)
     rows = [row for row in RecordedRun(directory).faults() if row.fault == HARNESS]
-    world = str(environment.get("world", "free"))
+    backend = recorded_backend(plan, environment)
     plan_path = shlex.quote(str(directory / "plan.json"))
-    reproduce = (
-        f"torture run --plan {plan_path}"
-        if world in ("free", "boxed")
-        else f"torture replay --world {world} {plan_path}"
-    )
+    reproduce = f"torture {f'replay --world {backend.world}' if backend.deterministic else 'run --plan'} {plan_path}"
     results = assemble(
         directory,
         plan,
-        world=world,
+        world=backend.world,
         interrupted=any(row.kind == "interrupted" for row in rows),
         reproduce=reproduce,
         environment=environment,
     )
+    for row in rows:
+        if row.kind == "aborted":
+            results = _without_failures(results, str(row.evidence.get("why")))
     recorded = [str(row.evidence.get("error")) for row in rows if row.kind == "error"]
     results = with_harness_errors(results, list(dict.fromkeys([*recorded, *errors])))
     try:
@@ -53,6 +53,25 @@ def judge_run(directory: Path, warnings: list[str] | None = None, errors: Sequen
         again = f"torture check {shlex.quote(str(directory))}"
         warnings.append(f"results.json could not be written: {error.strerror}; make room there, then: {again}")
     return results
+
+
+def _without_failures(results: Results, why: str) -> Results:
+    """An aborted run ends in a way that no plan describes, and may lack rows. Nothing in it is charged to the system."""
+    checks = tuple(
+        msgspec.structs.replace(
+            check,
+            verdict=Verdict.INCONCLUSIVE,
+            summary=f"not counted, because {why}: {check.summary}",
+            violations=(),
+        )
+        if check.verdict is Verdict.FAIL
+        else check
+        for check in results.checks
+    )
+    exit_code = EXIT_INTERRUPTED if results.interrupted else EXIT_CODES[Verdict.INCONCLUSIVE]
+    return msgspec.structs.replace(
+        results, checks=checks, verdict=Verdict.INCONCLUSIVE, exit_code=exit_code, sentence=f"No verdict: {why}."
+    )
 
 
 def with_harness_errors(results: Results, errors: list[str]) -> Results:

@@ -408,7 +408,7 @@ def test_what_a_full_disk_kept_out_of_the_record_is_told_all_the_same(
     write_simulated_run(small(), clean)
     for directory, code in ((clean, 70), (failed_run, 1)):
         outcome = RunOutcome(directory, False, ("client process 0 could not write its record; free space",))
-        monkeypatch.setattr("harness.runs.run.run_real", lambda *_, outcome=outcome, **__: outcome)
+        monkeypatch.setattr("harness.runs.run.record_run", lambda *_, outcome=outcome, **__: outcome)
         ended = call("run", "--plan", good)
         assert ended.code == code
         assert "could not write its record; free space" in ended.out

@@ -58,7 +58,6 @@ from harness.backends.process_world import (
 )
 from harness.backends.switchboard import Line
 from harness.backends.with_load import Helper
-from harness.paxos.backends.real.cluster import DEATH_S, START_S
 from harness.systems.system import Cluster, Node, System
 from nemesis.faults import KINDS, Parameter
 from nemesis.plan import Plan, members
@@ -68,6 +67,8 @@ from paxos_impl.process.mailbox import SeqQueue
 
 NO_CLOCKS = "the clock of a program that is not ours cannot be changed; leave clock faults out of the plan"
 _COUNTERS = {"disk_full": "appends_refused", "sync_error": "syncs_failed", "slow_sync": "syncs_slowed"}
+START_S = 60.0
+DEATH_S = ProcessWorld.death_s
 GONE_S = 30.0
 """Longest wait for a killed program and all that it started to be gone: on a full machine that takes seconds."""
 SAID_LINES = 5
@@ -341,7 +342,7 @@ class BoxedWorld(ProcessWorld[_Member]):
             member.expected_to_die = True
         for victim in victims:
             victim.signal(psutil.Process.terminate)
-        if not self._wait(lambda: not any(member.alive for member in self._members), DEATH_S):
+        if not self._wait(lambda: not any(member.alive for member in self._members), DEATH_S, for_system=True):
             self.kill([member.id for member in self._members])
 
     def network(self) -> Evidence:

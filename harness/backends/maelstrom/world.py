@@ -17,7 +17,7 @@ from collections import deque
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 import msgspec
 import psutil
@@ -31,6 +31,7 @@ from harness.backends.with_load import Helper, WithLoad
 from harness.maelstrom.messages import BAD_LINES, HOST, line_of
 from harness.maelstrom.setting import read_setting
 from harness.systems.maelstrom import CLIENTS
+from harness.systems.resolve import system_of
 from harness.systems.system import Cluster, Node, System, functions_of
 from nemesis.faults import KINDS, Parameter
 from nemesis.plan import Plan, encode_plan, members
@@ -67,7 +68,7 @@ class Family(Tree):
 
 
 class MaelstromWorld(WithLoad, ProcessWorld[Member]):
-    """Implements ``nemesis.port.World``."""
+    """Implements ``contract.BlackBoxBackend``."""
 
     switch_log = "host.log"
     nodes_listen = False
@@ -91,6 +92,18 @@ class MaelstromWorld(WithLoad, ProcessWorld[Member]):
         self._control: SeqQueue | None = None
         self._calls = 0
         self._heard: deque[list[Any]] = deque()
+
+    @classmethod
+    def open(cls, plan: Plan, directory: Path, data: Path, note: Note) -> Self:
+        return cls(plan, system_of(plan), directory, data, note)
+
+    @staticmethod
+    def unsupported_kinds() -> dict[str, str]:
+        return UNSUPPORTED
+
+    def _root_pid(self) -> int | None:
+        host = self._host
+        return None if host is None else host.pid
 
     # -- life of the run ----------------------------------------------------------------------------------------------
 
@@ -121,7 +134,7 @@ class MaelstromWorld(WithLoad, ProcessWorld[Member]):
         """Until all nodes are ready, or one has ended. Raises WorldError as soon as it is clear that one will never answer."""
         began_s = time.monotonic()
         stillness, tried = Stillness(), False
-        while not self._wait(self._answered_or_ended, LOOK_S):
+        while not self._wait(self._answered_or_ended, LOOK_S, for_system=True):
             if wrong := next((name for name, state in self.nodes.items() if state not in ("ready", SILENT)), None):
                 raise WorldError(f"{wrong}: {self.nodes[wrong]}")
             waited_s = time.monotonic() - began_s

@@ -5,14 +5,14 @@ from typing import Any
 
 import pytest
 
-from harness.runs.system_run import SystemRun
+from harness.runs.black_box import BlackBoxProcedure
 from nemesis.plan import Plan
 
 
 @pytest.mark.parametrize(("answers", "whole"), [([5, 9, 12], True), ([5, 9, 9], False), ([0], False)])
 def test_last_reads_are_waited_for_as_long_as_answers_come(answers: list[int], whole: bool) -> None:
     """``answers``: how many there are after each stretch of waiting; the last of three is the end of the queue."""
-    run = SystemRun.__new__(SystemRun)
+    run = BlackBoxProcedure.__new__(BlackBoxProcedure)
     waited: list[int] = []
     totals = [0, *answers]
 
@@ -20,8 +20,7 @@ def test_last_reads_are_waited_for_as_long_as_answers_come(answers: list[int], w
         waited.append(bound_ns)
         return len(waited) == 3 and whole
 
-    run.plan = Plan(settle_ns=7)
-    run.nodes = SimpleNamespace(client_totals=lambda: {"ok": totals[len(waited)]})
-    run._until = until
+    run._run = SimpleNamespace(plan=Plan(settle_ns=7), until=until)
+    run._backend = SimpleNamespace(client_totals=lambda: {"ok": totals[len(waited)]})
     assert run._until_all_answered() is whole
     assert waited == [7] * len(answers)

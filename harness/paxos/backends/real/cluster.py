@@ -17,19 +17,19 @@ import select
 import time
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 import psutil
 
 from harness.backends.link_orders import Exited, Failed, Setup, Started
-from harness.backends.process_world import Member, Note, ProcessWorld, Step, WatchedEvent, WorldError
+from harness.backends.process_world import NO_MEMORY, Member, Note, ProcessWorld, Step, WatchedEvent, WorldError
 from harness.backends.switchboard import Line
 from harness.paxos.backends.real.agent_process import client_log, log_path, panel_of
 from harness.paxos.backends.real.launcher import Launcher
 from harness.paxos.backends.real.power import cut_power, flip_byte, wipe
 from harness.paxos.system import agent_specs, agents_playing
 from nemesis.draws import stream
-from nemesis.faults import Parameter
+from nemesis.faults import KINDS, Parameter
 from nemesis.faults.members import MemberChange
 from nemesis.plan import Plan, encode_plan
 from nemesis.port import Evidence
@@ -45,6 +45,13 @@ START_S = 60.0
 DEATH_S = ProcessWorld.death_s
 OPERATOR_S = 30.0
 """Longest wait for the operator to obey."""
+CLIENT_PROCESSES_MAX = 2
+CLIENTS_PER_PROCESS = 64
+
+
+def client_processes(plan: Plan) -> int:
+    """How many processes share the plan's logical clients."""
+    return min(CLIENT_PROCESSES_MAX, -(-plan.workload.clients // CLIENTS_PER_PROCESS))
 
 
 class _Member(Member):
@@ -59,7 +66,7 @@ class _Member(Member):
 
 
 class RealWorld(ProcessWorld[_Member]):
-    """Implements ``nemesis.port.World``. ``plan``: in real time; ``data``: where the agents keep their logs."""
+    """Implements ``contract.Backend``. ``plan``: in real time; ``data``: where the agents keep their logs."""
 
     switch_log = "switchboard.log"
 
@@ -86,6 +93,18 @@ class RealWorld(ProcessWorld[_Member]):
         memory = memoryview(mmap.mmap(self._memory_fd, size))
         self._panels = [panel_of(memory, member.id) for member in self._members]
         self._launcher: Launcher | None = None
+
+    @classmethod
+    def open(cls, plan: Plan, directory: Path, data: Path, note: Note) -> Self:
+        return cls(plan, directory, data, client_processes(plan), note)
+
+    @staticmethod
+    def unsupported_kinds() -> dict[str, str]:
+        return {kind.name: NO_MEMORY for kind in KINDS.values() if kind.device == "memory"}
+
+    def _root_pid(self) -> int | None:
+        launcher = self._launcher
+        return None if launcher is None else launcher.process.pid
 
     # -- life of the run ----------------------------------------------------------------------------------------------
 
@@ -250,7 +269,7 @@ class RealWorld(ProcessWorld[_Member]):
             if member.up:
                 member.expected_to_die = True
                 self._order(member.id, "stop")
-        self._wait(lambda: not any(member.up for member in self._members), DEATH_S)
+        self._wait(lambda: not any(member.up for member in self._members), DEATH_S, for_system=True)
 
     # -- the port -----------------------------------------------------------------------------------------------------
 
@@ -281,7 +300,7 @@ class RealWorld(ProcessWorld[_Member]):
                     evidence[member.name] = self._how_it_started(member, began)
             return not waiting
 
-        self._wait(settled, START_S)
+        self._wait(settled, START_S, for_system=True)
         for member in waiting:
             evidence[member.name] = {"incarnation": member.incarnation, "error": f"not ready within {START_S:g} s"}
         return evidence

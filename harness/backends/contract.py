@@ -1,0 +1,173 @@
+"""The contract between a run and a backend: the thing that hosts the nodes and their clients, and owns the clock.
+
+A backend is one class that satisfies ``Backend`` (``BlackBoxBackend`` to run users' programs) and one line in ``registry.py``.
+``tests/harness/backends/test_contract.py`` runs against every registered backend.
+
+Rules
+* The run reads no clock but the backend's, so it is a deterministic function of what the backend answers.
+* Queries (``now_ns``, ``agents``, ``leader``, ``client_totals``, ...) do not change the run. How often they are called
+  depends on whether somebody watches the progress.
+* A fault that the backend cannot inject raises ``NotSupported``. A program that it cannot run raises ``CannotRun``. A
+  failure of its own raises ``BackendError``. None of them is ever reported as a failure of the system under test.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Collection, Iterable, Mapping
+from pathlib import Path
+from typing import Any, Protocol, Self
+
+import msgspec
+
+from harness.errors import HarnessFault, UserError
+from harness.systems.system import Cluster, System
+from nemesis.plan import Plan
+from nemesis.port import EndsTheRun, Evidence, World
+
+Note = Callable[[str, tuple[str, ...], Evidence], None]
+"""Records something that the plan did not ask for: (kind, node names, evidence). The row is stamped with ``record_ns()``."""
+
+
+class BackendError(HarnessFault):
+    """The backend's own processes failed, and the run cannot go on. The message says which one, and where to look."""
+
+
+class CannotRun(UserError, EndsTheRun):
+    """This backend cannot run this program. The message says why, and which backend to use instead. Exit code 2."""
+
+
+class WatchedEvent(msgspec.Struct, frozen=True):
+    """A node reached a moment that a trigger waits for. The node may be held there until ``go_on``."""
+
+    agent: int
+    kind: str
+    slot: int
+    number: int
+
+
+class Backend(World, Protocol):
+    """What every run needs. The methods that inject faults are those of ``nemesis.port.World``."""
+
+    # Capabilities. Whether the backend is deterministic is declared in the registry.
+
+    @staticmethod
+    def unsupported_kinds() -> Mapping[str, str]:
+        """Fault kind -> why it cannot be injected on this machine, and what would help. All other kinds work."""
+
+    # Lifecycle.
+
+    @classmethod
+    def open(cls, plan: Plan, directory: Path, data: Path, note: Note) -> Self:
+        """Prepare a run without starting anything. ``directory`` takes the record, ``data`` the nodes' disks."""
+
+    def start(self) -> None:
+        """Start all nodes."""
+
+    def heal_everything(self, broken: frozenset[int] = ..., faults: Collection[int] = ...) -> Evidence:
+        """Undo every fault that is still active and restart the nodes that are down, except for the nodes in ``broken`` and
+        the link faults in ``faults``."""
+
+    def network(self) -> Evidence:
+        """Counters of the traffic so far."""
+
+    def stop_agents(self) -> None:
+        """Stop all nodes at the end of the run."""
+
+    def close(self) -> None:
+        """Kill what is left and release everything. Idempotent, and safe in any state."""
+
+    def facts(self) -> Mapping[str, Any]:
+        """What to add to env.json, such as ``digest`` or the hashes of programs. Called after ``close``."""
+
+    # The watchdog's view. These two are used from its thread.
+
+    @property
+    def heartbeats(self) -> int:
+        """A counter that grows while a long call makes progress or waits for the system under test. A call that neither returns
+        nor raises this counter for ``watchdog.STALL_S`` seconds is a stall of the harness."""
+
+    def abort(self) -> None:
+        """Kill the backend's processes without waiting, so that a blocked call fails. Only ``close`` and ``facts`` follow."""
+
+    # Clock. ``now_ns()`` is the time of the plan.
+
+    def start_clock(self) -> None:
+        """The load begins: ``now_ns()`` is 0 from here."""
+
+    @property
+    def started_ns(self) -> int:
+        """``record_ns()`` at ``start_clock``."""
+
+    def record_ns(self) -> int:
+        """The monotonic clock that stamps every row of the record, the clients' history included."""
+
+    def step(self, longest_ns: int) -> None:
+        """Let time pass, at most ``longest_ns``. The backend chooses how much; it returns early for a watched event."""
+
+    # Triggers.
+
+    @property
+    def events(self) -> deque[WatchedEvent]:
+        """Watched events that the run has not taken yet."""
+
+    def watch(self, kinds: Iterable[str]) -> None:
+        """Report these kinds of event, and no others."""
+
+    def go_on(self, event: WatchedEvent) -> None:
+        """Release the node if it is held at this event."""
+
+    # Clients.
+
+    def order_clients(self, word: str) -> None:
+        """``start`` the load, ``mark`` (count progress from here), ``stop`` it, ``read_back`` the final state, or ``finish``
+        (returns when the history is written)."""
+
+    def client_totals(self) -> dict[str, int] | None:
+        """Counts of the load: invoke, ok, fail, info, in_flight, clients, and progressed (clients served since ``mark``). None
+        until the clients have reported after the last order."""
+
+
+class BlackBoxBackend(Backend, Protocol):
+    """A backend for programs that a ``System`` describes."""
+
+    @property
+    def system(self) -> System: ...
+
+    @property
+    def cluster(self) -> Cluster: ...
+
+    def ask_nodes(self) -> None:
+        """Keep ``nodes``, ``offered`` and ``leader()`` up to date from now on."""
+
+    @property
+    def nodes(self) -> Mapping[str, str]:
+        """Node -> "ready", "refuses", or why it is not ready."""
+
+    @property
+    def offered(self) -> tuple[str, ...]:
+        """The methods of the system's clients. Empty until one has connected."""
+
+    def start_clients(self, workload: str) -> None:
+        """Create the clients. They send nothing before the order ``start``."""
+
+    def clients_are_there(self) -> bool:
+        """Whether the clients have reported since ``start_clients``."""
+
+    def last_reads(self) -> dict[str, str]:
+        """After ``read_back``: node -> "answered", "answers" (some), "refuses", "asked", or why its reader got no answer."""
+
+    def all_is_there(self) -> bool:
+        """Whether the final reads found every acknowledged value on every node."""
+
+    # For diagnosing a system that does not start, or does not use its disk.
+
+    @property
+    def nodes_listen(self) -> bool:
+        """Whether nodes listen on real TCP ports, which /proc shows for ``processes``."""
+
+    def processes(self, name: str) -> list[int]:
+        """The process ids of a node's program; empty if they cannot be inspected."""
+
+    def disk_counts(self, name: str) -> dict[str, int] | None:
+        """``writes`` and ``syncs`` on a node's disk; None if the backend does not see them."""

@@ -1,0 +1,57 @@
+"""The steps of a run that are special to the built-in Paxos, whose nodes show how far they have applied the log."""
+
+from __future__ import annotations
+
+from typing import cast
+
+from harness.paxos.backends.real.cluster import RealWorld
+from harness.paxos.system import make_parts
+from harness.runs.run import Run
+from nemesis.plan import Plan
+from nemesis.port import Evidence
+
+
+class PaxosProcedure:
+    """Implements ``harness.runs.run.Procedure``."""
+
+    def __init__(self, run: Run) -> None:
+        self._run = run
+        self._backend = cast(RealWorld, run.backend)
+
+    @staticmethod
+    def validate(plan: Plan) -> None:
+        make_parts(plan)
+
+    def start(self) -> None:
+        """Triggers count from the first start, so that a plan can hit the first election."""
+        self._backend.watch(self._run.scheduler.watched_kinds)
+        self._backend.start()
+
+    def keeps(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
+        return kind != "load"  # time 0 of its reports is the first row of the record
+
+    def gives_up(self) -> bool:
+        return False
+
+    def converged(self) -> bool:
+        return len(set(self._backend.applied().values())) == 1
+
+    def read_back(self) -> None:
+        run, backend = self._run, self._backend
+        if not run.plan.final_power_cut:
+            return
+        run.phase = "power cut"
+        everyone = list(range(len(run.names)))
+        reached = max(backend.applied().values(), default=0)
+        run.record("begin", -1, "power", run.names, backend.power_cut(everyone, "lost", run.plan.seed))
+        evidence = backend.restart(everyone)
+        back = run.until(lambda: min(backend.applied().values(), default=0) >= reached, run.plan.settle_ns)
+        backend.order_clients("read_back")
+        read = run.until(run.nothing_in_flight, run.plan.settle_ns)
+        run.record(
+            "end", -1, "power", run.names, evidence | {"reached_slot": reached, "all_back": back, "read_back": read}
+        )
+
+    def stop(self) -> None:
+        """Always in good order: the nodes write the end of their record."""
+        self._backend.stop_agents()

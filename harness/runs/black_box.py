@@ -1,0 +1,165 @@
+"""The steps of a run whose system is a black box: the harness knows only what its ``System`` class says.
+
+The system is ready when clients are served, has recovered when every client is served again, and has kept its promises
+if what it acknowledged is there after the last power cut.
+"""
+
+from __future__ import annotations
+
+from typing import cast
+
+from harness.backends.contract import BackendError, BlackBoxBackend
+from harness.backends.output import FIRST_BYTES
+from harness.backends.set_up import SetUp
+from harness.moved import keep_old_names
+from harness.runs.run import Run
+from harness.systems.resolve import system_of, system_used
+from harness.workloads.catalogue import choose_workload, find_workload
+from nemesis.plan import SECOND, Plan
+from nemesis.port import Evidence
+
+CLIENTS_START_NS = 30 * SECOND
+SILENCE = 2
+"""A system that serves nobody for this many times its recovery time is considered dead. On a busy machine, faults keep even a
+healthy one silent for longer than it needs without them."""
+LONGEST_READ_BACK = 10
+"""The final reads may take this many times the recovery time, as long as answers keep coming."""
+LOOK_AGAIN_NS = SECOND // 2
+"""How often nodes that gossip are asked whether everything has arrived."""
+
+
+class Silence:
+    """How long no operation has succeeded, once one has."""
+
+    def __init__(self) -> None:
+        self._ok = 0
+        self._since_ns = 0
+
+    def lasts_ns(self, ok: int, now_ns: int) -> int:
+        """``ok``: operations that have succeeded so far; 0 if that is not known."""
+        if ok > self._ok or not self._ok:
+            self._ok, self._since_ns = ok, now_ns
+        return now_ns - self._since_ns
+
+
+class BlackBoxProcedure:
+    """Implements ``run.Procedure``."""
+
+    def __init__(self, run: Run) -> None:
+        self._run = run
+        self._backend = cast(BlackBoxBackend, run.backend)
+        self._system = self._backend.system
+        self._set_up = SetUp(self._system, self._backend, run.directory)
+        self._silence = Silence()
+
+    @staticmethod
+    def validate(plan: Plan) -> None:
+        system_of(plan)
+
+    def keeps(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
+        if self._run.phase == "start" and kind in ("exit", "background"):
+            self._set_up.hear(kind, names[0], evidence)
+        return not (kind == "background" and self._run.phase == "stop")  # one of several processes ended first
+
+    def start(self) -> None:
+        """Triggers are not watched yet: they do not count what the program does while it starts."""
+        try:
+            self._backend.start()
+        except BackendError as error:
+            raise self._set_up.not_started(error) from error
+        self._backend.ask_nodes()
+        self._run.until(self._set_up.settled, int(self._system.start_timeout_s * SECOND))
+        self._set_up.must_be_ready()
+        self._backend.start_clients(self._workload())
+        if not self._run.until(self._backend.clients_are_there, CLIENTS_START_NS):
+            raise BackendError(f"the clients' process has not started within {CLIENTS_START_NS / 1e9:g} s")
+
+    def _workload(self) -> str:
+        """What clients ask for: what the plan names, else the first of the list that fits the system."""
+        offered = set(self._backend.offered)
+        name = choose_workload(system_used(self._run.plan).workload, offered, self._system.name)
+        workload = find_workload(name)
+        facts = {
+            "name": name,
+            "model": workload.model,
+            "init": workload.init,
+            "level": workload.level,
+            "offered": sorted(offered),
+        }
+        self._run.note("workload", (), facts)
+        return name
+
+    def gives_up(self) -> bool:
+        """A generated plan gives a system no reason to be silent for so long. A user's plan always runs to its end."""
+        limit_s = SILENCE * self._system.recovery_s
+        if (
+            self._silence.lasts_ns(self._succeeded(), self._backend.now_ns()) <= limit_s * SECOND
+            or not self._run.adaptive
+        ):
+            return False
+        self._run.note("nobody_served", self._run.names, {"for_s": limit_s})
+        return True
+
+    def _succeeded(self) -> int:
+        return (self._backend.client_totals() or {}).get("ok", 0)
+
+    def converged(self) -> bool:
+        """That cannot be seen from outside; the final reads ask every node."""
+        return True
+
+    def read_back(self) -> None:
+        """Without disks that can lose power, the nodes are killed instead. A system that serves nobody is left alone."""
+        run, backend = self._run, self._backend
+        if not run.plan.final_power_cut:
+            run.note("last_reads", run.names, self._final_reads())
+            return
+        totals = backend.client_totals()
+        if totals is not None and not totals["progressed"]:
+            return
+        run.phase = "power cut"
+        everyone = list(range(len(run.names)))
+        if "power" in backend.unsupported_kinds():
+            kind, evidence = "kill", backend.kill(everyone)
+        else:
+            kind, evidence = "power", backend.power_cut(everyone, "lost", run.plan.seed)
+        run.record("begin", -1, kind, run.names, evidence)
+        evidence = backend.restart(everyone)
+        run.record("end", -1, kind, run.names, evidence | self._final_reads())
+
+    def _final_reads(self) -> Evidence:
+        """Ask every node for all that the workload wants to know, again and again while the system may still be gossiping."""
+        run, backend = self._run, self._backend
+        quiet_ends_ns = backend.now_ns() + int(self._system.quiet_s * SECOND)
+        while True:
+            late = backend.now_ns() >= quiet_ends_ns
+            run.note("last_questions", run.names, {})
+            backend.order_clients("read_back")
+            answered = self._until_all_answered()
+            if late or backend.all_is_there():
+                return {"read_back": answered, "last_reads": backend.last_reads()}
+            run.until(lambda: False, min(LOOK_AGAIN_NS, max(0, quiet_ends_ns - backend.now_ns())))
+
+    def _until_all_answered(self) -> bool:
+        """A node that is back may need longer than its recovery time to answer everything, such as a long queue."""
+        for _ in range(LONGEST_READ_BACK):
+            before = self._succeeded()
+            if self._run.until(self._all_answered, self._run.plan.settle_ns):
+                return True
+            if self._succeeded() <= before:
+                break
+        return False
+
+    def _all_answered(self) -> bool:
+        states = set(self._backend.last_reads().values())
+        return "answered" in states and states <= {"answered", "refuses"}
+
+    def stop(self) -> None:
+        """After an interrupt the nodes get no time to shut down: closing the backend kills them."""
+        self._run.note("disks", self._run.names, self._set_up.disks())
+        if floods := self._set_up.floods():
+            self._run.note("flood", tuple(floods), {"first_bytes": FIRST_BYTES})
+        if not self._run.interrupted:
+            self._backend.stop_agents()
+
+
+keep_old_names(__name__)

@@ -1,0 +1,55 @@
+"""Run a plan on a named backend, check the record and write the report. Every command that runs a plan does it here."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable
+from pathlib import Path
+
+import msgspec
+
+from harness.record.results import Results
+from harness.runs import run
+from harness.runs.judgement import index_store, judge_run, render
+from harness.runs.progress import Progress
+from nemesis.plan import Plan
+
+
+class Execution(msgspec.Struct, frozen=True):
+    directory: Path
+    results: Results
+    """``results.interrupted``: the user stopped the run. ``results.environment``: env.json, with ``backend`` and ``digest``."""
+    warnings: tuple[str, ...]
+    """Files that could not be written. They never change the verdict."""
+
+
+def execute(
+    plan: Plan,
+    store: Path,
+    *,
+    backend: str | None = None,
+    directory: Path | None = None,
+    adaptive: bool = False,
+    report: bool = True,
+    progress: Progress | None = None,
+    recorded: Callable[[Path], None] | None = None,
+) -> Execution:
+    """``backend``: a name from the registry; by default the system's real-time backend. ``directory``: where to record; by
+    default a new directory in ``store``, which then becomes ``latest`` and is listed in the store's index.
+    ``adaptive``: the plan was generated, and may be changed until every fault takes effect. ``recorded`` is called
+    between the run and the checks.
+
+    Raises UserError if the plan or its system cannot be run there. A failure of the harness is the verdict ERROR.
+    """
+    outcome = run.record_run(plan, store, backend=backend, directory=directory, progress=progress, adaptive=adaptive)
+    if recorded is not None:
+        recorded(outcome.directory)
+    warnings: list[str] = []
+    results = judge_run(outcome.directory, warnings, outcome.errors)
+    if results.verdict == "PASS":
+        shutil.rmtree(outcome.directory / "data", ignore_errors=True)
+    if report:
+        warnings += render(outcome.directory)
+        if directory is None:
+            warnings += index_store(store)
+    return Execution(outcome.directory, results, tuple(warnings))

@@ -1,0 +1,60 @@
+"""What a run shows of itself while it goes on, and what it learns from the clients' running totals."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from pathlib import Path
+
+import msgspec
+
+REPORTED_NS = 300_000_000
+"""Clients report ten times a second, so after this long their totals include what they had done."""
+
+
+class Status(msgspec.Struct, frozen=True):
+    """What a run is doing now, for whoever watches."""
+
+    phase: str
+    """start, torture, heal, settle, power cut, stop"""
+    elapsed_ns: int
+    """Since the load began."""
+    duration_ns: int
+    """Of load and faults, by the plan."""
+    operations: dict[str, int]
+    """By type: invoke, ok, fail, info; and shed, in_flight."""
+    active: tuple[str, ...]
+    """Kinds of the faults that are on."""
+    up: tuple[str, ...]
+    down: tuple[str, ...]
+    leader: str | None
+    interrupted: bool
+    """The user asked to stop."""
+    directory: Path = Path()
+    """Of the run."""
+
+
+Progress = Callable[[Status], None]
+
+
+class ServedDuringFaults:
+    """Whether an operation has succeeded while a fault was on, according to the clients' reports. Those arrive late, so
+    they count only once the same fault has been active for some time."""
+
+    def __init__(self) -> None:
+        self.seen = False
+        self._on: frozenset[int] = frozenset()
+        """Faults that have been on since ``_since_ns``."""
+        self._since_ns = 0
+        self._ok_before: int | None = None
+
+    def look(self, active: Iterable[int], totals: Mapping[str, int] | None, now_ns: int) -> None:
+        if self.seen:
+            return
+        self._on &= frozenset(active)
+        if not self._on:
+            self._on, self._since_ns, self._ok_before = frozenset(active), now_ns, None
+        if totals is None or now_ns - self._since_ns < REPORTED_NS:
+            return
+        if self._ok_before is None:
+            self._ok_before = totals.get("ok", 0)
+        self.seen = bool(self._on) and totals.get("ok", 0) > self._ok_before

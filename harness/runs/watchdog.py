@@ -1,0 +1,117 @@
+"""Ends a run that stalls, or that does not react to Ctrl-C.
+
+The watchdog is the only part of a run that reads the wall clock. It has no effect on a run unless it aborts it.
+"""
+
+from __future__ import annotations
+
+import signal
+import sys
+import threading
+import time
+import traceback
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from types import FrameType
+from typing import Any
+
+from harness.backends.contract import Backend
+
+STALL_S = 10.0
+"""A run that makes no progress for this long has stalled."""
+GRACE_S = 1.5
+"""After Ctrl-C a run has this long to stop in an orderly way."""
+TICK_S = 0.1
+FRAMES_SHOWN = 4
+
+
+class Aborted(BaseException):
+    """Unwinds a run that the watchdog has ended. Not an ``Exception``, so that no handler on the way swallows it."""
+
+
+class Watchdog:
+    """A context manager for the thread that carries out a run. While it is active, SIGINT and SIGTERM only ask the run to stop;
+    the third one raises KeyboardInterrupt."""
+
+    def __init__(self, backend: Backend) -> None:
+        self.interrupts = 0
+        self.interrupted_s: float | None = None
+        """``time.monotonic()`` at the first interrupt."""
+        self.aborted = False
+        self.stalled_at = ""
+        """Where the run was when it stalled; empty if it did not."""
+        self._backend = backend
+        self._beats = 0
+        self._unwinds = False
+        self._signalled = False
+        self._run_thread = threading.get_ident()
+        self._handlers: dict[int, Any] = {}
+        self._done = threading.Event()
+        self._thread = threading.Thread(target=self._watch, name="watchdog", daemon=True)
+
+    def __enter__(self) -> Watchdog:
+        if threading.current_thread() is threading.main_thread():
+            for number in (signal.SIGINT, signal.SIGTERM):
+                self._handlers[number] = signal.signal(number, self._on_signal)
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._done.set()
+        self._thread.join()
+        for number, handler in self._handlers.items():
+            signal.signal(number, handler)
+
+    def beat(self) -> None:
+        """The run has made progress. Raises Aborted if it is too late."""
+        self._beats += 1
+        if self.aborted:
+            raise Aborted
+
+    @contextmanager
+    def abortable(self) -> Iterator[None]:
+        """In the main thread, an abort raises Aborted anywhere in this block, even in a blocking call."""
+        self._unwinds = True
+        try:
+            self.beat()
+            yield
+        finally:
+            self._unwinds = False
+
+    def _on_signal(self, number: int, frame: FrameType | None) -> None:
+        if self._signalled:
+            self._signalled = False
+            if self._unwinds:
+                raise Aborted
+            return
+        self.interrupts += 1
+        self.interrupted_s = self.interrupted_s or time.monotonic()
+        if self.interrupts >= 3:
+            raise KeyboardInterrupt
+
+    def _watch(self) -> None:
+        """Counts ticks instead of reading the clock, so the time in which the process is suspended is not a stall."""
+        seen, idle_ticks = None, 0
+        while not self._done.wait(TICK_S):
+            progress = (self._beats, self._backend.heartbeats)
+            seen, idle_ticks = progress, idle_ticks + 1 if progress == seen else 0
+            if idle_ticks * TICK_S >= STALL_S:
+                self.stalled_at = _describe(sys._current_frames()[self._run_thread])
+            overdue = self.interrupted_s is not None and time.monotonic() - self.interrupted_s > GRACE_S
+            if self.stalled_at or overdue:
+                self._abort()
+                return
+
+    def _abort(self) -> None:
+        self.aborted = True
+        self._backend.abort()
+        if self._handlers:
+            self._signalled = True
+            signal.pthread_kill(self._run_thread, signal.SIGINT)
+
+
+def _describe(frame: FrameType) -> str:
+    """The innermost calls: "get (queue.py:12) < call (switch.py:80) < ..."."""
+    calls = reversed(traceback.extract_stack(frame, limit=FRAMES_SHOWN))
+    return " < ".join(f"{call.name} ({Path(call.filename).name}:{call.lineno})" for call in calls)

@@ -1,0 +1,36 @@
+"""Resolves which system a plan tests. This is the only place that tells the built-in Paxos from other systems."""
+
+from __future__ import annotations
+
+import msgspec
+
+from harness.systems.find import load
+from harness.systems.system import System
+from nemesis.plan import Plan, SystemUsed
+
+
+class Profile(msgspec.Struct, frozen=True):
+    """The code that depends on how much the harness knows about a system. Each field is a ``module:name``, so that running one
+    system imports nothing of another."""
+
+    procedure: str
+    """A ``harness.runs.run.Procedure``."""
+
+
+BLACK_BOX = Profile(procedure="harness.runs.black_box:BlackBoxProcedure")
+BUILT_IN = Profile(procedure="harness.paxos.procedure:PaxosProcedure")
+
+
+def profile_of(plan: Plan) -> Profile:
+    return BUILT_IN if plan.system is None else BLACK_BOX
+
+
+def system_used(plan: Plan) -> SystemUsed:
+    """What a black-box plan says about its system."""
+    assert plan.system is not None, "the built-in Paxos has no system file"
+    return plan.system
+
+
+def system_of(plan: Plan) -> System:
+    """The system of a black-box plan. Raises SystemMistake."""
+    return load(system_used(plan))
