@@ -364,6 +364,7 @@ def names_of(module: str) -> Callable[[str], Any]:
 
 
 RENAMED = {
+    "nemesis.faults.fault": {"Kind": "nemesis.faults.kind:Kind"},
     "harness.runs.run": {
         "BOXED": "harness.backends.registry:BOXED",
         "CLIENTS_PER_PROCESS": "harness.paxos.backends.real.cluster:CLIENTS_PER_PROCESS",

@@ -1,39 +1,31 @@
-"""The conductor carries out a plan: it begins each fault at its time or trigger, and undoes it. The same for every
-world.
+"""The scheduler: it begins each fault of a plan at its time or trigger, and heals it. The same for every backend.
 
-It does no input or output and reads no clock. The host calls ``advance`` when ``next_time_ns`` has come, ``observe``
-when an agent did something that a trigger waits for, and ``heal_all`` at the end. The world behind the port
-(``port.py``) does the rest.
+It does no input or output and reads no clock. Its host calls ``advance`` when ``next_time_ns`` has come, ``observe``
+when a node did something that a trigger waits for, and ``heal_all`` at the end. What a fault does is in its kind's
+steps (``faults/``).
 
 Rules
 -----
-* *Targets* are chosen when the fault begins; random ones among the agents that are up.
-* *Overlapping faults*: an agent runs again when the last pause on it ends, and is restarted when the last kill, power
-  cut or corruption on it ends, whatever their order. A kill ends the pauses of the process.
-* *Evidence*: every begin and every end is recorded with what the world saw, also if an agent was down already or no
-  agent fits the target. A fault with ``{"unsupported": …}`` is undone at once, in case a part of it took effect; one
-  with ``{"error": …}`` when its time is over.
-* *Healing*: ``heal_all`` undoes all faults, the newest first. If one cannot be undone, that is recorded and the others
-  are still undone. It may be called again, also after an interrupt. No fault begins afterwards, and triggers that never
-  fired are noted.
-* *Healing a majority*: faults that keep a minority down, stopped or cut off stay. So does a link that loses everything
-  (``drop``, probability 1, with a ``peer``) if one of its ends counts to that minority: all others hear each other, so
-  they have a quorum, and pre-votes keep the two ends from disturbing it. ``_of_no_use`` says which end.
+* *Targets* are chosen when the fault begins; random ones among the nodes that are up.
+* *Evidence*: every begin and every end is recorded with what the backend saw, also if a node was down already or no node fits
+  the target. A fault with ``{"unsupported": …}`` is healed at once, in case a part of it took effect; one with ``{"error": …}``
+  when its time is over.
+* *Healing*: ``heal_all`` heals all faults, the newest first. If one cannot be healed, that is recorded and the others are still
+  healed. It may be called again. No fault begins afterwards, and triggers that never fired are noted.
+* *Healing a majority*: faults that disable only a minority (``Steps.disables``) stay.
 """
 
 from __future__ import annotations
 
 import heapq
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable
 from typing import Literal
 
-import msgspec
-
-from nemesis.draws import Draw, below, stream
-from nemesis.faults import KINDS, Fault, Parameter, fault_params, ignores_target
-from nemesis.faults.members import changes
-from nemesis.links import link_rules
+from nemesis.draws import Draw, stream
+from nemesis.faults import KINDS, fault_params, ignores_target
+from nemesis.faults.steps import Active as Active
+from nemesis.faults.steps import Nodes
 from nemesis.plan import Plan, fault_key
 from nemesis.port import EndsTheRun, Evidence, NotSupported, World
 from nemesis.targets import VOTING_ROLES, resolve
@@ -44,25 +36,9 @@ Record = Callable[[Edge, int, str, tuple[str, ...], Evidence], None]
 """(edge, index of the fault, kind, names of the targets, evidence)"""
 
 STAYS_BROKEN = frozenset({"kill", "power", "pause", "partition"})
-"""Kinds that make an agent useless to the others. An agent that is only slow may still lead, and then nobody can be
-expected to make progress."""
+"""Kinds that always disable their targets; see ``Steps.disables``."""
 
 BEGIN, END = 1, 0  # at equal times what ends makes room for what begins
-
-
-class Active(msgspec.Struct):
-    """A fault that is on."""
-
-    index: int
-    fault: Fault
-    params: dict[str, Parameter]
-    targets: list[int]
-    names: tuple[str, ...]
-    draw: Draw
-    key: str
-    begun_ns: int
-    evidence: Evidence
-    """What the world has seen of it so far."""
 
 
 class Conductor:
@@ -80,15 +56,11 @@ class Conductor:
         self._triggered_by: dict[int, int] = {}
         """Index of a fault that is still to begin -> the agent that triggered it."""
         self._active: dict[int, Active] = {}
-        self._down: dict[int, set[int]] = {}
-        """Agent -> faults that keep it down."""
-        self._paused: dict[int, set[int]] = {}
-        self._damaged: set[int] = set()
-        """Agents whose disk was damaged or wiped. They may never return, or return without what they knew."""
         self._triggers = Triggers(
             {index: fault.trigger for index, fault in enumerate(plan.faults) if fault.trigger is not None},
             {view.id: view.name for view in world.agents()},
         )
+        self.nodes = Nodes(world, plan.client_links_faulty, self._triggers.begin_life)
         for index, fault in enumerate(plan.faults):
             if fault.at_ns is not None:
                 heapq.heappush(self._due, (fault.at_ns, BEGIN, index))
@@ -146,25 +118,7 @@ class Conductor:
         return bool(hit) and broken.issuperset(hit)
 
     def _of_no_use(self, active: Active) -> list[int]:
-        """The agents that the others must do without if this fault stays on. None: it does not stay.
-
-        For a link that loses everything that is the peer. But a proposer may lead as long as it reaches acceptors, and
-        a learner that it does not reach misses the commit index. So for a proposer's link it is the other end, unless
-        the proposer is cut off from all acceptors.
-        """
-        if active.fault.kind in STAYS_BROKEN:
-            return active.targets
-        roles = {view.id: view.role for view in self.world.agents()}
-        peer = next((view for view in self.world.agents() if view.name == active.params.get("peer")), None)
-        if active.fault.kind != "drop" or peer is None or active.params["probability"] != 1 or active.params["limit"]:
-            return []
-        if active.targets == [peer.id]:
-            return []  # no link at all
-        if len(active.targets) == 1:
-            may_lead = peer.role == "proposer" and roles[active.targets[0]] != "proposer"
-            return active.targets if may_lead else [peer.id]
-        acceptors = {one for one, role in roles.items() if role == "acceptor"}
-        return [peer.id] if peer.role == "proposer" and acceptors.issubset(active.targets) else []
+        return KINDS[active.fault.kind].steps.disables(active, self.nodes)
 
     def broken(self) -> list[int]:
         """Agents that a fault makes useless to the others, the last one hit first."""
@@ -179,7 +133,7 @@ class Conductor:
             role: (count - 1) // 2 if role in VOTING_ROLES else count // 2
             for role, count in Counter(roles.values()).items()
         }
-        for agent in self._damaged:
+        for agent in self.nodes.damaged:
             spare[roles[agent]] -= 1
         left = set()
         for agent in self.broken():
@@ -204,10 +158,7 @@ class Conductor:
         draw = stream(f"{self.plan.seed}/fault/{fault_key(self.plan, index)}")
         if ignores_target(fault):
             return [], draw
-        agents = self.world.agents()
-        if KINDS[fault.kind].device == "members":  # who is to be added is no member yet, the others are
-            is_member = fault_params(fault)["change"] != "add"
-            agents = [view for view in agents if view.votes == is_member]
+        agents = KINDS[fault.kind].steps.candidates(fault_params(fault), self.world.agents())
         targets = resolve(fault.target, agents, leader=self.world.leader(), it=it, draw=draw)
         named = {view.id for view in agents}
         return [one for one in targets if one in named], draw
@@ -226,7 +177,7 @@ class Conductor:
         if not targets and not ignores_target(fault):
             evidence["nobody"] = f"no agent fits target {fault.target!r}"
         try:
-            evidence |= self._inject(active)
+            evidence |= KINDS[fault.kind].steps.inject(active, self.nodes)
         except NotSupported as reason:
             active.evidence = evidence | {"unsupported": str(reason)}
             self._record("begin", index, fault.kind, names, active.evidence)
@@ -253,13 +204,13 @@ class Conductor:
         if active is None:
             return
         try:
-            evidence = self._undo(active)
+            evidence = KINDS[active.fault.kind].steps.heal(active, self.nodes)
         except EndsTheRun:
             raise
         except Exception as error:
             evidence = {"error": self._failed(f"faults[{index}] ({active.fault.kind}) could not be undone", error)}
         self._active.pop(index, None)
-        self._forget(active)
+        self.nodes.release(active)
         active.evidence = active.evidence | evidence
         self._record("end", index, active.fault.kind, active.names, evidence)
 
@@ -267,139 +218,3 @@ class Conductor:
         text = f"{what}: {type(error).__name__}: {error}"
         self.errors.append(text)
         return text
-
-    def _inject(self, active: Active) -> Evidence:
-        kind, targets = active.fault.kind, active.targets
-        if KINDS[kind].leaves == "down":
-            return self._take_down(active)
-        if KINDS[kind].leaves == "stopped":
-            return self._pause(active)
-        match KINDS[kind].device:
-            case "process":
-                return self.world.slow(active.index, kind, targets, active.params)
-            case "link":
-                return self._touch_links(active)
-            case "disk":
-                return self.world.disk_fault(active.index, kind, targets, active.params, self._seed(active))
-            case "clock":
-                return self.world.clock_fault(active.index, kind, targets, active.params)
-            case "members":
-                return self._change_members(active)
-            case "memory":
-                return self.world.damage_memory(targets, active.params, self._seed(active))
-        raise NotSupported(f"nobody knows how to inject {kind!r}")
-
-    def _undo(self, active: Active) -> Evidence:
-        kind, targets, index = active.fault.kind, active.targets, active.index
-        if KINDS[kind].leaves == "down":
-            return self._bring_up(self._released(self._down, active), active)
-        if KINDS[kind].leaves == "stopped":
-            released = self._released(self._paused, active)
-            evidence = self.world.resume(released)
-            held = self._names(set(targets) - set(released) - self._gone(active))
-            gone = self._names(self._gone(active))
-            return evidence | ({"still_paused": held} if held else {}) | ({"gone": gone} if gone else {})
-        match KINDS[kind].device:
-            case "process":
-                return self.world.unslow(index, kind, targets)
-            case "link":
-                return self.world.remove_links(index)
-            case "disk":
-                evidence = self.world.heal_disk(index, kind, targets)
-                # A disk error stops an agent. It restarts when the disk works again.
-                stopped = [view.id for view in self.world.agents() if view.id in targets and not view.up]
-                return evidence | self._bring_up([one for one in stopped if not self._down.get(one)], active)
-            case "members":
-                return self.world.end_change(index)
-            case "memory":
-                return {}
-            case _:
-                return self.world.heal_clock(index, kind, targets)
-
-    def _change_members(self, active: Active) -> Evidence:
-        change, by = str(active.params["change"]), str(active.params["by"])
-        wanted = changes(change, by, self.world.agents(), active.targets, active.draw)
-        if len(wanted) < len(active.targets):
-            return {"nobody": "no agent is left to take the place"} | self.world.change_members(active.index, wanted)
-        return self.world.change_members(active.index, wanted)
-
-    # What takes agents down, and up again.
-
-    def _take_down(self, active: Active) -> Evidence:
-        kind, targets = active.fault.kind, active.targets
-        up = {view.id for view in self.world.agents() if view.up}
-        alive = [one for one in targets if one in up]
-        evidence: Evidence = {}
-        if len(alive) < len(targets):
-            evidence["already_down"] = self._names(set(targets) - set(alive))
-        for one in targets:
-            self._down.setdefault(one, set()).add(active.index)
-            self._paused.pop(one, None)
-        if kind == "power":
-            return evidence | self.world.power_cut(targets, str(active.params["unsynced"]), self._seed(active))
-        if alive:
-            evidence |= self.world.kill(alive)
-        if KINDS[kind].device == "disk":
-            self._damaged.update(targets)
-            evidence |= self.world.disk_fault(active.index, kind, targets, active.params, self._seed(active))
-        return evidence
-
-    def _bring_up(self, agents: Sequence[int], active: Active) -> Evidence:
-        for one in agents:
-            self._triggers.begin_life(one)
-        evidence: Evidence = self.world.restart(list(agents)) if agents else {}
-        held = [one for one in active.targets if self._down.get(one, set()) - {active.index}]
-        return evidence | ({"still_down": self._names(held)} if held else {})
-
-    def _pause(self, active: Active) -> Evidence:
-        up = {view.id for view in self.world.agents() if view.up}
-        alive = [one for one in active.targets if one in up]
-        fresh = [one for one in alive if not self._paused.get(one)]
-        evidence: Evidence = {}
-        if len(alive) < len(active.targets):
-            evidence["already_down"] = self._names(set(active.targets) - set(alive))
-        if len(fresh) < len(alive):
-            evidence["already_paused"] = self._names(set(alive) - set(fresh))
-        for one in alive:
-            self._paused.setdefault(one, set()).add(active.index)
-        return evidence | (self.world.pause(fresh) if fresh else {})
-
-    def _touch_links(self, active: Active) -> Evidence:
-        rules, groups = link_rules(
-            active.index,
-            active.fault.kind,
-            active.params,
-            self.world.agents(),
-            active.targets,
-            leader=self.world.leader(),
-            draw=active.draw,
-            clients=self.plan.client_links_faulty,
-            stream_key=active.key,
-        )
-        evidence = self.world.add_links(rules)
-        return evidence | ({"groups": [self._names(group) for group in groups]} if groups else {})
-
-    # Agents that several faults keep down or stopped.
-
-    def _released(self, holds: dict[int, set[int]], active: Active) -> list[int]:
-        """Agents that only this fault keeps down or stopped."""
-        return [one for one in active.targets if holds.get(one) == {active.index}]
-
-    def _gone(self, active: Active) -> set[int]:
-        """Agents that this fault does not pause any more: they were killed since, or were down when it began."""
-        return {one for one in active.targets if active.index not in self._paused.get(one, set())}
-
-    def _forget(self, active: Active) -> None:
-        for holds in (self._down, self._paused):
-            for one in active.targets:
-                if one in holds:
-                    holds[one].discard(active.index)
-                    if not holds[one]:
-                        del holds[one]
-
-    def _seed(self, active: Active) -> int:
-        return below(active.draw, 2**48)
-
-    def _names(self, agents: Iterable[int]) -> list[str]:
-        wanted = set(agents)
-        return [view.name for view in self.world.agents() if view.id in wanted]

@@ -26,9 +26,10 @@ from nemesis.draws import Draw
 from nemesis.faults import KINDS, Parameter
 from nemesis.faults.messages import CLIENTS, Link, OnMessages, Tally, touched
 from nemesis.faults.partition import holes, partition
+from nemesis.faults.throttle import fewer_than_heartbeats
 from nemesis.port import AgentView, Evidence, LinkRule
 
-__all__ = ["CLIENTS", "Link", "Tally", "holes", "partition", "touched"]
+__all__ = ["CLIENTS", "Link", "Tally", "fewer_than_heartbeats", "holes", "partition", "touched"]
 """What is defined in ``faults/`` and was offered here before."""
 
 UNTOUCHED = (0,)
@@ -58,11 +59,6 @@ def _why_untouched(kind: str, tally: Tally) -> str:
         spared = _ON_MESSAGES[kind].spares.format(count=tally.met)
         return f"{spared}; {takers} had taken {sum(tally.taken.values())} more" if by else spared
     return f"0 messages met it: {takers} had taken them" if by else "no message was sent on its links"
-
-
-def fewer_than_heartbeats(heartbeat_ns: int) -> int:
-    """Messages a second that fill any link on which a leader is heard, were it by heartbeats alone: for a throttle."""
-    return max(1, 4 * 1_000_000_000 // (5 * heartbeat_ns))
 
 
 class Links:

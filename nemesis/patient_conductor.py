@@ -25,8 +25,7 @@ from msgspec.structs import replace
 
 from nemesis.conductor import BEGIN, END, Active, Conductor, Record
 from nemesis.evidence import BEGUN_AGAIN, landed
-from nemesis.faults import KINDS, Fault, Parameter, fault_params
-from nemesis.links import fewer_than_heartbeats
+from nemesis.faults import KINDS, Fault, fault_params
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
 from nemesis.port import World
 from nemesis.triggers import FORESEEN, parse_trigger
@@ -113,12 +112,12 @@ class PatientConductor(Conductor):
             return False
         up = {view.id for view in self.world.agents() if view.up}
         targets, _ = self._targets(index, None)
-        if any(one in up and not (kind == "pause" and self._paused.get(one)) for one in targets):
+        if any(one in up and not (KINDS[kind].leaves == "stopped" and self.nodes.paused.get(one)) for one in targets):
             return False
         return any(self._comes_back(one) for one in targets)
 
     def _comes_back(self, agent: int) -> bool:
-        holds = self._down.get(agent) or self._paused.get(agent) or set()
+        holds = self.nodes.down.get(agent) or self.nodes.paused.get(agent) or set()
         return bool(holds) and all(self.plan.faults[fault].duration_ns >= 0 for fault in holds)
 
     # Lasting longer.
@@ -178,15 +177,5 @@ class PatientConductor(Conductor):
 
 
 def surer(fault: Fault, heartbeat_ns: int) -> Fault:
-    """A fault of the same kind and length that can hardly miss: on all links, and often. A partition separates the
-    leader from all others. Only link faults can miss."""
-    if KINDS[fault.kind].device != "link":
-        return fault
-    if fault.kind == "partition":
-        return replace(fault, target="leader", params={"shape": "isolate"})
-    params: dict[str, Parameter] = {name: value for name, value in fault.params.items() if name not in ("peer", "way")}
-    if "probability" in KINDS[fault.kind].params:
-        params["probability"] = max(float(fault_params(fault)["probability"]), 0.5)
-    if fault.kind == "throttle":
-        params["per_second"] = min(int(fault_params(fault)["per_second"]), fewer_than_heartbeats(heartbeat_ns))
-    return replace(fault, target="all", params=params)
+    """A fault of the same kind and length that can hardly miss. Only link faults can miss."""
+    return KINDS[fault.kind].steps.surer(fault, fault_params(fault), heartbeat_ns)

@@ -1,8 +1,8 @@
-"""The port: what can be faulted in a running cluster. Every world of ``harness/backends`` stands behind it.
+"""The port: the primitives with which faults are injected. Every backend implements it.
 
-The nemesis (``nemesis/conductor.py``) decides what happens when and to whom; a world carries it out and says what
-it saw. Every method returns evidence, a JSON-able dict, or raises ``NotSupported`` (this machine cannot; the run
-becomes INCONCLUSIVE, never a silent pass). Undoing is idempotent and never raises for an agent that is gone.
+The scheduler (``conductor.py``) decides when and to whom, a fault's kind (``faults/``) says which primitives to use, and the
+backend carries them out. Every method returns evidence, a JSON-able dict, or raises ``NotSupported``, which is never a silent
+pass. Healing is idempotent, and never raises for a node that is gone.
 """
 
 from __future__ import annotations
@@ -11,9 +11,7 @@ from typing import Any, Protocol
 
 import msgspec
 
-from nemesis.faults.fault import Parameter
-from nemesis.faults.members import MemberChange
-
+Parameter = int | float | str
 Evidence = dict[str, Any]
 
 
@@ -50,6 +48,13 @@ class LinkRule(msgspec.Struct, frozen=True):
     """Complete: defaults are filled in."""
     stream: str = ""
     """Names the fault in the keys of random streams; stays the same when other faults leave the plan."""
+
+
+class MemberChange(msgspec.Struct, frozen=True):
+    """What an operator asks for: this agent becomes a member, that one is none any more; -1: nobody."""
+
+    add: int = -1
+    remove: int = -1
 
 
 class World(Protocol):

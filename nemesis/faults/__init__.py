@@ -1,8 +1,7 @@
 """Faults: what can be done to a cluster, as data.
 
-A fault is a record: kind, target, a time *or* a trigger, a length, parameters. The same record drives the simulator, lockstep
-and real processes. Each kind is a file of this folder and a line in ``KINDS``. A link fault says there what becomes of a
-message, and works in every world; the others are carried out by the worlds (``port.World``).
+A fault is a record: kind, target, a time *or* a trigger, a length, parameters. The same record drives every backend.
+Each kind is a file of this folder, with its inject and heal steps (``steps.py``), and a line in ``KINDS``.
 """
 
 from __future__ import annotations
@@ -29,7 +28,8 @@ from nemesis.faults import (
     throttle,
     wipe,
 )
-from nemesis.faults.fault import Device, Fault, Kind, Parameter, ParameterSpec
+from nemesis.faults.fault import Device, Fault, Parameter, ParameterSpec
+from nemesis.faults.kind import Kind
 from nemesis.faults.messages import ALL_CLIENTS
 
 __all__ = ["ALL_CLIENTS", "KINDS", "TARGETS", "Device", "Fault", "Kind", "Parameter", "ParameterSpec"]

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from nemesis.faults.fault import Kind, ParameterSpec
+from nemesis.faults.fault import ParameterSpec
+from nemesis.faults.kind import Kind
+from nemesis.faults.steps import OnClock
 
 KIND = Kind(
     "clock_drift",
@@ -10,4 +12,5 @@ KIND = Kind(
     "The target's clock runs too fast or too slow.",
     "run the clock of {targets} at {rate} times its rate",
     {"rate": ParameterSpec(1.2, 0.1, 10.0, about="seconds that its clock shows for each real second")},
+    steps=OnClock(),
 )

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from nemesis.faults.fault import Kind, ParameterSpec
+from nemesis.faults.fault import ParameterSpec
+from nemesis.faults.kind import Kind
+from nemesis.faults.steps import DiskDamage
 
 KIND = Kind(
     "corrupt",
@@ -18,4 +20,5 @@ KIND = Kind(
     },
     lasts=False,
     leaves="down",
+    steps=DiskDamage(),
 )

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from nemesis.faults.fault import LONGEST_NS, Kind, Parameter, ParameterSpec
-from nemesis.faults.messages import JITTER, WHICH_MESSAGES, OnMessages
+from nemesis.faults.fault import LONGEST_NS, Parameter, ParameterSpec
+from nemesis.faults.kind import Kind
+from nemesis.faults.messages import JITTER, WHICH_MESSAGES, OnLinks, OnMessages
 
 
 class Delay(OnMessages):
@@ -32,4 +33,5 @@ KIND = Kind(
         **WHICH_MESSAGES,
     },
     on_messages=Delay,
+    steps=OnLinks(Delay),
 )

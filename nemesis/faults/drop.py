@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from nemesis.faults.fault import Kind, Parameter
-from nemesis.faults.messages import PROBABILITY, WHICH_MESSAGES, OnMessages
+from nemesis.faults.fault import Parameter
+from nemesis.faults.kind import Kind
+from nemesis.faults.messages import PROBABILITY, WHICH_MESSAGES, OnLinks, OnMessages
+from nemesis.faults.steps import Active, Nodes
 
 
 class Drop(OnMessages):
@@ -20,6 +22,26 @@ class Drop(OnMessages):
         return []
 
 
+class _Steps(OnLinks):
+    def disables(self, active: Active, nodes: Nodes) -> list[int]:
+        """One end of a link that loses everything: all others hear each other, so they have a quorum.
+
+        That end is the peer. But a proposer may lead as long as it reaches acceptors, and a learner that it does not reach
+        misses the commit index. So for a proposer's link it is the other end, unless the proposer is cut off from all
+        acceptors.
+        """
+        agents = nodes.backend.agents()
+        peer = next((view for view in agents if view.name == active.params["peer"]), None)
+        if peer is None or active.params["probability"] != 1 or active.params["limit"] or active.targets == [peer.id]:
+            return []
+        roles = {view.id: view.role for view in agents}
+        if len(active.targets) == 1:
+            may_lead = peer.role == "proposer" and roles[active.targets[0]] != "proposer"
+            return active.targets if may_lead else [peer.id]
+        acceptors = {one for one, role in roles.items() if role == "acceptor"}
+        return [peer.id] if peer.role == "proposer" and acceptors.issubset(active.targets) else []
+
+
 KIND = Kind(
     "drop",
     "link",
@@ -27,4 +49,5 @@ KIND = Kind(
     "lose {probability:.0%} of the messages of {targets}",
     {"probability": PROBABILITY, **WHICH_MESSAGES},
     on_messages=Drop,
+    steps=_Steps(Drop),
 )

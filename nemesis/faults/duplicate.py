@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from nemesis.faults.fault import Kind, Parameter
-from nemesis.faults.messages import JITTER, PROBABILITY, WHICH_MESSAGES, OnMessages
+from nemesis.faults.fault import Parameter
+from nemesis.faults.kind import Kind
+from nemesis.faults.messages import JITTER, PROBABILITY, WHICH_MESSAGES, OnLinks, OnMessages
 
 
 class Duplicate(OnMessages):
@@ -28,4 +29,5 @@ KIND = Kind(
     "duplicate {probability:.0%} of the messages of {targets}, the copy up to {jitter_ns} later,",
     {"probability": PROBABILITY, "jitter_ns": JITTER, **WHICH_MESSAGES},
     on_messages=Duplicate,
+    steps=OnLinks(Duplicate),
 )

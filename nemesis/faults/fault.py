@@ -1,16 +1,15 @@
-"""What a fault is, and how its kind is described."""
+"""A fault of a plan, and the parameters that it can have."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 import msgspec
 
-if TYPE_CHECKING:
-    from nemesis.faults.messages import OnMessages
+from harness.moved import keep_old_names
+from nemesis.port import Parameter as Parameter
 
 Device = Literal["process", "link", "disk", "clock", "members", "memory"]
-Parameter = int | float | str
 LONGEST_NS = 10_000_000_000
 """The highest that a time among the parameters may be."""
 
@@ -45,19 +44,4 @@ class ParameterSpec(msgspec.Struct, frozen=True):
     about: str = ""
 
 
-class Kind(msgspec.Struct, frozen=True):
-    """A kind of fault: each has a file of its own in this folder."""
-
-    name: str
-    device: Device
-    about: str
-    """What it does, and what it does not."""
-    sentence: str
-    """Template for reports: {targets} and the parameters by name (times are put in as text, such as 120 ms)."""
-    params: dict[str, ParameterSpec] = {}
-    lasts: bool = True
-    """Whether a plan must give a duration, since without one the fault has no effect."""
-    leaves: Literal["running", "stopped", "down"] = "running"
-    """What becomes of the process while the fault is on."""
-    on_messages: type[OnMessages] | None = None
-    """Of a link fault: what it does to a message."""
+keep_old_names(__name__)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from nemesis.faults.fault import Kind, ParameterSpec
+from nemesis.faults.fault import ParameterSpec
+from nemesis.faults.kind import Kind
+from nemesis.faults.steps import Slowdown
 
 KIND = Kind(
     "hog",
@@ -10,4 +12,5 @@ KIND = Kind(
     "The process shares one core with busy loops.",
     "make {targets} share a core with {hogs} busy loops",
     {"hogs": ParameterSpec(2, 1, 16, about="busy loops on that core")},
+    steps=Slowdown(),
 )

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from nemesis.faults.fault import Kind
+from nemesis.faults.kind import Kind
+from nemesis.faults.steps import Crash
 
 KIND = Kind(
     "kill",
@@ -11,4 +12,5 @@ KIND = Kind(
     "kill {targets}",
     lasts=False,
     leaves="down",
+    steps=Crash(),
 )

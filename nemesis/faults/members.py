@@ -2,16 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import TYPE_CHECKING
-
-import msgspec
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 from nemesis.draws import Draw, sample
-from nemesis.faults.fault import Kind, ParameterSpec
+from nemesis.faults.fault import Parameter, ParameterSpec
+from nemesis.faults.kind import Kind
+from nemesis.faults.steps import Active, Nodes, Steps
+from nemesis.port import AgentView, Evidence
+from nemesis.port import MemberChange as MemberChange
 
-if TYPE_CHECKING:
-    from nemesis.port import AgentView
+
+class ChangeMembers(Steps):
+    def candidates(self, params: Mapping[str, Parameter], agents: list[AgentView]) -> list[AgentView]:
+        """Only a node that is not a member can be added; the other changes target members."""
+        return [view for view in agents if view.votes == (params["change"] != "add")]
+
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        change, by = str(active.params["change"]), str(active.params["by"])
+        wanted = changes(change, by, nodes.backend.agents(), active.targets, active.draw)
+        evidence = {"nobody": "no agent is left to take the place"} if len(wanted) < len(active.targets) else {}
+        return evidence | nodes.backend.change_members(active.index, wanted)
+
+    def heal(self, active: Active, nodes: Nodes) -> Evidence:
+        return nodes.backend.end_change(active.index)
+
+    def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
+        return bool(evidence.get("in_force"))
+
 
 KIND = Kind(
     "members",
@@ -30,14 +48,8 @@ KIND = Kind(
             "", about="replace: the agent that takes its place; empty: one that is no member, at random"
         ),
     },
+    steps=ChangeMembers(),
 )
-
-
-class MemberChange(msgspec.Struct, frozen=True):
-    """What an operator asks for: this agent becomes a member, that one is none any more; -1: nobody."""
-
-    add: int = -1
-    remove: int = -1
 
 
 def changes(

@@ -7,18 +7,22 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any, ClassVar
+from pkgutil import resolve_name
+from typing import Any, ClassVar
+
+from msgspec.structs import replace
 
 from nemesis.draws import Draw, stream
-from nemesis.faults.fault import LONGEST_NS, Parameter, ParameterSpec
-
-if TYPE_CHECKING:
-    from nemesis.port import AgentView, LinkRule
+from nemesis.faults.fault import LONGEST_NS, Fault, Parameter, ParameterSpec
+from nemesis.faults.steps import Active, Nodes, Steps
+from nemesis.port import AgentView, Evidence, LinkRule
 
 CLIENTS = -1
 """Stands for every client as one end of a link."""
 ALL_CLIENTS = "clients"
 """As the peer of a link fault: the links to and from all clients."""
+NOBODY_TALKS = "nobody_talks"
+"""In the evidence of a link fault: its nodes never send each other anything, by design."""
 Link = tuple[int, int]
 
 PROBABILITY = ParameterSpec(0.3, 0.0, 1.0, about="share of messages")
@@ -55,10 +59,9 @@ class Tally:
         """Effect (``dropped``, ``delayed``, …) -> messages."""
 
     def evidence(self, kind: str) -> dict[str, Any]:
-        """As the record of a run has it."""
-        from nemesis.links import evidence_of
-
-        return evidence_of(kind, self)
+        """A released name for ``nemesis.links.evidence_of``."""
+        evidence: Evidence = resolve_name("nemesis.links:evidence_of")(kind, self)
+        return evidence
 
 
 class OnMessages:
@@ -120,6 +123,40 @@ class OnMessages:
     ) -> tuple[list[Link], list[list[int]]]:
         """The directed links it is on, and the groups that it makes of the cluster, if any."""
         return touched(agents, targets, way=str(params["way"]), peer=str(params["peer"]), clients=clients), []
+
+
+class OnLinks(Steps):
+    """The steps of a link fault: put rules on links, and take them away."""
+
+    def __init__(self, on_messages: type[OnMessages]) -> None:
+        self._on_messages = on_messages
+
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        backend, kind = nodes.backend, active.fault.kind
+        links, groups = self._on_messages.links(
+            active.params,
+            backend.agents(),
+            active.targets,
+            leader=backend.leader(),
+            draw=active.draw,
+            clients=nodes.client_links,
+        )
+        evidence = backend.add_links([LinkRule(active.index, kind, *link, active.params, active.key) for link in links])
+        return evidence | ({"groups": [nodes.names(group) for group in groups]} if groups else {})
+
+    def heal(self, active: Active, nodes: Nodes) -> Evidence:
+        return nodes.backend.remove_links(active.index)
+
+    def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
+        """It touched at least one message. A throttle may drop messages too."""
+        return bool(evidence.get(self._on_messages.shows) or evidence.get("dropped")) or NOBODY_TALKS in evidence
+
+    def surer(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
+        """On all links, and often."""
+        kept = {name: value for name, value in fault.params.items() if name not in ("peer", "way")}
+        if "probability" in params:
+            kept["probability"] = max(float(params["probability"]), 0.5)
+        return replace(fault, target="all", params=kept)
 
 
 def touched(agents: Sequence[AgentView], targets: Sequence[int], *, way: str, peer: str, clients: bool) -> list[Link]:

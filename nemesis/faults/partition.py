@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice, sample
-from nemesis.faults.fault import Kind, Parameter, ParameterSpec
-from nemesis.faults.messages import CLIENTS, Link, OnMessages
+from nemesis.faults.fault import Fault, Parameter, ParameterSpec
+from nemesis.faults.kind import Kind
+from nemesis.faults.messages import CLIENTS, Link, OnLinks, OnMessages
+from nemesis.faults.steps import Active, Nodes
+from nemesis.port import AgentView
 from nemesis.targets import majority_size, minority_size, voters
-
-if TYPE_CHECKING:
-    from nemesis.port import AgentView
 
 
 class Cut(OnMessages):
@@ -43,6 +44,14 @@ class Cut(OnMessages):
         return partition(shape, direction, agents, targets, leader=leader, draw=draw, clients=clients)
 
 
+class _Steps(OnLinks):
+    def disables(self, active: Active, nodes: Nodes) -> list[int]:
+        return active.targets
+
+    def surer(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
+        return replace(fault, target="leader", params={"shape": "isolate"})
+
+
 KIND = Kind(
     "partition",
     "link",
@@ -64,6 +73,7 @@ KIND = Kind(
         "share": ParameterSpec(0.3, 0.0, 1.0, about="holes: share of the links that are cut"),
     },
     on_messages=Cut,
+    steps=_Steps(Cut),
 )
 
 

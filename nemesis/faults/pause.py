@@ -2,7 +2,32 @@
 
 from __future__ import annotations
 
-from nemesis.faults.fault import Kind
+from nemesis.faults.kind import Kind
+from nemesis.faults.steps import Active, Nodes, Steps, held_only_by
+from nemesis.port import Evidence
+
+
+class Pause(Steps):
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        alive, evidence = nodes.running(active)
+        fresh = [one for one in alive if not nodes.paused.get(one)]
+        if len(fresh) < len(alive):
+            evidence["already_paused"] = nodes.names(set(alive) - set(fresh))
+        for one in alive:
+            nodes.paused.setdefault(one, set()).add(active.index)
+        return evidence | (nodes.backend.pause(fresh) if fresh else {})
+
+    def heal(self, active: Active, nodes: Nodes) -> Evidence:
+        """``gone``: targets that were killed meanwhile, or were down when the pause began."""
+        released = held_only_by(nodes.paused, active)
+        evidence = nodes.backend.resume(released)
+        gone = {one for one in active.targets if active.index not in nodes.paused.get(one, ())}
+        others = {"still_paused": nodes.names(set(active.targets) - set(released) - gone), "gone": nodes.names(gone)}
+        return evidence | {key: names for key, names in others.items() if names}
+
+    def disables(self, active: Active, nodes: Nodes) -> list[int]:
+        return active.targets
+
 
 KIND = Kind(
     "pause",
@@ -11,4 +36,5 @@ KIND = Kind(
     "stop {targets}",
     lasts=False,
     leaves="stopped",
+    steps=Pause(),
 )

@@ -2,7 +2,13 @@
 
 from __future__ import annotations
 
-from nemesis.faults.fault import Kind, ParameterSpec
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from nemesis.faults.fault import ParameterSpec
+from nemesis.faults.kind import Kind
+from nemesis.faults.steps import Active, Crash, Nodes
+from nemesis.port import Evidence
 
 UNSYNCED = ParameterSpec(
     "lost",
@@ -10,6 +16,19 @@ UNSYNCED = ParameterSpec(
     about="what becomes of bytes not yet synced. lost: all are gone; torn: a random first part is kept; garbled: as torn, with"
     " garbage in it or after it; scattered: any of the writes or sectors are kept, not only the first; kept: all are kept",
 )
+
+
+class PowerCut(Crash):
+    """It reaches the disk of a node that is down already, too."""
+
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        _, evidence = nodes.hold_down(active)
+        return evidence | nodes.backend.power_cut(active.targets, str(active.params["unsynced"]), active.seed())
+
+    def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
+        return bool(targets)
+
+
 KIND = Kind(
     "power",
     "process",
@@ -18,4 +37,5 @@ KIND = Kind(
     {"unsynced": UNSYNCED},
     lasts=False,
     leaves="down",
+    steps=PowerCut(),
 )

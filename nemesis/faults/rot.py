@@ -2,7 +2,16 @@
 
 from __future__ import annotations
 
-from nemesis.faults.fault import Kind, ParameterSpec
+from nemesis.faults.fault import ParameterSpec
+from nemesis.faults.kind import Kind
+from nemesis.faults.steps import Active, Nodes, Steps
+from nemesis.port import Evidence
+
+
+class Rot(Steps):
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        return nodes.backend.damage_memory(active.targets, active.params, active.seed())
+
 
 KIND = Kind(
     "rot",
@@ -18,4 +27,5 @@ KIND = Kind(
         )
     },
     lasts=False,
+    steps=Rot(),
 )

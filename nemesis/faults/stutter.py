@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from nemesis.faults.fault import LONGEST_NS, Kind, ParameterSpec
+from nemesis.faults.fault import LONGEST_NS, ParameterSpec
+from nemesis.faults.kind import Kind
+from nemesis.faults.steps import Slowdown
 
 KIND = Kind(
     "stutter",
@@ -15,4 +17,5 @@ KIND = Kind(
             40_000_000, 1_000_000, LONGEST_NS, about="length of one stop and one run together, ns"
         ),
     },
+    steps=Slowdown(),
 )

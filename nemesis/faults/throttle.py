@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
-from nemesis.faults.fault import LONGEST_NS, Kind, Parameter, ParameterSpec
-from nemesis.faults.messages import WHICH_LINKS, OnMessages
+from collections.abc import Mapping
+
+from msgspec.structs import replace
+
+from nemesis.faults.fault import LONGEST_NS, Fault, Parameter, ParameterSpec
+from nemesis.faults.kind import Kind
+from nemesis.faults.messages import WHICH_LINKS, OnLinks, OnMessages
 
 
 class Throttle(OnMessages):
@@ -34,6 +39,18 @@ class Throttle(OnMessages):
         return passed
 
 
+def fewer_than_heartbeats(heartbeat_ns: int) -> int:
+    """Messages a second that fill any link on which a leader is heard, were it by heartbeats alone: for a throttle."""
+    return max(1, 4 * 1_000_000_000 // (5 * heartbeat_ns))
+
+
+class _Steps(OnLinks):
+    def surer(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
+        fault = super().surer(fault, params, heartbeat_ns)
+        per_second = min(int(params["per_second"]), fewer_than_heartbeats(heartbeat_ns))
+        return replace(fault, params=fault.params | {"per_second": per_second})
+
+
 KIND = Kind(
     "throttle",
     "link",
@@ -47,4 +64,5 @@ KIND = Kind(
         **WHICH_LINKS,
     },
     on_messages=Throttle,
+    steps=_Steps(Throttle),
 )

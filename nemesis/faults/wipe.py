@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from nemesis.faults.fault import Kind
+from nemesis.faults.kind import Kind
+from nemesis.faults.steps import DiskDamage
 
 KIND = Kind(
     "wipe",
@@ -12,4 +13,5 @@ KIND = Kind(
     "wipe the disk of {targets}",
     lasts=False,
     leaves="down",
+    steps=DiskDamage(),
 )

@@ -1,0 +1,31 @@
+"""The description of a kind of fault."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+import msgspec
+
+from nemesis.faults.fault import Device, ParameterSpec
+from nemesis.faults.messages import OnMessages
+from nemesis.faults.steps import Steps
+
+
+class Kind(msgspec.Struct, frozen=True):
+    """A kind of fault: each has a file of its own in this folder."""
+
+    name: str
+    device: Device
+    about: str
+    """What it does, and what it does not."""
+    sentence: str
+    """Template for reports: {targets} and the parameters by name (times are put in as text, such as 120 ms)."""
+    params: dict[str, ParameterSpec] = {}
+    lasts: bool = True
+    """Whether a plan must give a duration, since without one the fault has no effect."""
+    leaves: Literal["running", "stopped", "down"] = "running"
+    """What becomes of the process while the fault is on."""
+    on_messages: type[OnMessages] | None = None
+    """Of a link fault: what it does to a message."""
+    steps: Steps = Steps()
+    """How it is injected and healed. The default cannot be injected."""

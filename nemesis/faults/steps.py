@@ -1,0 +1,173 @@
+"""How faults are injected and healed. Each kind names its ``Steps``; those that several kinds share are here."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any
+
+import msgspec
+
+from nemesis.draws import Draw, below
+from nemesis.faults.fault import Fault
+from nemesis.port import AgentView, Evidence, NotSupported, Parameter, World
+
+
+class Active(msgspec.Struct):
+    """A fault that has begun and is not healed yet."""
+
+    index: int
+    fault: Fault
+    params: dict[str, Parameter]
+    targets: list[int]
+    names: tuple[str, ...]
+    draw: Draw
+    key: str
+    begun_ns: int
+    evidence: Evidence
+    """What the backend has seen of it so far."""
+
+    def seed(self) -> int:
+        """The next seed from the fault's own random stream."""
+        return below(self.draw, 2**48)
+
+
+class Nodes:
+    """What steps act on: the backend, and which faults keep which node down or paused.
+
+    Faults may overlap. A node restarts when the last fault that keeps it down ends, and resumes when the last pause ends, in
+    whatever order they began. Taking a node down ends its pauses.
+    """
+
+    def __init__(self, backend: World, client_links: bool, restarting: Callable[[int], None]) -> None:
+        self.backend = backend
+        self.client_links = client_links
+        """Link faults touch the links to clients too."""
+        self.down: dict[int, set[int]] = {}
+        """Node -> the faults that keep it down."""
+        self.paused: dict[int, set[int]] = {}
+        self.damaged: set[int] = set()
+        """Nodes whose disk was corrupted or wiped. They may never return, or return without what they knew."""
+        self._restarting = restarting
+
+    def names(self, nodes: Iterable[int]) -> list[str]:
+        wanted = set(nodes)
+        return [view.name for view in self.backend.agents() if view.id in wanted]
+
+    def running(self, active: Active) -> tuple[list[int], Evidence]:
+        """The fault's targets that are up, and evidence that names the others."""
+        up = {view.id for view in self.backend.agents() if view.up}
+        away = set(active.targets) - up
+        return [one for one in active.targets if one in up], {"already_down": self.names(away)} if away else {}
+
+    def hold_down(self, active: Active) -> tuple[list[int], Evidence]:
+        """Note that the fault keeps its targets down; the caller takes them down. Returns what ``running`` does."""
+        running = self.running(active)
+        for one in active.targets:
+            self.down.setdefault(one, set()).add(active.index)
+            self.paused.pop(one, None)
+        return running
+
+    def restart(self, nodes: Sequence[int], active: Active) -> Evidence:
+        for one in nodes:
+            self._restarting(one)
+        evidence: Evidence = self.backend.restart(list(nodes)) if nodes else {}
+        held = [one for one in active.targets if self.down.get(one, set()) - {active.index}]
+        return evidence | ({"still_down": self.names(held)} if held else {})
+
+    def release(self, active: Active) -> None:
+        """The fault is over, and holds nobody any more."""
+        for holds in (self.down, self.paused):
+            for one in active.targets:
+                if one in holds:
+                    holds[one].discard(active.index)
+                    if not holds[one]:
+                        del holds[one]
+
+
+def held_only_by(holds: Mapping[int, set[int]], active: Active) -> list[int]:
+    """The targets that no other fault keeps down, or paused."""
+    return [one for one in active.targets if holds.get(one) == {active.index}]
+
+
+class Steps:
+    """What a kind of fault does. Stateless: one object serves all faults of its kind."""
+
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        """Raises NotSupported if the backend cannot do it; ``heal`` is still called."""
+        raise NotSupported(f"the fault {active.fault.kind!r} has no inject step")
+
+    def heal(self, active: Active, nodes: Nodes) -> Evidence:
+        return {}
+
+    def candidates(self, params: Mapping[str, Parameter], agents: list[AgentView]) -> list[AgentView]:
+        """The nodes among which the target is resolved."""
+        return agents
+
+    def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
+        """By the joint evidence of ``inject`` and ``heal``. By default: it hit a node that was up."""
+        away = evidence.get("already_down")
+        return bool(targets) and not (isinstance(away, list) and set(targets) <= set(away))
+
+    def disables(self, active: Active, nodes: Nodes) -> list[int]:
+        """The nodes that the others must do without if this fault stays when only a majority is healed. Empty: it cannot stay,
+        as a node that is merely slow may still lead and keep everybody from making progress."""
+        return []
+
+    def surer(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
+        """A variant of a fault that had no effect, which can hardly miss. ``params``: its own, with defaults."""
+        return fault
+
+
+class Crash(Steps):
+    """Kills the targets, and restarts them when the fault ends."""
+
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        alive, evidence = nodes.hold_down(active)
+        return evidence | (nodes.backend.kill(alive) if alive else {})
+
+    def heal(self, active: Active, nodes: Nodes) -> Evidence:
+        return nodes.restart(held_only_by(nodes.down, active), active)
+
+    def disables(self, active: Active, nodes: Nodes) -> list[int]:
+        return active.targets
+
+
+class Slowdown(Steps):
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        return nodes.backend.slow(active.index, active.fault.kind, active.targets, active.params)
+
+    def heal(self, active: Active, nodes: Nodes) -> Evidence:
+        return nodes.backend.unslow(active.index, active.fault.kind, active.targets)
+
+
+class OnClock(Steps):
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        return nodes.backend.clock_fault(active.index, active.fault.kind, active.targets, active.params)
+
+    def heal(self, active: Active, nodes: Nodes) -> Evidence:
+        return nodes.backend.heal_clock(active.index, active.fault.kind, active.targets)
+
+
+class OnDisk(Steps):
+    """The disk misbehaves while the node runs. A node that a disk error stopped restarts when the disk works again."""
+
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        return nodes.backend.disk_fault(active.index, active.fault.kind, active.targets, active.params, active.seed())
+
+    def heal(self, active: Active, nodes: Nodes) -> Evidence:
+        evidence = nodes.backend.heal_disk(active.index, active.fault.kind, active.targets)
+        stopped = [view.id for view in nodes.backend.agents() if view.id in active.targets and not view.up]
+        return evidence | nodes.restart([one for one in stopped if not nodes.down.get(one)], active)
+
+
+class DiskDamage(Crash):
+    """Kills the targets and damages what their disks hold."""
+
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        evidence = super().inject(active, nodes)
+        nodes.damaged.update(active.targets)
+        kind = active.fault.kind
+        return evidence | nodes.backend.disk_fault(active.index, kind, active.targets, active.params, active.seed())
+
+    def disables(self, active: Active, nodes: Nodes) -> list[int]:
+        return []
