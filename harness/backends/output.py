@@ -12,7 +12,8 @@ import time
 from collections.abc import Mapping
 from pathlib import Path
 
-from harness.record.log_lines import LOAD_BEGINS, LONGEST_LINE, last_lines
+from harness.record.log_lines import LEFT_OUT as LEFT_OUT_TEXT
+from harness.record.log_lines import LOAD_BEGINS, LONGEST_LINE, STAMP, last_lines
 
 __all__ = ["FIRST_BYTES", "NodeOutput", "last_lines"]
 
@@ -21,7 +22,7 @@ FIRST_BYTES = 8 << 20
 LAST_BYTES = 8 << 20
 """Kept at the end, at most."""
 CHUNK_BYTES = 1 << 20
-LEFT_OUT = b"... lines left out here: the program printed more than can be kept ...\n"
+LEFT_OUT = f"{LEFT_OUT_TEXT}\n".encode()
 
 
 class NodeOutput:
@@ -33,6 +34,7 @@ class NodeOutput:
         self._fd = read_fd
         self._events = {name: re.compile(pattern.encode(), re.MULTILINE) for name, pattern in log_events.items()}
         self._started_ns = started_ns
+        self._path = path
         self._rest = b""
         """Of a line that has not ended."""
         self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
@@ -45,7 +47,12 @@ class NodeOutput:
 
     @started_ns.setter
     def started_ns(self, value: int) -> None:
+        """Move time 0, also for the lines so far."""
+        shift_s = (value - self._started_ns) / 1e9
         self._started_ns = value
+        text = STAMP.sub(lambda stamp: f"{float(stamp[1]) - shift_s:9.3f} ", self._path.read_bytes().decode("latin-1"))
+        os.ftruncate(self._file, 0)
+        self._size = os.write(self._file, text.encode("latin-1"))
         self._keep(LOAD_BEGINS.encode() + b"\n")
 
     def fileno(self) -> int:
@@ -59,7 +66,7 @@ class NodeOutput:
             return []
         if not data:
             if self._rest:
-                self._keep(self._rest + b"\n")
+                self._keep(self._rest)
                 self._rest = b""
             return None
         whole, newline, rest = (self._rest + data).rpartition(b"\n")
@@ -81,7 +88,7 @@ class NodeOutput:
 
     def _keep(self, lines: bytes) -> None:
         stamp = f"{max(0, time.monotonic_ns() - self.started_ns) / 1e9:9.3f} ".encode()
-        told = stamp + lines[:-1].replace(b"\n", b"\n" + stamp) + b"\n"
+        told = stamp + lines[:-1].replace(b"\n", b"\n" + stamp) + lines[-1:]
         if self._size > FIRST_BYTES + LAST_BYTES:
             os.ftruncate(self._file, FIRST_BYTES)
             self._size = FIRST_BYTES

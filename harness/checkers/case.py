@@ -18,6 +18,7 @@ import msgspec
 from harness.checkers.misled import misled
 from harness.checkers.model import EFFECTS, KNOWN, LOCAL_READ, KeyValueModel, Outcome, shown
 from harness.checkers.roster import Roster, roster_of
+from harness.record.log_lines import Logs
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.rows import AgentEvent, Ballot, Command, FaultEvent, Operation, RecordedRun, client_name
 from nemesis.plan import Plan
@@ -378,8 +379,20 @@ class Case:
 
     @cached_property
     def started_ns(self) -> int:
-        """First instant of the record; 0 of an empty one."""
-        return min(self._times(first=True), default=0)
+        """Time 0 of the run on the record's clock: when the load began, if that was noted, else the record's first instant."""
+        if self._load_began_ns is None:
+            return min(self._times(first=True), default=0)
+        return min([self._load_began_ns, *(row.time_ns for row in self.operations[:1])])
+
+    @cached_property
+    def _load_began_ns(self) -> int | None:
+        notes = (row for row in self.faults if (row.fault, row.kind) == (-1, "load"))
+        return next((int(row.evidence["began_ns"]) for row in notes), None)
+
+    @cached_property
+    def logs(self) -> Logs:
+        """What the nodes printed, with times since ``started_ns``."""
+        return Logs(self.run.directory, (self._load_began_ns or self.started_ns) - self.started_ns)
 
     @cached_property
     def ended_ns(self) -> int:

@@ -1,7 +1,7 @@
 """The built-in checkers, in the order in which they run. To add one, write a module and add it to a list below.
 
-A checker module has ``NAME``, ``ABOUT`` and ``check(case)``, which returns a ``CheckResult``, or None if the check does not apply
-to the run. Checkers of one particular system belong in its system file instead (``harness.Checker``).
+A checker module has ``NAME``, ``ABOUT`` and ``check(case)``, which returns a ``CheckResult``. One in ``BLACK_BOX`` may return
+None if it does not apply to the run. Checkers for one particular system belong in its system file (``harness.Checker``).
 """
 
 from __future__ import annotations
@@ -12,13 +12,26 @@ from importlib import import_module
 from types import ModuleType
 from typing import Any, TypeVar
 
-from harness.checkers.blackbox import consistency, lost_writes, protocol, recovery, set_up, whole
+from harness.checkers.anomalies.naming import explained
+from harness.checkers.blackbox import (
+    assertions,
+    consistency,
+    crashes,
+    log_agreement,
+    lost_writes,
+    protocol,
+    recovery,
+    set_up,
+    user_checkers,
+    whole,
+)
 from harness.checkers.case import Case
 from harness.checkers.recorded import (
     availability,
 )
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import RecordedRun
+from harness.systems.resolve import BUILT_IN, profile_of
 from nemesis.plan import Plan
 
 Check = Callable[[Case], CheckResult]
@@ -28,7 +41,7 @@ EVERY_SYSTEM: tuple[ModuleType, ...] = (
     availability,
 )  # fmt: skip
 """Checkers of every run: users' systems, bundled systems and the built-in Paxos."""
-BLACK_BOX = (whole, set_up, lost_writes, consistency, recovery)
+BLACK_BOX = (whole, set_up, lost_writes, consistency, log_agreement, assertions, crashes, recovery)
 """Checkers of every system but the built-in Paxos. The record check is first because it notes what the others would miss."""
 _PAXOS = "harness.paxos.checkers.registry"
 
@@ -56,11 +69,16 @@ def judge(run: RecordedRun, plan: Plan) -> tuple[CheckResult, ...]:
 
 
 def judge_case(case: Case) -> tuple[CheckResult, ...]:
-    checkers = import_module(_PAXOS).CHECKERS if case.plan.system is None else OUTSIDE
-    if case.plan.cluster.deployment == "maelstrom":
-        checkers = [*checkers, OF_MAELSTROM]
+    if profile_of(case.plan) is BUILT_IN:
+        return tuple(_run(import_module(_PAXOS).CHECKERS, case))
+    results = _run([*OUTSIDE, OF_MAELSTROM] if case.plan.cluster.deployment == "maelstrom" else OUTSIDE, case)
+    results += user_checkers.check_all(case, taken=[result.name for result in results])
+    return tuple(explained(case, results))
+
+
+def _run(checkers: Iterable[tuple[str, str, Check]], case: Case) -> list[CheckResult]:
     results = (guarded(name, about, check, case) for name, about, check in checkers)
-    return tuple(result for result in results if result is not None)
+    return [result for result in results if result is not None]
 
 
 def guarded(name: str, about: str, check: Callable[[Case], Result], case: Case) -> Result | CheckResult:

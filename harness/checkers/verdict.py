@@ -42,6 +42,7 @@ FILES = {
     "decided": "what every learner learned and applied, by incarnation",
     "trace": "protocol steps of every agent, by incarnation",
     "logs": "what the processes printed",
+    "assertions": "the assertions that the nodes evaluated, by incarnation",
     "data": "the write-ahead logs of the agents",
     "report.html": "the report",
     "history.edn": "the history for Jepsen's tools",
@@ -134,12 +135,15 @@ def sentence(
         return f"All {len(checks)} checks hold: {ok:,} operations succeeded through {_counted(len(faults), 'fault')}."
     if not worst_checks:
         return "The run was interrupted; what was recorded shows no violation."
+    named = next((one for check in worst_checks for one in check.violations[:1] if one.anomaly), None)
+    if named is not None:
+        return ("Interrupted; " if interrupted else "") + named.sentence.rstrip(".") + "."
     first = worst_checks[0]
     others = "" if len(worst_checks) == 1 else f" ({', '.join(check.name for check in worst_checks[1:])} too)"
     begin = {
         Verdict.FAIL: f"{first.name} violated",
-        Verdict.ERROR: f"the harness broke in the check of {first.name}",
-        Verdict.INCONCLUSIVE: f"{first.name} cannot be told",
+        Verdict.ERROR: f"the check {first.name} ended with an error",
+        Verdict.INCONCLUSIVE: f"{first.name} is inconclusive",
     }[verdict]
     text = f"{begin}{others}: {first.summary}".rstrip(".") + "."
     return ("Interrupted; " if interrupted else "") + text

@@ -330,21 +330,30 @@ def summary(results: Results, directory: Path) -> dict[str, Any]:
     }
 
 
+LONGEST_SENTENCE = 4000
 MARKS = {"PASS": ("✔", "cyan"), "FAIL": ("✘", "magenta"), "INCONCLUSIVE": ("?", "yellow"), "ERROR": ("!", "yellow")}
 
 
 def print_verdict(results: Results, directory: Path, warnings: list[str]) -> None:
-    """The verdict for a person: what, why, where to read more, how to run it again."""
+    """Print the verdict, the events that led to it, each check, and where to go from here."""
+    from reports.wording import instant, shown
+
     mark, colour = MARKS[results.verdict]
-    click.secho(f"{mark} {results.verdict}  {results.sentence}", fg=colour, bold=True)
+    click.secho(f"{mark} {results.verdict}  {shown(results.sentence, LONGEST_SENTENCE)}", fg=colour, bold=True)
+    explained = next((one for check in results.checks for one in check.violations[:1] if one.anomaly), None)
+    for event in explained.events if explained else ():
+        click.echo(f"    {instant(event['time_ns']):>10}  {event['node']:4} {shown(event['text'], 160)}")
     for check in results.checks:
         mark, colour = MARKS[check.verdict]
         click.secho(f"  {mark} {check.name:24}", fg=colour, nl=False)
-        click.echo(f" {check.summary}")
-        for violation in check.violations[:3]:
-            click.echo(f"      {violation.rule}: {violation.sentence}")
-        if len(check.violations) > 3:
-            click.echo(f"      … and {len(check.violations) - 3} more")
+        repeated = bool(check.violations) and check.summary == check.violations[0].sentence
+        total = check.stats.get("violations", len(check.violations))
+        click.echo(
+            f" {total} violation{'s' * (total != 1)}" if repeated else f" {shown(check.summary, LONGEST_SENTENCE)}"
+        )
+        listed = list({one.rule: one for one in reversed(check.violations)}.values())[::-1][:3]
+        for violation in listed:
+            click.echo(f"      {violation.rule}: {shown(violation.sentence, LONGEST_SENTENCE)}")
     for warning in warnings:
         click.echo(f"  warning: {warning}")
     click.echo(f"run        {directory}")

@@ -54,16 +54,20 @@ def rules_of(docstring: str) -> list[Rule]:
 def judges() -> Iterator[tuple[str, str, list[Rule]]]:
     """(file, its first paragraph, its rules) of each checker and oracle that has any."""
     modules = {
-        module.name: package.__name__
+        (module.name, package.__name__)
         for package in (checkers, oracles, paxos_checkers, recorded, blackbox)
         for module in pkgutil.iter_modules(package.__path__)
         if not module.ispkg and module.name != _OVERVIEW
     }
-    for name, package in sorted(modules.items()):
+    for name, package in sorted(modules):
         docstring = inspect.getdoc(import_module(f"{package}.{name}")) or ""
         rules = rules_of(docstring)
         if rules:
-            yield name, " ".join(docstring.split("\n\n")[0].split()), rules
+            yield (
+                f"blackbox/{name}" if package == blackbox.__name__ else name,
+                " ".join(docstring.split("\n\n")[0].split()),
+                rules,
+            )
 
 
 def document() -> str:

@@ -1,22 +1,109 @@
-"""Lines that a tested program printed, as a run keeps them in ``logs/``.
+"""The output of the nodes, as a run stores it in ``logs/<name>.<incarnation>.log``.
 
-Each begins with the seconds since the load began: ``   12.345 became leader``. What was printed before, while the program
-started, has the seconds since the run began, and ``LOAD_BEGINS`` stands behind it.
+Each line starts with the time in seconds on the run's clock, which is 0 when the load begins: ``   12.345 became leader``.
+Lines printed during start-up have negative times and are followed by ``LOAD_BEGINS``. If a process dies in the middle of a
+line, the file ends without a newline.
 """
 
 from __future__ import annotations
 
 import os
 import re
+from collections.abc import Iterator
+from functools import cached_property
+from operator import attrgetter
 from pathlib import Path
 
+import msgspec
+
 LOAD_BEGINS = "-- here the load begins --"
-STAMP = re.compile(r"^ *(\d+\.\d{3}) ", re.MULTILINE)
+LEFT_OUT = "... lines left out here: the program printed more than can be kept ..."
+STAMP = re.compile(r"^ *(-?\d+\.\d{3,9}) ", re.MULTILINE)
 LONGEST_LINE = 1 << 16
+_LINE = re.compile(STAMP.pattern + r"(.*\n?)", re.MULTILINE)
+_FILE_NAME = re.compile(r"(?P<source>.+)\.(?P<incarnation>\d+)\.log")
+_COLOUR = re.compile(r"\x1b\[[0-9;]*m")
+
+
+class LogLine(msgspec.Struct, frozen=True, gc=False):
+    """One line that a node printed."""
+
+    time_ns: int
+    """Since the load began; negative during start-up."""
+    node: str
+    text: str
+    incarnation: int = 1
+    """Counts the starts of the process that printed the line."""
+    process: str = ""
+    """The name of that process, if the node runs several."""
+
+    @property
+    def source(self) -> str:
+        """``n1``, or ``n1.sentinel`` for a named process."""
+        return f"{self.node}.{self.process}" if self.process else self.node
+
+
+class LogFile:
+    """The output of one incarnation of one process. It is parsed only when somebody needs its lines."""
+
+    def __init__(self, path: Path, source: str, incarnation: int, offset_ns: int) -> None:
+        self.node, _, self.process = source.partition(".")
+        self.incarnation = incarnation
+        self._offset_ns = offset_ns
+        text = path.read_bytes().decode("utf-8", "replace").replace("\r\n", "\n")
+        self.text = _COLOUR.sub("", text) if "\x1b" in text else text
+
+    @cached_property
+    def _rows(self) -> list[tuple[str, str]]:
+        """(stamp, text with its newline). A line that was cut off has no newline."""
+        rows: list[tuple[str, str]] = []
+        for part in self.text.split(f"\n{LEFT_OUT}\n"):
+            rows += _LINE.findall(part)
+        marker = f"{LOAD_BEGINS}\n"
+        if marker not in self.text:
+            return rows
+        first = next((place for place, (_, text) in enumerate(rows) if text == marker), 0)
+        # Older runs stamped start-up lines from another origin: keep their spacing and end them at 0.
+        shift = max(0.0, float(rows[first - 1][0])) if first else 0.0
+        start_up = [(f"{float(stamp) - shift:.9f}", text) for stamp, text in rows[:first]]
+        return start_up + [row for row in rows[first:] if row[1] != marker]
+
+    def _line(self, stamp: str, text: str) -> LogLine:
+        time_ns = round(float(stamp) * 1e9) + self._offset_ns
+        return LogLine(time_ns, self.node, text.removesuffix("\n"), self.incarnation, self.process)
+
+    @cached_property
+    def lines(self) -> list[LogLine]:
+        return [self._line(stamp, text) for stamp, text in self._rows]
+
+    def search(self, pattern: re.Pattern[str]) -> Iterator[tuple[LogLine, re.Match[str]]]:
+        """The complete lines in which the pattern occurs. It may end with the line's newline."""
+        for stamp, text in self._rows:
+            if (match := pattern.search(text)) and text[-1:] == "\n" and len(text) < LONGEST_LINE:
+                yield self._line(stamp, text), match
+
+
+class Logs:
+    """The output of all nodes of a run. ``offset_ns`` is added to every stamp."""
+
+    def __init__(self, directory: Path, offset_ns: int = 0) -> None:
+        named = ((path, _FILE_NAME.fullmatch(path.name)) for path in (directory / "logs").glob("*.log"))
+        found = sorted((name["source"], int(name["incarnation"]), path) for path, name in named if name)
+        self.files = [LogFile(path, source, incarnation, offset_ns) for source, incarnation, path in found]
+
+    @cached_property
+    def lines(self) -> list[LogLine]:
+        """All lines, merged by time."""
+        return sorted((line for file in self.files for line in file.lines), key=attrgetter("time_ns"))
+
+    def search(self, pattern: str | re.Pattern[str]) -> list[tuple[LogLine, re.Match[str]]]:
+        """The complete lines in which the pattern occurs, with the matches, merged by time."""
+        compiled = re.compile(pattern)
+        return sorted((hit for file in self.files for hit in file.search(compiled)), key=lambda hit: hit[0].time_ns)
 
 
 def last_lines(path: Path, count: int) -> list[str]:
-    """What was printed last, without the times."""
+    """The last lines of a log file, without their times."""
     if not path.is_file():
         return []
     with path.open("rb") as file:

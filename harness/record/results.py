@@ -50,6 +50,11 @@ class Violation(msgspec.Struct, frozen=True, omit_defaults=True):
     because: tuple[str, ...] = ()
     """Why each comes before the other, edge by edge, in prose."""
     details: dict[str, Any] = {}
+    anomaly: str = ""
+    """The usual name of what went wrong, such as ``Lost write`` or ``Split brain``."""
+    events: tuple[dict[str, Any], ...] = ()
+    """What happened, in order: ``time_ns`` on the run's clock, ``kind`` (operation, log, exit, fault or leader), ``node`` and
+    ``text``. The faults that the sentence names have ``suspect``."""
 
 
 def times_ns(operation: dict[str, Any], started_ns: int) -> tuple[int | None, int | None]:

@@ -8,11 +8,15 @@ from __future__ import annotations
 
 from typing import cast
 
+import msgspec
+
 from harness.backends.contract import BackendError, BlackBoxBackend
 from harness.backends.output import FIRST_BYTES
 from harness.backends.set_up import SetUp
 from harness.moved import keep_old_names
+from harness.runs.digests import note_digests
 from harness.runs.run import Run
+from harness.systems import declared
 from harness.systems.resolve import system_of, system_used
 from harness.workloads.catalogue import choose_workload, find_workload
 from nemesis.plan import SECOND, Plan
@@ -63,6 +67,7 @@ class BlackBoxProcedure:
 
     def start(self) -> None:
         """Triggers are not watched yet: they do not count what the program does while it starts."""
+        self._run.note(declared.NOTE, (), msgspec.to_builtins(declared.declared_by(self._system)))
         try:
             self._backend.start()
         except BackendError as error:
@@ -110,6 +115,7 @@ class BlackBoxProcedure:
     def read_back(self) -> None:
         """Without disks that can lose power, the nodes are killed instead. A system that serves nobody is left alone."""
         run, backend = self._run, self._backend
+        agreed = note_digests(run)  # now as well, since a restart could hide a difference
         if not run.plan.final_power_cut:
             run.note("last_reads", run.names, self._final_reads())
             return
@@ -125,6 +131,8 @@ class BlackBoxProcedure:
         run.record("begin", -1, kind, run.names, evidence)
         evidence = backend.restart(everyone)
         run.record("end", -1, kind, run.names, evidence | self._final_reads())
+        if agreed:
+            note_digests(run)
 
     def _final_reads(self) -> Evidence:
         """Ask every node for all that the workload wants to know, again and again while the system may still be gossiping."""

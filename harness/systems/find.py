@@ -24,6 +24,7 @@ from types import ModuleType
 import msgspec
 
 from harness.errors import UserError
+from harness.systems.declared import mistakes
 from harness.systems.system import MAY_SAY, MUST_SAY, System
 from nemesis.plan import SystemUsed
 from nemesis.suggest import did_you_mean
@@ -100,6 +101,8 @@ def load(used: SystemUsed) -> System:
     for name, value in used.settings.items():
         _must_be_setting(used.name, class_.settings, name, value)
     system.chosen = dict(used.settings)
+    if mistake := next(mistakes(system), ""):
+        raise SystemMistake(f"{file}: {class_.__name__}.{mistake}")
     return system
 
 

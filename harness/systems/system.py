@@ -21,6 +21,7 @@ Every other method has a default. ``docs/your-system.md`` is the manual.
 from __future__ import annotations
 
 import typing
+from collections.abc import Sequence
 from pathlib import Path
 from typing import ClassVar
 
@@ -77,6 +78,19 @@ class System:
     bug_line: ClassVar[str] = ""
     """Regular expression for a line by which the program admits a bug, such as a failed assertion. A node that prints it and
     ends fails the run, also while faults go on: for any other reason it may end then."""
+    expected_errors: ClassVar[str] = ""
+    """Regular expression for output that is not a bug. A panic that matches it, or an exit whose last lines do, does not fail
+    the check ``crashes``."""
+    agreement: ClassVar[dict[str, str]] = {}
+    """Name -> regular expression with the groups ``key`` and ``value``. All log lines with the same key must have the same
+    value, on all nodes. Without a group ``value``, only one node may log each key."""
+    never_decreases: ClassVar[dict[str, str]] = {}
+    """Name -> regular expression whose group ``value`` is a number that never decreases on a node, even across restarts. With a
+    group ``key``, each key is tracked separately."""
+    never_decreases_until_restart: ClassVar[dict[str, str]] = {}
+    """The same for numbers that may start lower after a restart."""
+    checkers: ClassVar[Sequence[object]] = ()
+    """Your own checks of each run: ``Checker`` classes or objects, or functions of the recorded run."""
     actions: ClassVar[tuple[str, ...]] = ()
     """Names of methods ``(self, node, cluster)`` that do what an operator does, such as compacting a node. The default strategy
     calls them between and during faults. They may block, and may fail."""
@@ -139,6 +153,11 @@ class System:
         take the old one out and add the new one: ask one of the others. Tried again while it raises, so it may find half of
         the work done. By default nothing: the new node finds its place by itself."""
 
+    def digest(self, node: Node, cluster: Cluster) -> object:
+        """A value that sums up this node's own copy of the data, such as a hash. After the faults are healed, all nodes must
+        return equal values within ``recovery_s``. Return None for a node that holds no copy."""
+        return None
+
     def leader(self, cluster: Cluster) -> str | None:
         """Name of the node that leads, if that can be asked. Faults aimed at the leader then hit it."""
         return None
@@ -149,6 +168,12 @@ MAY_SAY = (
     *(
         "connect_cluster",
         "actions",
+        "digest",
+        "checkers",
+        "agreement",
+        "never_decreases",
+        "never_decreases_until_restart",
+        "expected_errors",
         "environment",
         "files",
         "ready",

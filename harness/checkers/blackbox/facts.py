@@ -1,14 +1,23 @@
-"""What the run itself noted about a program that is not ours."""
+"""What the harness itself noted during a run, looked up for the black-box checkers."""
 
 from __future__ import annotations
 
 from typing import Any
 
+import msgspec
+
 from harness.checkers.case import Case
 from harness.record.rows import FaultEvent
+from harness.systems.declared import NOTE, Declared
+from nemesis.faults import KINDS
 
 LAST_BLOWS = ("power", "kill")
-"""What the end of a run does to all nodes; kill where power cannot be cut."""
+"""The kinds of the fault that ends a run: power loss on all nodes, or a kill where the backend cannot cut the power."""
+LOSES_DATA = ("corrupt", "wipe")
+"""Faults that damage what a node had made durable."""
+IO_ERRORS = ("disk_full", "sync_error")
+_RECORDING_DELAY_NS = 250_000_000
+"""A fault is recorded after it was injected, so its effects can be a little older than its record."""
 
 
 def notes(case: Case, kind: str) -> list[FaultEvent]:
@@ -16,13 +25,18 @@ def notes(case: Case, kind: str) -> list[FaultEvent]:
 
 
 def note(case: Case, kind: str) -> dict[str, Any]:
-    """Evidence of the last such note; empty if there is none."""
+    """The evidence of the last note of this kind; empty if there is none."""
     found = notes(case, kind)
     return found[-1].evidence if found else {}
 
 
+def declared(case: Case) -> Declared:
+    """The patterns and checkers of the system file."""
+    return msgspec.convert(note(case, NOTE), Declared)
+
+
 def last_blow(case: Case) -> tuple[FaultEvent, FaultEvent] | None:
-    """Begin and end of the power cut of all nodes at the end."""
+    """The begin and end of the final power loss."""
     own = [row for row in case.faults if row.fault == -1 and row.kind in LAST_BLOWS]
     begins = [row for row in own if row.edge == "begin"]
     ends = [row for row in own if row.edge == "end"]
@@ -30,6 +44,51 @@ def last_blow(case: Case) -> tuple[FaultEvent, FaultEvent] | None:
 
 
 def last_reads(case: Case) -> dict[str, Any]:
-    """What became of the last questions, asked through every node: ``read_back`` and, by node, ``last_reads``."""
+    """The outcome of the final reads: ``read_back``, and ``last_reads`` by node."""
     blow = last_blow(case)
     return note(case, "last_reads") if blow is None else blow[1].evidence
+
+
+def _hits(row: FaultEvent, name: str) -> bool:
+    """``name``: a node, or one of its processes."""
+    return any(
+        name == target or name.partition(".")[0] == target or name == target.partition(".")[0] for target in row.targets
+    )
+
+
+def restarts(case: Case, name: str) -> list[tuple[int, int]]:
+    """(down, up) on the record's clock, for each time that the harness took the node down or restarted it after an exit."""
+    found: list[tuple[int, int]] = []
+    down: dict[int, int] = {}
+    exited_ns: int | None = None
+    for row in case.faults:
+        if not _hits(row, name):
+            continue
+        takes_down = row.kind in KINDS and KINDS[row.kind].leaves == "down"
+        if takes_down and row.edge == "begin":
+            down[row.fault], exited_ns = row.time_ns, None
+        elif takes_down and row.edge == "end" and row.fault in down:
+            found.append((down.pop(row.fault), row.time_ns))
+        elif row.kind == "exit":
+            exited_ns = row.time_ns
+        elif row.kind == "heal" and exited_ns is not None:
+            found.append((exited_ns + 1, row.time_ns))
+    return found
+
+
+def may_stop(case: Case, name: str, time_ns: int) -> bool:
+    """Whether a disk fault entitles the node to stop at this time of the record's clock.
+
+    A damaged disk does for the rest of the run. An I/O error does until the node is next taken down after the fault ended.
+    """
+    for begin in case.faults:
+        if begin.edge != "begin" or begin.time_ns - _RECORDING_DELAY_NS > time_ns or not _hits(begin, name):
+            continue
+        if begin.kind in LOSES_DATA:
+            return True
+        if begin.kind in IO_ERRORS:
+            ends = (row.time_ns for row in case.faults if row.fault == begin.fault and row.edge == "end")
+            end_ns = max(ends, default=time_ns)
+            if not any(end_ns < down_ns < time_ns for down_ns, _ in restarts(case, name)):
+                return True
+    return False

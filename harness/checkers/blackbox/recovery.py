@@ -9,15 +9,16 @@ Rules
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 
-from harness.checkers.blackbox.facts import last_blow, last_reads, notes
+from harness.checkers.blackbox.facts import LOSES_DATA, declared, last_blow, last_reads, may_stop, notes
 from harness.checkers.case import Case, conclude
 from harness.record.results import CheckResult, Verdict, Violation
 
 NAME = "recovery"
 ABOUT = "Within the stated time after the last fault every client is served, and every node is back."
-LOSES_ITS_DISK = ("corrupt", "wipe")
+LOSES_ITS_DISK = LOSES_DATA
 """Faults after which a node may refuse to start."""
 
 
@@ -45,12 +46,15 @@ def _ended(case: Case) -> Iterable[Violation]:
     """Programs that admitted a bug and ended, or ended when all was healed: most likely these cannot start with what is on
     their disk."""
     assert case.healed_ns is not None
-    excused = _may_refuse(case)
+    expected = declared(case).expected_errors
     seen: set[str] = set()
     for row in notes(case, "exit"):
         name = row.targets[0]
         bug = row.evidence.get("bug")
-        if (bug or row.time_ns > case.healed_ns) and name not in excused | seen:
+        deliberate = may_stop(case, name, row.time_ns) or (
+            expected and re.search(expected, str(row.evidence.get("said") or ""), re.MULTILINE)
+        )
+        if (bug or row.time_ns > case.healed_ns) and name not in seen and not deliberate:
             seen.add(name)
             said = str(row.evidence.get("said") or "").strip().splitlines()
             last = f"; it said last: {said[-1]}" if said else ""

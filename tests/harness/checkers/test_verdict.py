@@ -58,7 +58,7 @@ def test_a_run_without_logs_is_no_pass(directory: Path) -> None:
     assert results.verdict is Verdict.FAIL or results.verdict is Verdict.INCONCLUSIVE
     assert results.verdict is Verdict.INCONCLUSIVE
     assert results.exit_code == 3
-    assert "cannot be told" in results.sentence
+    assert results.sentence.startswith("record")
 
 
 def test_an_interrupted_run_is_told_as_such(directory: Path) -> None:

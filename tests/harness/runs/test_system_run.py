@@ -139,7 +139,8 @@ def test_no_more_faults_hit_a_program_that_has_not_come_back(tmp_path: Path) -> 
     )
     results = run(tmp_path, once + FINE, faults=faults, duration_ns=60 * SECOND, drawn=True)
     assert results.verdict is Verdict.FAIL
-    assert "recovery" in results.sentence
+    rules = {violation.rule for check in results.checks for violation in check.violations}
+    assert rules >= {"crash/cannot-restart", "recovery/node-ended"}
     assert [fault.begin_ns is None for fault in results.faults] == [False, True]
 
 

@@ -1,0 +1,131 @@
+"""Finds the pair of operations behind most consistency violations: a read that missed an earlier write.
+
+This only explains a violation that a checker has proved. It needs every value of a key to be written once, as the built-in
+workloads do, and finds nothing otherwise.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+import msgspec
+
+from harness.checkers.linearizability.history import freeze
+from harness.checkers.recording import Op
+
+GROWS = ("append", "add", "send")
+_KNOWN = frozenset({"read", "write", "cas", "poll", *GROWS})
+_IN_TRANSACTIONS = {"r": "read", "w": "write", "append": "append"}
+
+
+class Access(msgspec.Struct, frozen=True):
+    """An operation that wrote a value to a key, or saw one there. A compare-and-set does both."""
+
+    op: Op
+    key: str
+    f: str
+    value: Any
+    """What it wrote or saw. A read of a list or set saw a frozenset."""
+
+    @property
+    def writes(self) -> bool:
+        return self.f != "read"
+
+
+class Miss(msgspec.Struct, frozen=True):
+    """``read`` began after ``newer`` had ended, and still did not reflect it."""
+
+    read: Access
+    newer: Access
+    """An acknowledged write; or, if there is none, a read of the newer value."""
+    value: Any
+    """The value that was missed."""
+    write: Access | None
+    """The write of that value, acknowledged or not."""
+    last_seen: Access | None
+    """The last read, at any time, that returned a value that ``read`` missed."""
+
+
+def accesses(op: Op) -> Iterator[Access]:
+    if op.type == "fail":
+        return
+    ok = op.type == "ok"
+    if op.f == "txn":
+        for step in (op.result if ok else op.value) or ():
+            f = _IN_TRANSACTIONS.get(str(step[0]), "") if isinstance(step, list | tuple) and len(step) == 3 else ""
+            if f and (ok or f != "read"):
+                yield Access(op, str(step[1]), f, freeze(step[2]))
+    elif op.f == "cas" and isinstance(op.value, list | tuple) and len(op.value) == 2:
+        applied, *found = op.result if isinstance(op.result, list | tuple) and op.result else [op.result]
+        if ok and (applied or found):
+            yield Access(op, op.key, "read", freeze(op.value[0] if applied else found[0]))
+        if applied or not ok:
+            yield Access(op, op.key, "write", freeze(op.value[1]))
+    elif op.f == "poll":
+        if ok and op.value == 0:
+            yield Access(op, op.key, "read", freeze([value for _, value in op.result or ()]))
+    elif ok or op.f != "read":
+        yield Access(op, op.key, op.f, freeze(op.result if op.f == "read" else op.value))
+
+
+class KeyHistory:
+    """All accesses to one key."""
+
+    def __init__(self, found: Iterable[Access]) -> None:
+        found = list(found)
+        writes = [one for one in found if one.writes]
+        self.writes = {one.value: one for one in writes}
+        self.grows = any(one.f in GROWS for one in writes)
+        self.reads = [one for one in found if not one.writes]
+        self.usable = len(self.writes) == len(writes) and all(one.f in _KNOWN for one in writes)
+        if self.grows:
+            self.usable &= all(isinstance(one.value, tuple | frozenset | None) for one in self.reads)
+        self._answered = [one for one in found if one.op.type == "ok"]
+
+    def shows(self, read: Access, value: Any) -> bool:
+        return value in (read.value or ()) if self.grows else bool(read.value == value)
+
+    def miss(self, read: Access, write: Op | None = None) -> Miss | None:
+        """What the read missed: the given write, or else the most recent one."""
+        missed = self._missed_by(read)
+        acknowledged = [one for one in missed if one.writes and (write is None or one.op == write)]
+        if not (acknowledged or missed):
+            return None
+        newer = max(acknowledged or missed, key=lambda one: one.op.time_ns)
+        value = newer.value
+        if self.grows and not newer.writes:
+            value = next(one for one in newer.value if not self.shows(read, one))
+        values = {value} if self.grows else {one.value for one in missed}
+        sightings = (one for one in self.reads if (self.shows(one, value) if self.grows else one.value in values))
+        last_seen = max(sightings, key=lambda one: one.op.time_ns, default=None)
+        return Miss(read, newer, value, self.writes.get(value), last_seen)
+
+    def first_to_show(self, miss: Miss) -> Miss:
+        """The same miss with the first read that lacked the value after it was last seen."""
+        since_ns = max(miss.newer.op.time_ns, miss.last_seen.op.time_ns if miss.last_seen else 0)
+        for read in self.reads:
+            if since_ns < read.op.start_ns <= miss.read.op.start_ns:
+                lacks = not self.shows(read, miss.value) if self.grows else read.value == miss.read.value
+                if lacks:
+                    return msgspec.structs.replace(miss, read=read)
+        return miss
+
+    def _missed_by(self, read: Access) -> list[Access]:
+        before = [one for one in self._answered if one.op.time_ns < read.op.start_ns]
+        if self.grows:
+            held = frozenset(read.value or ())
+            writes = [one for one in before if one.writes and one.value not in held]
+            return writes or [one for one in before if not one.writes and not held.issuperset(one.value or ())]
+        others = [one for one in before if one.value is not None and one.value != read.value]
+        if read.value is None:
+            return others
+        in_place_ns = min(
+            (one.op.time_ns for one in self._answered if one.value == read.value), default=read.op.time_ns
+        )
+        return [
+            one
+            for one in others
+            if one.op.start_ns > in_place_ns
+            or (one.writes and one.op.f == "cas" and freeze(one.op.value[0]) == read.value)
+        ]

@@ -1,0 +1,253 @@
+"""Rewrites the violations of a black-box run so that each names its anomaly, its operations and nodes, and the likely fault.
+
+Rule ids never change here. The checker's own sentence is kept in ``details["proof"]``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from harness.checkers.anomalies import causes
+from harness.checkers.anomalies.missed_writes import Access, KeyHistory, Miss, accesses
+from harness.checkers.blackbox.facts import notes
+from harness.checkers.case import Case
+from harness.checkers.linearizability.history import show_value
+from harness.checkers.recording import InjectedFault, Op, Recording, event_of, seconds, shortened
+from harness.record.results import CheckResult, Verdict, Violation
+
+LOST, STALE, DIRTY, DUPLICATE = "Lost write", "Stale read", "Dirty read", "Duplicate"
+DIVERGENCE, SPLIT_BRAIN, GARBAGE = "Divergence", "Split brain", "Garbage read"
+_CERTAIN = {
+    **dict.fromkeys(("aborted-read", "G1a"), (DIRTY, "a read returned the value of a write that had failed")),
+    "G1b": (DIRTY, "a transaction read an intermediate value of another"),
+    **dict.fromkeys(("phantom-read", "phantom-source", "phantom"), (GARBAGE, "a value appeared that nobody wrote")),
+    **dict.fromkeys(
+        ("appended-twice", "twice-in-set", "duplicate-elements", "two-places"),
+        (DUPLICATE, "a value that was added once appears twice"),
+    ),
+    **dict.fromkeys(("dequeued-twice", "given-twice", "seen-twice"), (DUPLICATE, "a value was delivered twice")),
+    "two-leaders": (SPLIT_BRAIN, "one term had two leaders"),
+    "G0": ("Dirty write", "two transactions overwrote each other"),
+    "G1c": ("Circular information flow", "transactions depend on each other in a cycle"),
+    "G-single": ("Read skew", "a transaction saw some effects of another and missed others"),
+    "G2-item": ("Write skew", "each transaction missed a write of the next"),
+}
+"""The last part of a rule id -> the anomaly and its meaning, where the rule alone decides."""
+_OTHERWISE = {
+    **dict.fromkeys(
+        ("forked-lists", "forked-sets", "incompatible-order", "two-values", "two-orders"),
+        (DIVERGENCE, "two reads show contents that cannot come from one history"),
+    ),
+    **dict.fromkeys(("consumed-twice", "lost-update"), ("Lost update", "two operations replaced the same value")),
+}
+"""The same, for rules where a missed write is the better explanation if there is one."""
+_WITHOUT_OPERATIONS = {"recovery/no-progress": "Outage", "recovery/node-lost": "Outage", "recovery/node-ended": "Crash"}
+_OF_HISTORY = ("durability/", "linearizability/")
+_FAILOVER_NOTICED_NS = 1_000_000_000
+MOST_EVENTS = 16
+
+
+class Explanation(msgspec.Struct, frozen=True):
+    anomaly: str
+    text: str
+    ops: Sequence[Op]
+    faults: Sequence[InjectedFault]
+    cause: str
+
+
+def explained(case: Case, checks: Sequence[CheckResult]) -> list[CheckResult]:
+    """The same results with explained violations. A lost write also fails `durability`, whichever check found it."""
+    explainer = Explainer(case)
+    results = []
+    for check in checks:
+        violations = tuple(map(explainer.explain, check.violations))
+        results.append(replace(check, violations=violations, summary=violations[0].sentence) if violations else check)
+    finder = next((check.name for check in results if any(one.anomaly == LOST for one in check.violations)), None)
+    summary = f"the final reads were correct, but an acknowledged write was lost earlier; see {finder}"
+    return [
+        replace(check, verdict=Verdict.FAIL, summary=summary)
+        if finder and check.name == "durability" and check.verdict is Verdict.PASS
+        else check
+        for check in results
+    ]
+
+
+class Explainer:
+    def __init__(self, case: Case) -> None:
+        self._case = case
+        self._run = Recording(case)
+        self._keys: dict[str, KeyHistory] = {}
+        self._accesses: dict[str, list[Access]] = {}
+
+    def explain(self, violation: Violation) -> Violation:
+        """Never raises: an answer of an unexpected shape must not hide the violation that it caused."""
+        try:
+            return self._explain(violation)
+        except Exception as error:
+            return replace(violation, details=violation.details | {"not_explained": f"{type(error).__name__}: {error}"})
+
+    def _explain(self, violation: Violation) -> Violation:
+        calls = (self._case.call_of.get((one.get("process", -1), one.get("seq", -1))) for one in violation.operations)
+        ops = [self._run.operation(call) for call in calls if call is not None]
+        if ops and violation.rule.startswith(_OF_HISTORY):
+            found = self._of_history(violation, ops)
+            events = [event_of(op) for op in found.ops]
+            details = violation.details | {"proof": violation.sentence}
+            nodes = tuple(dict.fromkeys(op.node for op in found.ops if op.node))
+            violation = replace(violation, sentence=f"{found.anomaly}: {found.text}", details=details, agents=nodes)
+            violation = replace(violation, anomaly=found.anomaly, time_ns=self._shown_ns(found.ops))
+            return self._with_faults(violation, events, found.faults, found.cause)
+        if anomaly := _WITHOUT_OPERATIONS.get(violation.rule, ""):
+            violation = replace(violation, anomaly=anomaly, sentence=f"{anomaly}: {violation.sentence}")
+        if not violation.time_ns or violation.rule.startswith("protocol/"):
+            return violation
+        at_ns = violation.time_ns - self._case.started_ns
+        since_ns = min((event["time_ns"] for event in violation.events), default=at_ns)
+        if violation.rule == "agreement/states-differ":
+            since_ns = 0
+        named = {event["fault"] for event in violation.events if event["kind"] == "fault"}
+        preferred = [fault for fault in self._run.faults if fault.index in named]
+        faults, cause = causes.around(self._run, violation.agents, since_ns, at_ns, preferred)
+        events = [event for event in violation.events if event["kind"] != "fault"]
+        return self._with_faults(violation, events, [*faults, *preferred], cause)
+
+    def _shown_ns(self, ops: Sequence[Op]) -> int:
+        return max(op.time_ns for op in ops) + self._case.started_ns
+
+    def _with_faults(
+        self, violation: Violation, events: list[dict[str, Any]], faults: Sequence[InjectedFault], cause: str
+    ) -> Violation:
+        """Add the likely faults, and the other faults and leader changes between the first event and the last."""
+        until_ns = violation.time_ns - self._case.started_ns
+        since_ns = min((event["time_ns"] for event in events), default=until_ns)
+        events = events + [event_of(one) | {"suspect": True} for one in dict.fromkeys(faults)]
+        between = [one for one in self._run.faults if one.start_ns <= until_ns and one.end_ns >= since_ns]
+        context = [event_of(one) for one in between if one not in faults]
+        first_ns = min((event["time_ns"] for event in events), default=until_ns)
+        context += [
+            {"time_ns": time_ns, "kind": "leader", "node": node, "text": "is reported as the leader"}
+            for time_ns, node in self._run.leaders
+            if first_ns <= time_ns <= until_ns
+        ]
+        events += sorted(context, key=lambda event: event["time_ns"])[: max(0, MOST_EVENTS - len(events))]
+        events.sort(key=lambda event: event["time_ns"])
+        return replace(violation, sentence=f"{violation.sentence.rstrip('.')}. {cause}", events=tuple(events))
+
+    def _of_history(self, violation: Violation, ops: list[Op]) -> Explanation:
+        rule = violation.rule.partition("/")[2]
+        final = violation.rule.startswith("durability/")
+        if rule not in _CERTAIN:
+            for op in sorted(ops, key=lambda op: op.start_ns):
+                for read in (one for one in accesses(op) if not one.writes):
+                    key = self._key(read.key)
+                    if key.usable and (miss := key.miss(read, ops[0] if final else None)):
+                        return self._of_miss(key, miss)
+        if final:
+            faults, cause = causes.of_lost_write(self._run, ops[0], ops[0].start_ns, ops[-1].time_ns)
+            return Explanation(LOST, f"{_did(ops[0])}, but it was missing at the end", ops, faults, cause)
+        anomaly, meaning = _CERTAIN.get(rule) or _OTHERWISE.get(rule) or (_unnamed(rule, ops), violation.sentence)
+        ops = sorted(ops, key=lambda op: op.time_ns)
+        shown = ops if len(ops) <= 3 else [ops[0], *ops[-2:]]
+        nodes = [op.node for op in ops if op.node]
+        faults, cause = causes.around(self._run, nodes, min(op.start_ns for op in ops), ops[-1].time_ns)
+        return Explanation(anomaly, f"{meaning.rstrip('.')}: {'; '.join(map(_did, shown))}", ops, faults, cause)
+
+    def _key(self, key: str) -> KeyHistory:
+        if not self._accesses:
+            for op in self._run.history:
+                for access in accesses(op):
+                    self._accesses.setdefault(access.key, []).append(access)
+        if key not in self._keys:
+            self._keys[key] = KeyHistory(self._accesses.get(key, ()))
+        return self._keys[key]
+
+    def _of_miss(self, key: KeyHistory, miss: Miss) -> Explanation:
+        """Stale if the missed value shows up again, lost if it is gone for good and something could have destroyed it."""
+        run, newer, read, seen = self._run, miss.newer.op, miss.read.op, miss.last_seen
+        split = self._split(newer, read)
+        if seen and self._is_final(seen.op) and self._is_final(read) and seen.op.node != read.node:
+            anomaly, more = DIVERGENCE, f", while {seen.op.node} still had it after all faults were healed"
+        elif seen and seen.op.time_ns >= read.start_ns:
+            anomaly, more = (SPLIT_BRAIN, "; both sides of a partition accepted writes") if split else (STALE, "")
+        elif self._is_final(read) or self._could_be_lost(miss):
+            miss = key.first_to_show(miss)
+            read, acknowledged = miss.read.op, miss.write is not None and miss.write.op.type == "ok"
+            since_ns = max(newer.start_ns, seen.op.start_ns if seen else 0)
+            faults, cause = causes.of_lost_write(run, newer, since_ns, read.time_ns)
+            more = "; both sides of a partition accepted writes (split brain)" if split else ""
+            more += "" if acknowledged else "; that value was never acknowledged and was rolled back"
+            return Explanation(LOST if acknowledged else DIRTY, _told(key, miss) + more, [newer, read], faults, cause)
+        else:
+            anomaly, more = STALE, ""
+        on = [one for one in run.faults if one.start_ns <= read.time_ns and one.end_ns >= read.start_ns]
+        preferred = [split] if split else [one for one in on if one.kind in causes.SEPARATES and one.hit(read.node)]
+        faults, cause = causes.around(run, [read.node or ""], newer.start_ns, read.time_ns, preferred)
+        ops = [newer, read, *([seen.op] if seen and anomaly == DIVERGENCE else [])]
+        return Explanation(anomaly, _told(key, miss) + more, ops, faults, cause)
+
+    def _is_final(self, op: Op) -> bool:
+        asked = notes(self._case, "last_questions")
+        return bool(asked) and op.start_ns + self._case.started_ns >= asked[0].time_ns
+
+    def _could_be_lost(self, miss: Miss) -> bool:
+        """A value that nobody read again may just have been overwritten. It counts as lost only after a crash or a failover."""
+        run, newer, read = self._run, miss.newer.op, miss.read.op
+        if read.f == "cas" and any(one.writes for one in accesses(read)):
+            return True  # the system built on the older value
+        old, new = causes.leader_at(run, newer.start_ns), causes.leader_at(run, read.time_ns + _FAILOVER_NOTICED_NS)
+        between = [one for one in run.faults if one.start_ns <= read.time_ns and one.end_ns >= newer.start_ns]
+        crashes = [one for one in between if one.kind in causes.CRASHES and one.start_ns >= newer.start_ns]
+        if any(one.hit(newer.node) or (old and one.hit(old)) for one in crashes):
+            return True
+        if run.leaders:
+            return old != new and (read.node != old or newer.node == old)
+        return any(one.kind in causes.SEPARATES and one.hit(newer.node) and not one.hit(read.node) for one in between)
+
+    def _split(self, one: Op, other: Op) -> InjectedFault | None:
+        """A partition between the two nodes during which both acknowledged writes and the leader did not stay the same."""
+        run = self._run
+        for fault in run.faults:
+            apart = len(fault.groups) > 1 and not any(one.node in side and other.node in side for side in fault.groups)
+            if not apart or not fault.start_ns <= one.time_ns <= fault.end_ns:
+                continue
+            inside = (
+                op
+                for op in run.history
+                if op.type == "ok" and fault.start_ns < op.start_ns <= op.time_ns < fault.end_ns
+            )
+            writers = {op.node for op in inside if any(access.writes for access in accesses(op))}
+            until_ns = fault.end_ns + _FAILOVER_NOTICED_NS
+            failover = not run.leaders or any(fault.start_ns < time_ns < until_ns for time_ns, _ in run.leaders)
+            if failover and {one.node, other.node} <= writers:
+                return fault
+        return None
+
+
+def _unnamed(rule: str, ops: Sequence[Op]) -> str:
+    if rule.endswith("-realtime"):
+        return STALE
+    return "Mutual exclusion violation" if any(op.f == "acquire" for op in ops) else "Consistency violation"
+
+
+def _did(op: Op) -> str:
+    what = f"`{shortened(str(op), 120)}`"
+    if op.type != "ok":
+        return f"{what} {'failed' if op.type == 'fail' else 'got no answer'} at {seconds(op.time_ns)}"
+    verb = "acknowledged" if any(one.writes for one in accesses(op)) and op.value is not None else "answered"
+    return f"{op.node or 'a node'} {verb} {what} at {seconds(op.time_ns)}"
+
+
+def _told(key: KeyHistory, miss: Miss) -> str:
+    read = miss.read
+    if key.grows:
+        found = f"did not contain `{show_value(miss.value)}`"
+    elif read.value is None:
+        found = "found no value"
+    else:
+        found = f"{'returned' if read.op.f == 'read' else 'found'} the older `{show_value(read.value)}`"
+    kind = {"cas": "compare-and-set on", "txn": "transaction on"}.get(read.op.f, f"{read.op.f} from")
+    return f"{_did(miss.newer.op)}, but a {kind} {read.op.node or 'a node'} at {seconds(read.op.time_ns)} {found}"

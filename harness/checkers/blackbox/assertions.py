@@ -1,0 +1,91 @@
+"""Assertions in the program itself, written in the JSON-lines format of the Antithesis SDKs.
+
+A `sometimes` or `reachable` assertion that never held does not fail a run: it shows what the run did not reach. The summary
+lists these, and a campaign adds them up over its runs.
+
+Rules
+-----
+* assertion/always: the condition of an `always` assertion is true whenever it is evaluated.
+* assertion/unreachable: an `unreachable` assertion is never reached.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+
+import msgspec
+
+from harness.checkers.case import Case, conclude
+from harness.checkers.recording import Recording, listed, shortened
+from harness.record.assertions import FOLDER, KEY, Assertion, parse, recorded_lines
+from harness.record.log_lines import LogLine
+from harness.record.results import CheckResult, Verdict, Violation
+
+NAME = "assertions"
+ABOUT = "The program's own Antithesis-style assertions hold."
+NAMED = 5
+"""Assertions that the summary names."""
+
+Seen = tuple[Assertion, str, int, LogLine | None]
+"""An assertion with its node and incarnation, and its log line if it was printed instead of written to the file."""
+
+
+def check(case: Case) -> CheckResult | None:
+    unreadable: list[str] = []
+    held: dict[str, int] = {}
+    violations: dict[str, Violation] = {}
+    names: set[str] = set()
+    for seen in _assertions(case, unreadable):
+        one = seen[0]
+        names.add(one.name)
+        forbidden = one.assert_type == "reachability" and not one.must_hit
+        if one.hit and (forbidden or (one.assert_type == "always" and not one.condition)):
+            if one.name not in violations:
+                violations[one.name] = _violation(case, seen, forbidden)
+        elif one.assert_type == "sometimes":
+            label = f"sometimes: {one.name}"
+            held[label] = held.get(label, 0) + (one.hit and one.condition)
+        elif one.must_hit:
+            label = f"{'reachable' if one.assert_type == 'reachability' else 'always'}: {one.name}"
+            held[label] = held.get(label, 0) + one.hit
+    if not names and not unreadable:
+        return None
+    never = [label for label, times in held.items() if not times and label.partition(": ")[2] not in violations]
+    stats = {"assertions": len(names), "never_held": never, "reached": held}
+    if unreadable and not violations:
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, unreadable[0], (), stats, ABOUT)
+    summary = f"none of {len(names):,} failed"
+    if never:
+        more = [f"{len(never) - NAMED} more"] if len(never) > NAMED else []
+        summary += f"; never held or reached: {listed([f'`{shortened(label, 80)}`' for label in never[:NAMED]] + more)}"
+    return conclude(NAME, ABOUT, case, (), list(violations.values()), summary, stats)
+
+
+def _assertions(case: Case, unreadable: list[str]) -> Iterator[Seen]:
+    for name, incarnation, text in recorded_lines(case.run.directory):
+        try:
+            if (one := parse(text)) is not None:
+                yield one, name, incarnation, None
+        except (msgspec.DecodeError, UnicodeDecodeError) as error:
+            if text.endswith(b"\n") and KEY.encode() in text:
+                unreadable.append(f"{FOLDER}/{name}.{incarnation}.jsonl has a line that cannot be read: {error}")
+    for line in (line for file in case.logs.files if KEY in file.text for line in file.lines if KEY in line.text):
+        try:
+            if (one := parse(line.text[max(0, line.text.find("{")) :])) is not None:
+                yield one, line.source, line.incarnation, line
+        except msgspec.DecodeError:
+            continue  # any text may mention the key
+
+
+def _violation(case: Case, seen: Seen, forbidden: bool) -> Violation:
+    one, name, incarnation, line = seen
+    location = one.location or {}
+    where = f" at {location['file']}:{location.get('begin_line', 0)}" if location.get("file") else ""
+    details = f", with {shortened(json.dumps(one.details, ensure_ascii=False), 200)}" if one.details else ""
+    what = "was reached" if forbidden else "was false"
+    text = f"`{shortened(one.name)}`{where} {what} on {name} (incarnation {incarnation}){details}"
+    rule = "assertion/unreachable" if forbidden else "assertion/always"
+    violation = Recording(case).violation(text, *([line] if line else []), rule=rule, anomaly="Failed assertion")
+    facts = {"assertion": one.name, "incarnation": incarnation, "location": location, "details": one.details}
+    return msgspec.structs.replace(violation, agents=(name,), details=facts)

@@ -1,0 +1,139 @@
+"""Crashes: no node reports a bug in its output, exits on its own or fails to restart.
+
+A node may stop deliberately, even with a panic, after an injected I/O error or on a damaged disk. It may exit with code 0,
+or fail to start once while faults are active. `System.expected_errors` excuses other lines and exits.
+
+Rules
+-----
+* crash/panic: no node prints a panic, a fatal runtime error, or an uncaught programming error that ends a thread.
+* crash/assertion: no node prints a failed assertion.
+* crash/sanitizer: no node prints a report of a sanitizer or race detector.
+* crash/unprovoked: no node exits with an error or dies of a signal that the harness did not send.
+* crash/cannot-restart: a node that was killed or lost power starts again.
+"""
+
+from __future__ import annotations
+
+import re
+import signal
+from collections.abc import Iterator
+
+from harness.checkers.blackbox import runtime_errors
+from harness.checkers.blackbox.facts import declared, may_stop, notes, restarts
+from harness.checkers.case import Case, conclude
+from harness.checkers.recording import Exit, Recording, listed, seconds, shortened
+from harness.record.results import CheckResult, Violation
+
+NAME = "crashes"
+ABOUT = "No node panics, fails an assertion, exits on its own or fails to restart, unless its disk was made to fail."
+ANOMALIES = {"panic": "Panic", "assertion": "Failed assertion", "sanitizer": "Sanitizer report"}
+SAME_CRASH_NS = 3_000_000_000
+"""An exit this soon after a report belongs to it."""
+START_NS = 10_000_000_000
+"""A process that exits this soon after its start, and has served no operation, failed to start."""
+_DELIBERATE = (0, -signal.SIGTERM, -signal.SIGKILL, 128 + signal.SIGTERM, 128 + signal.SIGKILL)
+"""A clean shutdown, or the work of somebody else, such as the kernel when memory runs out."""
+_MEMORY_ERRORS = (-signal.SIGSEGV, 128 + signal.SIGSEGV)
+
+
+def check(case: Case) -> CheckResult:
+    run = Recording(case)
+    pattern = declared(case).expected_errors
+    expected = re.compile(pattern, re.MULTILINE) if pattern else None
+    reported = list(_reports(case, run, expected))
+    violations, excused = [], []
+    for node in dict.fromkeys(one.node for one in run.exits):
+        exits = [one for one in run.exits if one.node == node and one.time_ns >= 0]
+        unexplained = [one for one in exits if not _excused(case, one, expected)]
+        found = _failed_restart(case, run, unexplained) or _crash(case, run, unexplained, reported)
+        violations += [found] if found else []
+        excused += [node] if exits and not found else []
+    violations = sorted([*_first_of_each(reported), *violations], key=lambda one: one.time_ns)
+    summary = "no panic, failed assertion or crash"
+    if excused:
+        summary += f"; {listed(excused)} stopped deliberately or for a reason that faults explain"
+    return conclude(NAME, ABOUT, case, (), violations, summary, {"exits": len(run.exits)})
+
+
+def _reports(case: Case, run: Recording, expected: re.Pattern[str] | None) -> Iterator[Violation]:
+    stopping = notes(case, "disks")
+    until_ns = (stopping[-1].time_ns if stopping else case.ended_ns + SAME_CRASH_NS) - case.started_ns
+    for file in case.logs.files:
+        for kind, place in runtime_errors.reports(file):
+            line = file.lines[place]
+            # Rust prints the message on the next line.
+            lines = file.lines[place : place + (2 if line.text.endswith(":") else 1)]
+            text = " ".join(one.text.strip() for one in lines)
+            if line.time_ns > until_ns or (expected and expected.search(text)):
+                continue
+            if kind != runtime_errors.SANITIZER and may_stop(case, line.node, line.time_ns + case.started_ns):
+                continue
+            message = f"{line.source} printed `{shortened(text, 200)}` at {seconds(line.time_ns)}"
+            yield run.violation(message, *lines, rule=f"crash/{kind}", anomaly=ANOMALIES[kind])
+            break  # what follows is usually part of the same report
+
+
+def _first_of_each(reported: list[Violation]) -> list[Violation]:
+    latest_first = sorted(reported, key=lambda one: -one.time_ns)
+    return list({(one.rule, one.agents): one for one in latest_first}.values())
+
+
+def _excused(case: Case, one: Exit, expected: re.Pattern[str] | None) -> bool:
+    if expected and expected.search(one.output):
+        return True
+    return one.code not in _MEMORY_ERRORS and may_stop(case, one.node, one.time_ns + case.started_ns)
+
+
+def _at_start(case: Case, run: Recording, one: Exit) -> bool:
+    """Whether the process exited during a restart, before it served anybody."""
+    exit_ns, node = one.time_ns + case.started_ns, one.node.partition(".")[0]
+    down_ns, up_ns = max((span for span in restarts(case, one.node) if span[0] < exit_ns), default=(None, None))
+    if down_ns is None or up_ns is None or exit_ns - up_ns > START_NS:
+        return False
+    number = run.nodes.index(node) if node in run.nodes else -1
+    return not any(
+        call.node == number and call.type == "ok" and down_ns < call.call_ns < exit_ns for call in case.calls
+    )
+
+
+def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation | None:
+    """The first of the failed starts with which the node's run ends, if one of them came after the heal."""
+    failed: list[Exit] = []
+    for one in reversed(exits):
+        if not _at_start(case, run, one):
+            break
+        failed.insert(0, one)
+    last_down_ns = max((down_ns for down_ns, _ in restarts(case, failed[0].node)), default=0) if failed else 0
+    if not failed or case.healed_ns is None or failed[-1].time_ns + case.started_ns < last_down_ns:
+        return None
+    first = failed[0]
+    cause = [
+        fault for fault in run.faults if fault.kind in ("kill", "power") and fault.hit(first.node.partition(".")[0])
+    ]
+    cause = [fault for fault in cause if fault.start_ns <= first.time_ns][-1:]
+    times = "" if len(failed) == 1 else f" ({len(failed)} attempts)"
+    text = f"{first.node} {_how(first)} while starting at {seconds(first.time_ns)}{times}{_last_words(first)}"
+    return run.violation(text, *cause, first, rule="crash/cannot-restart", anomaly="Failed restart")
+
+
+def _crash(case: Case, run: Recording, exits: list[Exit], reported: list[Violation]) -> Violation | None:
+    for one in exits:
+        at_ns, node = one.time_ns + case.started_ns, one.node.partition(".")[0]
+        if any(node in report.agents and abs(at_ns - report.time_ns) < SAME_CRASH_NS for report in reported):
+            continue
+        signalled = one.code is not None and (one.code < 0 or one.code in _MEMORY_ERRORS)
+        if one.code not in _DELIBERATE and (signalled or not _at_start(case, run, one)):
+            text = f"{one.node} {_how(one)} at {seconds(one.time_ns)}{_last_words(one)}"
+            return run.violation(text, one, rule="crash/unprovoked", anomaly="Crash")
+    return None
+
+
+def _how(one: Exit) -> str:
+    if one.code is not None and -one.code in set(signal.Signals):
+        return f"died of {signal.Signals(-one.code).name}"
+    return f"exited with code {one.code}"
+
+
+def _last_words(one: Exit) -> str:
+    lines = one.output.strip().splitlines()
+    return f"; its last line was `{shortened(lines[-1].strip(), 200)}`" if lines else ""

@@ -1,0 +1,183 @@
+"""Agreement for any system: values that nodes log must agree or never decrease, and their states must converge.
+
+Rules
+-----
+* agreement/two-values: all log lines that match an `agreement` pattern with the same key have the same value, on all nodes and
+  across restarts.
+* agreement/two-claims: only one node logs a line that matches an `agreement` pattern without a value, for each key (one leader
+  per term).
+* agreement/decreased: a number that matches a `never_decreases` pattern never decreases on a node, unless the node lost its
+  disk.
+* agreement/states-differ: after the faults are healed, `digest` returns the same value for all nodes.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+from msgspec.structs import replace
+
+from harness.checkers.blackbox.facts import LOSES_DATA, declared, notes
+from harness.checkers.case import MOST_VIOLATIONS, Case, conclude
+from harness.checkers.recording import Recording, listed, seconds, shortened
+from harness.record.log_lines import LogLine, Logs
+from harness.record.results import CheckResult, Verdict, Violation
+from harness.systems.declared import groups
+
+NAME = "agreement"
+ABOUT = "Values that nodes log agree or never decrease, and their state digests are equal after healing."
+LONGEST_VALUE = 100
+
+Claim = tuple[LogLine, str, str | None]
+"""A log line with its key and its value. The value is None if the pattern has no value group."""
+
+
+class _NotANumber(Exception):
+    pass
+
+
+def claims(logs: Logs, pattern: str) -> list[Claim]:
+    """What the nodes logged under one pattern, ordered by time."""
+    compiled = re.compile(pattern)
+    keys, values = groups(compiled, "key"), groups(compiled, "value")
+    return [
+        (line, _joined(match, keys), _joined(match, values) if values else None)
+        for line, match in logs.search(compiled)
+    ]
+
+
+def _joined(match: re.Match[str], names: list[str]) -> str:
+    return (match[names[0]] or "" if len(names) == 1 else " ".join(match[name] or "" for name in names)).strip()
+
+
+def check(case: Case) -> CheckResult | None:
+    wanted = declared(case)
+    run = Recording(case)
+    violations: list[Violation] = []
+    matched: dict[str, int] = {}
+    gaps: list[str] = []
+    for name, pattern in wanted.agreement.items():
+        found = claims(case.logs, pattern)
+        matched[name] = matched.get(name, 0) + len(found)
+        violations += _conflicts(run, name, found)
+    for patterns, across_restarts in ((wanted.never_decreases, True), (wanted.never_decreases_until_restart, False)):
+        for name, pattern in patterns.items():
+            found = claims(case.logs, pattern)
+            matched[name] = matched.get(name, 0) + len(found)
+            try:
+                violations += _decreases(run, name, found, across_restarts)
+            except _NotANumber as error:
+                gaps.append(f"the pattern {name!r} captured {error}, which is not a number")
+    if not matched and not wanted.digest:
+        return None
+    violations.sort(key=lambda one: one.time_ns)
+    parts = [f"{name}: {count:,} lines" if count else f"{name}: no line matched" for name, count in matched.items()]
+    if wanted.digest:
+        differences, gap, summary = _digests(case)
+        violations += differences
+        gaps += [gap] if gap else []
+        parts.append(summary)
+    elif not any(matched.values()):
+        gaps.append(f"no log line matched {listed([repr(name) for name in matched])}; compare the patterns with logs/")
+    stats: dict[str, Any] = {"matched_lines": matched}
+    if gaps and not violations:
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, gaps[0], (), stats, ABOUT)
+    return conclude(NAME, ABOUT, case, (), violations, f"no conflict ({'; '.join(parts)})", stats)
+
+
+def _conflicts(run: Recording, name: str, found: Iterable[Claim]) -> Iterator[Violation]:
+    first: dict[str, tuple[LogLine, str]] = {}
+    reported: set[str] = set()
+    for line, key, logged in found:
+        value = line.source if logged is None else logged
+        before, known = first.setdefault(key, (line, value))
+        if known == value or key in reported:
+            continue
+        reported.add(key)
+        what, one, two = f"{name} {key}".strip(), shortened(known, LONGEST_VALUE), shortened(value, LONGEST_VALUE)
+        if logged is None:
+            text = f"{one} (at {seconds(before.time_ns)}) and {two} (at {seconds(line.time_ns)}) both claimed `{what}`"
+            violation = run.violation(text, before, line, rule="agreement/two-claims", anomaly="Split brain")
+        else:
+            again = (
+                " after a restart" if line.source == before.source and line.incarnation != before.incarnation else ""
+            )
+            text = (
+                f"{before.source} logged {what} as `{one}` at {seconds(before.time_ns)}, "
+                f"but {line.source} logged it as `{two}` at {seconds(line.time_ns)}{again}"
+            )
+            violation = run.violation(text, before, line, rule="agreement/two-values", anomaly="Divergence")
+        yield replace(violation, values=(one, two), details={"pattern": name, "key": key})
+        if len(reported) > MOST_VIOLATIONS:
+            return
+
+
+def _decreases(run: Recording, name: str, found: Iterable[Claim], across_restarts: bool) -> Iterator[Violation]:
+    losses = [fault for fault in run.faults if fault.kind in LOSES_DATA]
+    last: dict[tuple[str, int, str], tuple[LogLine, str, tuple[float, ...]]] = {}
+    for line, key, value in found:
+        if not value:
+            continue
+        owner = line.source, 0 if across_restarts else line.incarnation, key
+        now = line, value, tuple(map(_number, value.split()))
+        before, high, number = last.get(owner, now)
+        last[owner] = now
+        if now[2] >= number:
+            continue
+        restarted = line.incarnation != before.incarnation
+        if restarted and any(
+            one.hit(line.node) and before.time_ns <= one.end_ns and one.start_ns <= line.time_ns for one in losses
+        ):
+            continue
+        text = (
+            f"{f'{name} {key}'.strip()} on {line.source} fell from {high} (at {seconds(before.time_ns)}) "
+            f"to {value} (at {seconds(line.time_ns)}){' after a restart' if restarted else ''}"
+        )
+        violation = run.violation(text, before, line, rule="agreement/decreased", anomaly="Rollback")
+        yield replace(violation, values=(high, value), details={"pattern": name, "key": key})
+
+
+def _number(text: str) -> float:
+    try:
+        return int(text, 16 if text[:2].lower() == "0x" else 10)
+    except ValueError:
+        try:
+            return float(text)
+        except ValueError:
+            raise _NotANumber(repr(shortened(text, 40))) from None
+
+
+def _digests(case: Case) -> tuple[list[Violation], str, str]:
+    """The violations, why the digests prove nothing (if so), and a summary."""
+    rows = notes(case, "digests")
+    if not rows:
+        return [], "the run ended before the state digests were compared", ""
+    gap, compared = "", 0
+    for row in rows:
+        holders: dict[str, list[str]] = {}
+        for node, digest in row.evidence["digests"].items():
+            holders.setdefault(digest, []).append(node)
+        if len(holders) > 1 and row.evidence["stable"]:
+            sides = sorted(holders.items(), key=lambda side: len(side[1]))
+            told = ", ".join(f"`{shortened(digest, LONGEST_VALUE)}` on {listed(nodes)}" for digest, nodes in sides)
+            text = f"Divergence: the state digests still differ {row.evidence['waited_s']:.0f} s after the load stopped: {told}"
+            values = tuple(shortened(digest, LONGEST_VALUE) for digest, _ in sides)
+            odd = tuple(sides[0][1])
+            return (
+                [
+                    Violation(
+                        "agreement/states-differ", text, row.time_ns, agents=odd, values=values, anomaly="Divergence"
+                    )
+                ],
+                "",
+                "",
+            )
+        if len(holders) > 1:
+            gap = "the state digests kept changing after the load stopped; leave out what changes by itself, such as times"
+        compared = max(compared, len(row.evidence["digests"]))
+    if compared < min(2, len(case.roster.names)):
+        node, error = next(iter(rows[-1].evidence["errors"].items()), ("", ""))
+        gap = f"digest() failed on {node}: {error}" if node else "digest() returned a value for fewer than two nodes"
+    return [], gap, f"state digests equal on {compared} of {len(case.roster.names)} nodes"

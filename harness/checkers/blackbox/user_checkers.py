@@ -1,0 +1,88 @@
+"""Runs the checkers that a system file lists in ``checkers``. Each one becomes a check of its own in the verdict."""
+
+from __future__ import annotations
+
+import inspect
+import traceback
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Any
+
+from msgspec.structs import replace
+
+from harness.checkers.blackbox.facts import declared
+from harness.checkers.case import Case, conclude
+from harness.checkers.checker import Checker, Inconclusive
+from harness.checkers.recording import Recording
+from harness.errors import UserError
+from harness.record.results import CheckResult, Verdict, Violation
+from harness.systems.declared import checker_name
+from harness.systems.resolve import system_of
+
+
+def check_all(case: Case, taken: Iterable[str]) -> Iterator[CheckResult]:
+    """``taken``: the names of the other checks. The system's code is loaded only if the run recorded that it has checkers."""
+    names = declared(case).checkers
+    if not names:
+        return
+    try:
+        checkers = system_of(case.plan).checkers
+        why = "the system no longer lists it"
+    except UserError as error:
+        checkers, why = (), f"the system cannot be loaded: {error}"
+    used = set(taken)
+    for checker in checkers:
+        name = checker_name(checker)
+        while name in used:
+            name = f"{name}-2"
+        used.add(name)
+        yield _run(checker, name, case)
+    for name in sorted(set(names) - set(map(checker_name, checkers))):
+        yield CheckResult(name, Verdict.INCONCLUSIVE, f"the checker did not run because {why}")
+
+
+def _run(checker: Any, name: str, case: Case) -> CheckResult:
+    text = checker.__doc__ if checker.__doc__ != Checker.__doc__ else ""
+    about = inspect.cleandoc(text or "A checker from the system file.").partition("\n")[0]
+    violations: list[Violation] = []
+    try:
+        instance: Any = checker() if inspect.isclass(checker) else checker
+        for found in _as_list(getattr(instance, "check", instance)(Recording(case))):
+            violations.append(_as_violation(found, name))  # noqa: PERF401 (keeps those before an exception)
+    except AssertionError as error:
+        place = _place(error)
+        message = str(error) or f"`{place.line}` failed"
+        violations.append(_as_violation(f"{message} ({Path(place.filename).name}, line {place.lineno})", name))
+    except Inconclusive as error:
+        if not violations:
+            return CheckResult(name, Verdict.INCONCLUSIVE, str(error) or "it found nothing to check", about=about)
+    except (Exception, SystemExit) as error:
+        place = _place(error)
+        where = "" if place.filename == __file__ else f" at {place.filename}, line {place.lineno}"
+        summary = f"your checker raised {type(error).__name__}{where}: {error}"
+        if not violations:
+            return CheckResult(name, Verdict.ERROR, summary, (), {"traceback": traceback.format_exc()}, about)
+    return conclude(name, about, case, (), violations, "no violation")
+
+
+def _as_list(returned: Any) -> Iterable[Any]:
+    if returned is None:
+        return ()
+    return returned if isinstance(returned, Iterable) and not isinstance(returned, str | dict) else [returned]
+
+
+def _as_violation(found: object, name: str) -> Violation:
+    if isinstance(found, str):
+        found = Violation("", found)
+    if not isinstance(found, Violation):
+        raise TypeError(
+            f"it produced {found!r:.80}; yield run.violation(...) or a message for each violation, or nothing"
+        )
+    return found if "/" in found.rule else replace(found, rule=f"{name}/{found.rule or 'violated'}")
+
+
+def _place(error: BaseException) -> traceback.FrameSummary:
+    """The innermost frame in the file of the checker, which is the first file that this module called into."""
+    frames = traceback.extract_tb(error.__traceback__)
+    file = next((frame.filename for frame in frames if frame.filename != __file__), __file__)
+    return [frame for frame in frames if frame.filename == file][-1]

@@ -1,0 +1,260 @@
+"""A recorded run as checkers see it: history, faults and log lines on one clock, which is 0 when the load begins."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from functools import cached_property
+from pathlib import Path
+from typing import Any, Literal
+
+import msgspec
+
+from harness.checkers.case import Call, Case
+from harness.checkers.linearizability.history import freeze, show_value
+from harness.record.log_lines import LogLine
+from harness.record.results import Violation
+from harness.record.rows import FaultEvent, client_name, joint_evidence, landed
+
+LONGEST_TEXT = 300
+"""Characters of a log line or an operation that a violation quotes."""
+_HAPPENED = {"power": "lost power", "kill": "was killed", "pause": "was paused", "wipe": "lost its disk"}
+_HAPPENED_TO_SEVERAL = {
+    "power": "lost power",
+    "kill": "were killed",
+    "pause": "were paused",
+    "wipe": "lost their disks",
+}
+
+
+def seconds(time_ns: int) -> str:
+    """A time on the run's clock, as logs and reports print it."""
+    return f"{time_ns / 1e9:.3f} s"
+
+
+def listed(names: Sequence[str]) -> str:
+    """``n1``, ``n1 and n2``, ``n1, n2 and n3``."""
+    return "".join(names) if len(names) < 2 else f"{', '.join(names[:-1])} and {names[-1]}"
+
+
+def shortened(text: str, limit: int = LONGEST_TEXT) -> str:
+    return text if len(text) <= limit else f"{text[:limit]}…"
+
+
+class Op(msgspec.Struct, frozen=True, gc=False):
+    """One client operation."""
+
+    f: str
+    """The client method: read, write, cas, …"""
+    key: str
+    value: Any
+    """The argument; ``[expected, new]`` for cas."""
+    result: Any
+    """What the method returned, if ``type`` is ok."""
+    type: Literal["ok", "fail", "info"]
+    """``fail``: it did not happen. ``info``: it may have happened."""
+    node: str | None
+    """The node that answered, if ``type`` is ok."""
+    start_ns: int
+    end_ns: int | None
+    """None if ``type`` is info."""
+    error: str | None
+    process: int
+    """The client. It gets a new number after an ``info``."""
+    seq: int
+
+    @property
+    def time_ns(self) -> int:
+        """When it ended; when it started, if it never ended."""
+        return self.start_ns if self.end_ns is None else self.end_ns
+
+    def __str__(self) -> str:
+        """``write k = v``, ``read k → v``, ``cas k: a → b``."""
+        call = f"{self.f} {self.key}".rstrip()
+        value, result = show_value(freeze(self.value)), show_value(freeze(self.result))
+        if self.f == "cas" and isinstance(self.value, list | tuple) and len(self.value) == 2:
+            applied, *found = self.result if isinstance(self.result, list | tuple) and self.result else [self.result]
+            instead = f", found {show_value(freeze(found[0]))}" if found else ""
+            outcome = f" (no match{instead})" if self.type == "ok" and not applied else ""
+            return f"{call}: {show_value(freeze(self.value[0]))} → {show_value(freeze(self.value[1]))}{outcome}"
+        if self.f == "write":
+            return f"{call} = {value}"
+        if self.f == "txn" and self.type == "ok":
+            return f"{call} {result}"
+        if self.value is None:
+            return f"{call} → {result}" if self.type == "ok" else call
+        silent = self.type != "ok" or self.result is None or self.result == self.value
+        return f"{call} {value}" if silent else f"{call} {value} → {result}"
+
+
+class InjectedFault(msgspec.Struct, frozen=True):
+    """A fault that took effect."""
+
+    kind: str
+    nodes: tuple[str, ...]
+    """Its targets. Empty for a partition that has groups but no target."""
+    start_ns: int
+    end_ns: int
+    index: int
+    """Its position in the plan; -1 for the power loss that ends a run."""
+    groups: tuple[tuple[str, ...], ...] = ()
+    """The sides of a partition."""
+    everywhere: bool = False
+    """It hit every node of a cluster of several."""
+
+    @property
+    def time_ns(self) -> int:
+        return self.start_ns
+
+    def hit(self, node: str | None) -> bool:
+        """Whether it targeted the node or one of its processes, or left it outside the largest side of a partition."""
+        if len(self.groups) > 1:
+            sizes = sorted(map(len, self.groups))
+            return any(node in group and len(group) <= sizes[-2] for group in self.groups)
+        return not self.nodes or any(target.partition(".")[0] == node for target in self.nodes)
+
+    def __str__(self) -> str:
+        """``n1 was killed``, ``all nodes lost power``, ``n1 was partitioned from n2 and n3``."""
+        who = "all nodes" if self.everywhere else listed(self.nodes)
+        if len(self.groups) > 1:
+            small, *others = sorted(self.groups, key=len)
+            rest = listed([node for group in others for node in group])
+            return f"{listed(small)} {'was' if len(small) == 1 else 'were'} partitioned from {rest}"
+        if self.kind == "partition":
+            return f"{f'the links of {who}' if who else 'some links'} were partly cut"
+        if self.kind in _HAPPENED and who:
+            return f"{who} {(_HAPPENED if len(self.nodes) == 1 else _HAPPENED_TO_SEVERAL)[self.kind]}"
+        return f"the fault `{self.kind}` hit {who or 'the cluster'}"
+
+
+class Exit(msgspec.Struct, frozen=True):
+    """A process ended although the harness had not asked it to."""
+
+    time_ns: int
+    node: str
+    code: int | None
+    """Negative: the number of the signal that ended it."""
+    output: str
+    """Its last lines."""
+
+
+Evidence = Op | LogLine | InjectedFault | Exit
+
+
+class Recording:
+    """What a checker gets. All times are nanoseconds since the load began, as in the logs and the report."""
+
+    def __init__(self, case: Case) -> None:
+        self._case = case
+        self.nodes: tuple[str, ...] = case.roster.names
+        """The names of the nodes."""
+        self.directory: Path = case.run.directory
+        """The run directory."""
+
+    @cached_property
+    def history(self) -> list[Op]:
+        """All client operations, in the order in which they started."""
+        return [self.operation(call) for call in self._case.calls]
+
+    def operation(self, call: Call) -> Op:
+        zero_ns = self._case.started_ns
+        return Op(
+            call.f,
+            call.key,
+            call.value,
+            call.result if call.type == "ok" else None,
+            call.type,
+            self.nodes[call.node] if 0 <= call.node < len(self.nodes) else None,
+            call.call_ns - zero_ns,
+            None if call.ret_ns is None else call.ret_ns - zero_ns,
+            call.error,
+            call.process,
+            call.seq,
+        )
+
+    @cached_property
+    def faults(self) -> list[InjectedFault]:
+        """The faults that took effect, in the order in which they started."""
+        rows: dict[tuple[int, str], list[FaultEvent]] = {}
+        for row in self._case.faults:
+            if row.edge != "note":
+                rows.setdefault((row.fault, row.kind), []).append(row)
+        zero_ns, found = self._case.started_ns, []
+        for begin, *later in rows.values():
+            evidence = joint_evidence([begin, *later])
+            if begin.edge != "begin" or (later and not landed(begin.kind, begin.targets, evidence)):
+                continue
+            end_ns = later[-1].time_ns if later else self._case.ended_ns
+            groups = tuple(tuple(group) for group in evidence.get("groups", ()))
+            everywhere = len(self.nodes) > 1 and set(begin.targets) >= set(self.nodes)
+            times = begin.time_ns - zero_ns, end_ns - zero_ns
+            found.append(InjectedFault(begin.kind, begin.targets, *times, begin.fault, groups, everywhere))
+        return found
+
+    @property
+    def logs(self) -> list[LogLine]:
+        """Every line that the nodes printed, merged by time."""
+        return self._case.logs.lines
+
+    def grep(self, pattern: str | re.Pattern[str]) -> list[tuple[LogLine, re.Match[str]]]:
+        """The log lines that match a regular expression, each with its match, merged by time."""
+        return self._case.logs.search(pattern)
+
+    @cached_property
+    def leaders(self) -> list[tuple[int, str]]:
+        """(time, node) whenever ``System.leader`` named another node. It is polled, so the times are a little late."""
+        found: list[tuple[int, str]] = []
+        for time_ns, row in self._notes("leader"):
+            if row.targets and (not found or found[-1][1] != listed(row.targets)):
+                found.append((time_ns, listed(row.targets)))
+        return found
+
+    @cached_property
+    def exits(self) -> list[Exit]:
+        """The processes that ended by themselves."""
+        return [
+            Exit(time_ns, row.targets[0], row.evidence.get("code"), str(row.evidence.get("said") or ""))
+            for time_ns, row in self._notes("exit")
+        ]
+
+    def _notes(self, kind: str) -> list[tuple[int, FaultEvent]]:
+        zero_ns = self._case.started_ns
+        return [(row.time_ns - zero_ns, row) for row in self._case.faults if row.edge == "note" and row.kind == kind]
+
+    def violation(self, message: str, *evidence: Evidence, rule: str = "", anomaly: str = "") -> Violation:
+        """A violation for a checker to yield.
+
+        ``evidence``: the operations, log lines and faults that show it. The report lists them in order, with the faults between
+        them. ``rule``: campaigns and the shrinker group failures by it; by default the checker's name. ``anomaly``: a short
+        name such as "Split brain" to put in front of the message.
+        """
+        for one in evidence:
+            if not isinstance(one, Evidence):
+                raise TypeError(
+                    f"evidence must be an operation, a log line, a fault or an exit, not {type(one).__name__}"
+                )
+        events = [event_of(one) for one in evidence]
+        return Violation(
+            rule,
+            f"{anomaly}: {message}" if anomaly else message,
+            max(one.time_ns for one in evidence) + self._case.started_ns if evidence else 0,
+            agents=tuple(dict.fromkeys(event["node"] for event in events if event["node"])),
+            anomaly=anomaly,
+            events=tuple(sorted(events, key=lambda event: event["time_ns"])),
+        )
+
+
+def event_of(evidence: Evidence) -> dict[str, Any]:
+    """An entry of ``Violation.events``."""
+    event: dict[str, Any] = {"time_ns": evidence.time_ns}
+    if isinstance(evidence, InjectedFault):
+        text = f"{evidence} (until {seconds(evidence.end_ns)})"
+        return event | {"kind": "fault", "node": "", "text": text, "fault": evidence.index}
+    if isinstance(evidence, LogLine):
+        return event | {"kind": "log", "node": evidence.node, "text": shortened(evidence.text)}
+    if isinstance(evidence, Exit):
+        return event | {"kind": "exit", "node": evidence.node, "text": f"exited with code {evidence.code}"}
+    outcome = {"ok": "", "fail": "failed, ", "info": "no answer, "}[evidence.type]
+    text = f"{shortened(str(evidence))} ({outcome}client {client_name(evidence.process)})"
+    names = {"process": evidence.process, "seq": evidence.seq}
+    return event | {"kind": "operation", "node": evidence.node or "", "text": text} | names

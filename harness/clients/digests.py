@@ -1,0 +1,87 @@
+"""Asks every node for its state digest (``System.digest``) until they agree. Runs in the clients' box."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import threading
+import time
+from typing import Any, Protocol
+
+import msgspec
+
+from harness.clients.foreign import plain, told
+from harness.clients.foreign_process import opened
+from harness.systems.awaiting import awaited
+from harness.systems.system import Cluster, Node, System
+
+POLL_S = 0.2
+ANSWER_S = 5.0
+"""How long to wait for one call, and for a node that gives no digest while the others agree."""
+LONGEST = 80
+"""A longer digest, such as a whole state, is recorded as its hash."""
+
+
+class _Queue(Protocol):
+    def put(self, data: bytes, /) -> object: ...
+
+
+def report_digests(queue: _Queue, plan_text: bytes, cluster: Cluster) -> None:
+    """The entry point of the helper process."""
+    system = opened(plan_text)[1]
+    queue.put(msgspec.msgpack.encode(compare(system, cluster, system.recovery_s + system.quiet_s)))
+
+
+def compare(system: System, cluster: Cluster, within_s: float) -> dict[str, Any]:
+    """The evidence of a ``digests`` note. ``stable``: no digest changed in the second half of the time."""
+    began_s = changed_s = time.monotonic()
+    last: dict[str, str] = {}
+    while True:
+        digests, errors = _ask_all(system, cluster)
+        now_s = time.monotonic()
+        if any(last.get(node) != digest for node, digest in digests.items()):
+            changed_s = now_s
+        last |= digests
+        waited_s = now_s - began_s
+        agreed = len(set(digests.values())) <= 1 and (not errors or waited_s >= ANSWER_S)
+        if agreed or waited_s >= within_s:
+            stable = now_s - changed_s >= waited_s / 2
+            return {"digests": digests, "errors": errors, "stable": stable, "waited_s": round(waited_s, 3)}
+        time.sleep(POLL_S)
+
+
+def _ask_all(system: System, cluster: Cluster) -> tuple[dict[str, str], dict[str, str]]:
+    digests: dict[str, str] = {}
+    errors = {node.name: f"no answer within {ANSWER_S:g} s" for node in cluster.nodes}
+
+    def ask(node: Node) -> None:
+        try:
+            if (digest := awaited(system.digest(node, cluster))) is not None:
+                digests[node.name] = _as_text(digest)
+            del errors[node.name]
+        except Exception as error:
+            errors[node.name] = told(error)
+
+    threads = [threading.Thread(target=ask, args=(node,), daemon=True) for node in cluster.nodes]
+    for thread in threads:
+        thread.start()
+    until_s = time.monotonic() + ANSWER_S
+    for thread in threads:
+        thread.join(max(0.0, until_s - time.monotonic()))
+    return dict(sorted(digests.copy().items())), errors.copy()
+
+
+def _as_text(digest: object) -> str:
+    text = digest if isinstance(digest, str) else digest.hex() if isinstance(digest, bytes) else _canonical(digest)
+    return text if len(text) <= LONGEST else f"sha256:{hashlib.sha256(text.encode(errors='replace')).hexdigest()[:16]}"
+
+
+def _canonical(value: object) -> str:
+    """Equal values give equal texts, whatever the order of their dicts and sets."""
+    if isinstance(value, dict):
+        return f"{{{', '.join(sorted(f'{_canonical(key)}: {_canonical(one)}' for key, one in value.items()))}}}"
+    if isinstance(value, set | frozenset):
+        return f"{{{', '.join(sorted(map(_canonical, value)))}}}"
+    if isinstance(value, list | tuple):
+        return f"[{', '.join(map(_canonical, value))}]"
+    return repr(value) if isinstance(value, bytes) else json.dumps(plain(value))

@@ -1,0 +1,86 @@
+"""What a system file declares for the checkers. A run records it, so that it can be checked without the system's code."""
+
+from __future__ import annotations
+
+import inspect
+import re
+from collections.abc import Iterator
+
+import msgspec
+
+from harness.systems.system import System
+
+NOTE = "checks"
+"""The kind of the note that holds it in the record."""
+
+
+class Declared(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The attributes of ``System`` with the same names. ``checkers`` holds their names."""
+
+    agreement: dict[str, str] = {}
+    never_decreases: dict[str, str] = {}
+    never_decreases_until_restart: dict[str, str] = {}
+    log_events: dict[str, str] = {}
+    expected_errors: str = ""
+    checkers: tuple[str, ...] = ()
+    digest: bool = False
+
+
+def declared_by(system: System) -> Declared:
+    return Declared(
+        dict(system.agreement),
+        dict(system.never_decreases),
+        dict(system.never_decreases_until_restart),
+        dict(system.log_events),
+        system.expected_errors,
+        tuple(checker_name(one) for one in system.checkers),
+        type(system).digest is not System.digest,
+    )
+
+
+def checker_name(checker: object) -> str:
+    """Its ``name``, or else that of its class or function: ``NoGaps`` and ``no_gaps`` both become ``no-gaps``."""
+    own = getattr(checker, "__name__", type(checker).__name__)
+    derived = re.sub(r"(?<=[a-z0-9])(?=[A-Z])|_", "-", own).strip("-<>").lower()
+    return str(getattr(checker, "name", "") or derived)
+
+
+def groups(pattern: re.Pattern[str], prefix: str) -> list[str]:
+    """The pattern's groups ``key``, ``key2``, ``key_shard``, … (or ``value``, …), from left to right."""
+    return sorted((name for name in pattern.groupindex if name.startswith(prefix)), key=pattern.groupindex.__getitem__)
+
+
+def mistakes(system: System) -> Iterator[str]:
+    """What is wrong with these attributes, so that a run can be refused before it starts."""
+    for attribute in ("agreement", "never_decreases", "never_decreases_until_restart", "log_events"):
+        patterns = getattr(system, attribute)
+        if not isinstance(patterns, dict):
+            yield f'{attribute} must be a dict from names to regular expressions, such as {{"term": r"term (?P<value>\\d+)"}}'
+            continue
+        for name, pattern in patterns.items():
+            if mistake := _pattern_mistake(attribute, pattern):
+                yield f"{attribute}[{name!r}] {mistake}"
+    if mistake := _pattern_mistake("expected_errors", system.expected_errors):
+        yield f"expected_errors {mistake}"
+    if not isinstance(system.checkers, list | tuple):
+        yield "checkers must be a list, such as [MyChecker]"
+        return
+    for checker in system.checkers:
+        if not callable(getattr(checker, "check", None)) and (inspect.isclass(checker) or not callable(checker)):
+            yield f"checkers: {checker!r} is neither a Checker with a method check(self, run) nor a function of the run"
+
+
+def _pattern_mistake(attribute: str, pattern: object) -> str:
+    if not isinstance(pattern, str):
+        return f"must be a regular expression in a string, not {type(pattern).__name__}"
+    try:
+        compiled = re.compile(pattern)
+    except re.error as error:
+        return f"is not a regular expression: {error}"
+    if attribute == "agreement" and not (groups(compiled, "key") or groups(compiled, "value")):
+        return (
+            r"needs a group (?P<key>...), a group (?P<value>...) or both, as in r'applied (?P<key>\d+): (?P<value>.*)'"
+        )
+    if attribute.startswith("never") and not groups(compiled, "value"):
+        return r"needs a group (?P<value>...) around the number, as in r'term (?P<value>\d+)'"
+    return ""

@@ -1,0 +1,64 @@
+"""Assertions in the format of the Antithesis SDKs."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from harness.record.assertions import VARIABLE, environment
+from harness.record.results import Verdict
+from tests.harness.checkers.blackbox.recordings import Run
+
+
+def line(kind: str, *, hit: bool = True, condition: bool = False, must_hit: bool = True) -> str:
+    fields = {"assert_type": kind, "hit": hit, "condition": condition, "must_hit": must_hit, "message": "m", "id": "m"}
+    return (
+        json.dumps({"antithesis_assert": fields | {"location": {"file": "a.go", "begin_line": 7}, "details": None}})
+        + "\n"
+    )
+
+
+def write(run: Run, text: str, incarnation: int = 1) -> None:
+    Path(environment(run.directory, "n2", incarnation)[VARIABLE]).write_text('{"antithesis_sdk": {}}\n' + text)
+
+
+@pytest.mark.parametrize(
+    ("text", "rules", "never_held"),
+    [
+        (line("always", condition=True), [], []),
+        (line("always", hit=False), [], ["always: m"]),
+        (line("always", hit=False, must_hit=False), [], []),
+        (line("always", condition=True) + line("always"), ["assertion/always"], []),
+        (line("reachability", hit=False, must_hit=False), [], []),
+        (line("reachability", must_hit=False), ["assertion/unreachable"], []),
+        (line("reachability", hit=False), [], ["reachable: m"]),
+        (line("reachability", hit=False) + line("reachability", condition=True), [], []),
+        (line("sometimes"), [], ["sometimes: m"]),
+        (line("always", condition=True) + line("always")[:60], [], []),  # killed while writing
+    ],
+)
+def test_what_each_kind_demands(tmp_path: Path, text: str, rules: list[str], never_held: list[str]) -> None:
+    run = Run(tmp_path)
+    write(run, text)
+    check = run.check("assertions")
+    assert ([one.rule for one in check.violations], check.stats["never_held"]) == (rules, never_held)
+    assert check.verdict is (Verdict.FAIL if rules else Verdict.PASS)
+
+
+def test_sometimes_needs_to_hold_in_one_incarnation_only(tmp_path: Path) -> None:
+    run = Run(tmp_path)
+    write(run, line("sometimes", condition=True))
+    write(run, line("sometimes"), incarnation=2)
+    assert run.check("assertions").stats["reached"] == {"sometimes: m": 1}
+
+
+def test_a_printed_assertion_has_a_time(tmp_path: Path) -> None:
+    run = Run(tmp_path)
+    run.log(4, "n3", line("always").strip())
+    assert (run.violation("assertions").time_ns, run.violation("assertions").agents) == (4 * 10**9, ("n3",))
+
+
+def test_an_unreadable_assertion_is_not_a_pass(tmp_path: Path) -> None:
+    run = Run(tmp_path)
+    write(run, '{"antithesis_assert": {"assert_type": "always", "condition": "no"}}\n')
+    assert run.check("assertions").verdict is Verdict.INCONCLUSIVE

@@ -1,0 +1,91 @@
+"""Panics, failed assertions, sanitizer reports, crashes and failed restarts; and the stops that are not bugs."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.harness.checkers.blackbox.recordings import Run
+
+THREAD = 'Exception in thread Thread-1 (run):\nTraceback (most recent call last):\n  File "a.py", line 1, in run\n'
+ASAN = "==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x602"
+
+
+@pytest.mark.parametrize(
+    ("text", "rule"),
+    [
+        ("panic: runtime error: index out of range [3] with length 3", "panic"),
+        ("fatal error: concurrent map writes", "panic"),
+        ("thread 'tokio-runtime-worker' (41) panicked at src/log.rs:4:5:\nno entry", "panic"),
+        ('Exception in thread "main" java.lang.ArrayIndexOutOfBoundsException: 3', "panic"),
+        ("terminate called after throwing an instance of 'std::out_of_range'", "panic"),
+        (THREAD + "AttributeError: 'NoneType' object has no attribute 'send'", "panic"),
+        ("db: log.c:12: append: Assertion `index > 0' failed.", "assertion"),
+        ("F0102 10:00:00.1 7 log.cc:9] Check failed: a == b", "assertion"),
+        ("AssertionError: term went back", "assertion"),
+        (ASAN, "sanitizer"),
+        ("log.c:3:9: runtime error: signed integer overflow", "sanitizer"),
+        ("WARNING: DATA RACE", "sanitizer"),
+        (THREAD + "ConnectionResetError: [Errno 104] Connection reset by peer", None),
+        ('Exception in thread "peer" java.net.SocketException: Broken pipe', None),
+        ("options: panic-on-error=false, assertions enabled, built with AddressSanitizer", None),
+        ("warning: a fatal error: would stop the server", None),
+    ],
+)
+def test_reports_of_common_runtimes(tmp_path: Path, text: str, rule: str | None) -> None:
+    run = Run(tmp_path)
+    run.log(3, "n1", text)
+    assert run.rules("crashes") == ([f"crash/{rule}"] if rule else [])
+
+
+@pytest.mark.parametrize(
+    ("fault", "target", "text", "code", "rules"),
+    [
+        ("partition", "n1", "giving up", 1, ["crash/unprovoked"]),
+        ("partition", "n1", "", -11, ["crash/unprovoked"]),
+        ("partition", "n1", "panic: oops", 2, ["crash/panic"]),
+        ("partition", "n1", "bye", 0, []),
+        ("partition", "n1", "lease expired", 1, []),
+        ("partition", "n1", "panic: lease expired", 2, []),
+        ("disk_full", "n1", "panic: no space left on device", 2, []),
+        ("sync_error", "n1", "fsync failed", -6, []),
+        ("corrupt", "n1", "bad checksum", 1, []),
+        ("disk_full", "n2", "giving up", 1, ["crash/unprovoked"]),
+        ("disk_full", "n1", "", -11, ["crash/unprovoked"]),
+        ("disk_full", "n1", ASAN, 1, ["crash/sanitizer"]),
+    ],
+)
+def test_which_exits_are_bugs(tmp_path: Path, fault: str, target: str, text: str, code: int, rules: list[str]) -> None:
+    run = Run(tmp_path, "expected_errors = 'lease expired'")
+    run.fault(fault, 2, 4, target)
+    run.log(4.2, "n1", text)
+    run.note(4.3, "exit", "n1", code=code, said=text)
+    assert run.rules("crashes") == rules
+
+
+def test_an_io_error_excuses_only_the_incarnation_that_saw_it(tmp_path: Path) -> None:
+    run = Run(tmp_path)
+    run.fault("disk_full", 2, 3, "n1")
+    run.fault("kill", 5, 6, "n1")
+    run.log(9, "n1", "panic: oops", incarnation=2)
+    assert run.rules("crashes") == ["crash/panic"]
+
+
+def test_a_late_stop_after_an_io_error_fails_no_check(tmp_path: Path) -> None:
+    run = Run(tmp_path)
+    run.fault("sync_error", 19, 20, "n1")
+    run.note(20.1, "exit", "n1", code=1, said="fsync failed")
+    assert run.rules("crashes") == run.rules("recovery") == []
+
+
+@pytest.mark.parametrize(("exits", "rules"), [((6.2,), []), ((6.2, 20.2), ["crash/cannot-restart"])])
+def test_a_node_may_fail_to_start_once_but_not_for_good(
+    tmp_path: Path, exits: tuple[float, ...], rules: list[str]
+) -> None:
+    run = Run(tmp_path)
+    run.fault("power", 5, 6, "n2")
+    run.fault("pause", 19, 20, "n3")
+    for at in exits:
+        run.note(at, "exit", "n2", code=1, said="log header is missing")
+    assert run.rules("crashes") == rules
+    if rules:
+        assert [event["fault"] for event in run.violation("crashes").events if event.get("suspect")] == [0]

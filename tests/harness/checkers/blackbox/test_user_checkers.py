@@ -1,0 +1,92 @@
+"""Checkers in a system file always run, see one clock, and cannot pass by accident."""
+
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from harness.record.results import Verdict
+from harness.systems.find import SystemMistake
+from tests.harness.checkers.blackbox.recordings import Run
+
+SERVED_WHILE_FENCED = '''
+class FencedNodesRefuse(Checker):
+    """A fenced node serves nobody."""
+    def check(self, run):
+        for line, _ in run.grep("fenced"):
+            for fault in run.faults:
+                for op in run.history:
+                    if op.node == line.node and fault.start_ns < line.time_ns < op.start_ns < fault.end_ns:
+                        yield run.violation("served while fenced", line, op)
+'''
+
+
+@pytest.mark.parametrize(("read_at", "verdict"), [(3.1, Verdict.FAIL), (2.9, Verdict.PASS)])
+def test_history_faults_and_logs_share_one_clock(tmp_path: Path, read_at: float, verdict: Verdict) -> None:
+    run = Run(tmp_path, "checkers = [FencedNodesRefuse]", SERVED_WHILE_FENCED)
+    run.fault("partition", 2, 4, "n2")
+    run.log(3, "n2", "fenced")
+    run.op(read_at, "n2", "read")
+    check = run.check("fenced-nodes-refuse")
+    assert (check.verdict, check.about) == (verdict, "A fenced node serves nobody.")
+    if verdict is Verdict.FAIL:
+        (found,) = check.violations
+        assert (found.rule, found.time_ns, found.agents) == ("fenced-nodes-refuse/violated", 3_110_000_000, ("n2",))
+        assert [event["kind"] for event in found.events] == ["fault", "log", "operation"]
+
+
+@pytest.mark.parametrize(
+    ("body", "verdict"),
+    [
+        ("return None", Verdict.PASS),
+        ("return []", Verdict.PASS),
+        ("return 'wrong'", Verdict.FAIL),
+        ("yield 'wrong'; raise KeyError", Verdict.FAIL),
+        ("assert not run.history", Verdict.FAIL),
+        ("raise Inconclusive('no snapshot')", Verdict.INCONCLUSIVE),
+        ("return False", Verdict.ERROR),
+        ("raise SystemExit", Verdict.ERROR),
+    ],
+)
+def test_what_a_function_does_decides_its_verdict(tmp_path: Path, body: str, verdict: Verdict) -> None:
+    assert Run(tmp_path, "checkers = [mine]", f"def mine(run): {body}").check("mine").verdict is verdict
+
+
+def test_an_exception_names_the_users_line(tmp_path: Path) -> None:
+    summary = Run(tmp_path, "checkers = [mine]", "def mine(run): run.grep('(')").check("mine").summary
+    assert "store.py, line 4" in summary
+
+
+def test_a_checker_cannot_replace_a_built_in_check(tmp_path: Path) -> None:
+    run = Run(tmp_path, "checkers = [recovery]", "def recovery(run): return 'wrong'")
+    assert run.check("recovery").verdict is Verdict.PASS
+    assert run.results().verdict is Verdict.FAIL
+
+
+def test_a_checker_that_cannot_be_loaded_is_not_a_pass(tmp_path: Path) -> None:
+    run = Run(tmp_path, "checkers = [mine]", "def mine(run): pass")
+    run.system = msgspec.structs.replace(run.system, text="import not_installed_here")
+    assert run.check("mine").verdict is Verdict.INCONCLUSIVE
+
+
+def test_a_run_without_checkers_is_checked_without_the_systems_code(tmp_path: Path) -> None:
+    run = Run(tmp_path)
+    run.system = msgspec.structs.replace(run.system, text="import not_installed_here")
+    assert run.results().verdict is Verdict.PASS
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "checkers = print",
+        "checkers = ['name']",
+        "checker = [print]",
+        "agreement = {'entry': 'applied ('}",
+        "agreement = {'entry': 'applied (.*)'}",
+        "agreement = ['applied (?P<key>.*)']",
+        "never_decreases = {'term': 'term (?P<key>.*)'}",
+    ],
+)
+def test_a_mistake_in_the_declaration_is_refused_before_the_run(tmp_path: Path, body: str) -> None:
+    with pytest.raises(SystemMistake, match=body.partition(" ")[0]):
+        Run(tmp_path, body)
