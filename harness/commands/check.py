@@ -51,7 +51,7 @@ class ModelName(Name):
 )
 @click.option(
     "--level",
-    type=Choice(["strict-serializable", "serializable", "snapshot-isolation", "read-committed"]),
+    type=Choice(["strict-serializable", "serializable", "snapshot-isolation", "read-committed", "read-uncommitted"]),
     help="Isolation that transactions must keep.  [default: strict-serializable]",
 )
 @click.option(

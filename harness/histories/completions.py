@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+from collections import Counter
 from collections.abc import Iterable, Iterator
 
 from harness.histories.events import NEMESIS, Event
@@ -34,6 +35,11 @@ def _only_completions(events: list[Event]) -> bool:
 def _begun(events: list[Event], task: Task) -> list[Event]:
     task.note("no transaction begins in it, so nothing is known of their order in time; all are taken as concurrent")
     ended = [event for event in events if event.process != NEMESIS]
-    for client, event in enumerate(ended):
-        event.process, event.time, event.index = client, None, None
+    counts = Counter(event.process for event in ended)
+    for place, event in enumerate(ended):
+        if event.process is None:
+            event.process = f"of transaction {place + 1}"
+        elif counts[event.process] > 1:  # a client has only one operation in flight, but these all overlap
+            event.process = f"{event.process} (transaction {place + 1})"
+        event.time = event.index = None
     return [Event("invoke", event.process, "txn", event.value, event.line) for event in ended] + ended

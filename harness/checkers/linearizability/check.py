@@ -55,6 +55,9 @@ def check(
     if own is not None:
         own.stats = stats | own.stats
         return own
+    if isinstance(model, MultiRegister) and (found := _transactions(history, model, engine, steps)) is not None:
+        found.stats = stats | found.stats
+        return found
     if engine != "search" and zones_apply(model):
         encoded, zones = _judge_by_zones(history.ops, model)
         if encoded.ops or not encoded.unsuitable:
@@ -70,11 +73,6 @@ def check(
         rest = [op for op in history.ops if op.key in encoded.unsuitable]
         if encoded.unsuitable:
             stats["ambiguous"] = {str(key): why for key, why in list(encoded.unsuitable.items())[:10]}
-    elif engine == "auto" and type(model) is MultiRegister and not model.any_first:
-        found = check_level(history, model) or _register_result(history, model)
-        if found is not None:
-            found.stats = stats | found.stats
-            return found
     elif engine != "search" and type(model) is SetModel:
         engines.append("levels")
         found = _sets_result(history, model)
@@ -112,6 +110,20 @@ def check(
     return Result(
         True, f"{len(history.ops)} operations have a legal order ({name})", name, certificate=certificate, stats=stats
     )
+
+
+def _transactions(history: History, model: MultiRegister, engine: Engine, steps: int) -> Result | None:
+    """Check transactions by their dependencies. None leaves them to the search, which knows only strict serializability."""
+    if model.level != MultiRegister.level:
+        found = check_level(history, model, steps) if type(model) is MultiRegister else None
+        why = f"{model.level} can be checked only for transactions of the model multi-register: [[f key value], …]"
+        return found or Result(None, why, "dependencies")
+    if engine != "auto" or type(model) is not MultiRegister:
+        return None
+    found = check_level(history, model, steps)
+    if not model.any_first and (found is None or found.rule == "no-write-order"):
+        return _register_result(history, model) or found  # one register alone gives the simpler proof
+    return found
 
 
 def _tell_all(found: Result, history: History, model: Model) -> None:

@@ -1,12 +1,15 @@
-"""Transactions judged by their dependencies, as one of the engines of ``linearizability.check``."""
+"""Check a history of transactions against an isolation level. One of the engines of ``linearizability.check``."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from harness.checkers.linearizability.history import UNKNOWN, History, Op
+import msgspec
+
+from harness.checkers.linearizability.history import UNKNOWN, History, Op, show_value
 from harness.checkers.linearizability.registers import MultiRegister
 from harness.checkers.linearizability.result import Result
+from harness.checkers.linearizability.search import DEFAULT_STEPS, search
 from harness.checkers.transactions.explain import broken_told, operations, reasons, sentence
 from harness.checkers.transactions.levels import (
     LEVELS,
@@ -16,47 +19,89 @@ from harness.checkers.transactions.levels import (
     breaks_read_uncommitted,
     judge,
 )
-from harness.checkers.transactions.observed import KINDS
+from harness.checkers.transactions.observed import APPEND, KINDS, initial_values, steps_of
 
 NAME = "dependencies"
+MOST_UNTIMED = 60
+"""The generic search tries every serial order only for histories of at most this many transactions."""
 
 
-def check_level(history: History, model: MultiRegister) -> Result | None:
-    """Does the history keep the level that the model asks for? None: for strict serializability a search must tell."""
-    if model.any_first or not all(map(_is_transaction, history.ops)):
+def check_level(history: History, model: MultiRegister, steps: int = DEFAULT_STEPS) -> Result | None:
+    """Whether the history satisfies ``model.level``. None: the generic search must decide strict serializability.
+
+    ``steps`` bounds the search for an order of writes; with 0, only cycles of known dependencies are found.
+    """
+    if not all(map(_is_transaction, history.ops)):
         return None
-    judgement = judge(history.ops, history.failed, dict(model.init))
-    level = Level.READ_COMMITTED if model.level == READ_UNCOMMITTED else Level(model.level)
+    first = initial_values(history.ops, history.failed) if model.any_first else dict(model.init)
+    result = _checked(history, model, {key: value for key, value in first.items() if value is not UNKNOWN}, steps)
+    if result.legal is False and UNKNOWN in first.values():
+        assumed, result = result, _checked(history, model, first, steps)
+        if result.legal is None:
+            result.sentence = (
+                "the verdict depends on the initial values; give them with --init. "
+                f"If none equals a value that was written later: {assumed.sentence}"
+            )
+    if result.legal is not None:
+        return result
+    if model.level == Level.STRICT_SERIALIZABLE.value:
+        appends = any(KINDS[step[0]] == APPEND for op in history.ops for step in steps_of(op))
+        return result if model.any_first and appends else None
+    return result if model.any_first or not steps else _searched(history, model, steps) or result
+
+
+def _checked(history: History, model: MultiRegister, first: dict[Any, Any], steps: int) -> Result:
+    weakest = model.level == READ_UNCOMMITTED
+    level = Level.READ_COMMITTED if weakest else Level(model.level)
+    judgement = judge(history.ops, history.failed, first, wanted=level, steps=steps)
     stats = {"levels": {one.value: judgement.holds[one] for one in reversed(LEVELS)}}
-    count = len(history.ops)
-    if model.level == READ_UNCOMMITTED and judgement.holds[level] is False:
+    holds, unsuitable = judgement.holds[level], judgement.found.unsuitable
+    if weakest and not holds:
         reason = breaks_read_uncommitted(judgement)
-        if reason is None:
-            more = broken_told(judgement)
-            return Result(True, f"{count} transactions keep read uncommitted, but are {more}", NAME, stats=stats)
-        judgement.broken_by[level] = reason
-    if judgement.holds[level] is False:
-        return _broken(judgement, history, stats)
-    if judgement.holds[level]:
+        holds = False if reason is not None else None if unsuitable else True
+        if reason is not None:
+            judgement.broken_by[level] = reason
+    if weakest:
+        stats["levels"][READ_UNCOMMITTED] = holds
+    count, name = len(history.ops), model.level.replace("-", " ")
+    if holds is False:
+        result = _broken(judgement, history, stats)
+        if weakest:
+            result.sentence = f"not read uncommitted: {result.sentence.partition(': ')[2]}"
+        return result
+    if holds:
         more = broken_told(judgement)
-        return Result(True, f"{count} transactions keep {level}{more and f', but are {more}'}", NAME, stats=stats)
-    if level is Level.STRICT_SERIALIZABLE:
-        return None
-    told = (
-        f"nothing speaks against {level} in {count} transactions (what was read does not tell the order of all writes)"
-    )
-    return Result(True, told, NAME, stats=stats)
+        return Result(True, f"{count} transactions satisfy {name}{more and f', but are {more}'}", NAME, stats=stats)
+    why = "the search for an order of the writes used up its budget; raise it with --steps"
+    for key, ambiguity in list(unsuitable.items())[:1]:
+        why = f"key {show_value(key)} is ambiguous, because {ambiguity}. Write each value only once per key"
+    return Result(None, f"cannot decide whether {count} transactions satisfy {name}: {why}", NAME, "budget", stats=stats)
+
+
+def _searched(history: History, model: MultiRegister, steps: int) -> Result | None:
+    """The generic search also handles repeated values. A serial order that it finds proves every level below strict."""
+    ops = history.ops
+    legal = search(ops, model, steps=steps // 20).legal
+    if not legal and len(ops) <= MOST_UNTIMED:
+        untimed = [msgspec.structs.replace(op, call=0, ret=op.ret if op.pending else 1) for op in ops]
+        legal = search(untimed, model, steps=steps // 20).legal
+        if legal is False and model.level == Level.SERIALIZABLE.value:
+            because = f"no serial order of the {len(ops)} transactions explains what they read"
+            return Result(False, f"not serializable: {because}", NAME, "no-write-order", None, tuple(ops[:6]), (because,))
+    return Result(True, f"{len(ops)} transactions have a serial order", "search") if legal else None
 
 
 def _is_transaction(op: Op) -> bool:
     steps = op.value if op.result is None or op.result is UNKNOWN else op.result
+    if steps is None:
+        return op.pending
     return isinstance(steps, tuple) and all(
         isinstance(step, tuple) and len(step) > 1 and step[0] in KINDS for step in steps
     )
 
 
 def _broken(judgement: Judgement, history: History, stats: dict[str, Any]) -> Result:
-    """What breaks the weakest level that is broken: it is the worst."""
+    """Report the anomaly of the weakest violated level, which is the most serious one."""
     level = judgement.weakest_broken
     assert level is not None
     return Result(

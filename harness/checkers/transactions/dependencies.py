@@ -1,27 +1,28 @@
-"""From what was observed to the edges of the dependency graph, and to what no graph is needed for.
+"""Derive the edges of the dependency graph, and find the anomalies that need no graph.
 
 Lists
-* All versions that were read must be beginnings of the longest one: that is the order of the appends.
-* Appends that nobody read stand behind all that were, and behind everybody who read the longest version. Their order among one
-  another is free, so a history without a cycle has a legal order.
+* Every version that was read must be a prefix of the longest one, which gives the order of the appends.
+* Appends that nobody read follow all others, and follow every reader of the longest version. Their order among themselves is
+  free, so a graph without cycles proves serializability.
 
 Registers
-* A version is directly followed by what a transaction wrote that had read it. Two that did so lost an update.
-* Whoever read the first version comes before all who wrote. Other orders are not known (``complete`` is False).
+* If a transaction reads a version and writes the key, its write is the next version. Two that do so are a lost update.
+* A reader of the initial version precedes all writers. Other orders are unknown (``complete`` is False); see ``witness``.
 
-Transactions without an answer count if anybody saw what they wrote; else they never happened.
+A transaction without a reply counts as committed if one of its writes was read, and otherwise as aborted.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
 import msgspec
 
-from harness.checkers.linearizability.history import Op, show_value
+from harness.checkers.linearizability.history import UNKNOWN, Op, show_value
 from harness.checkers.transactions.graph import NEXT, RW, WR, WW, Graph
-from harness.checkers.transactions.observed import Key, Observed, Oddity, observe
+from harness.checkers.transactions.observed import MIXED, Key, Observed, Oddity, observe
 
 
 class Dependencies(msgspec.Struct):
@@ -44,6 +45,16 @@ def dependencies(ops: Sequence[Op], failed: Sequence[Op], first: dict[Any, Any])
     return _Builder(observed).build()
 
 
+def _ambiguity(key: Key) -> str:
+    """Why the initial value keeps the versions of a key from being told apart, if it does."""
+    if key.first is UNKNOWN:
+        return "its initial value is unknown"
+    if key.is_list and key.first is not None and not isinstance(key.first, tuple):
+        return "it is appended to, but its initial value is not a list"
+    initial = (key.first or ()) if key.is_list else (key.first,)
+    return "its initial value was written again" if any(value in key.writer for value in initial) else ""
+
+
 class _Builder:
     def __init__(self, observed: Observed) -> None:
         self.observed = observed
@@ -59,13 +70,11 @@ class _Builder:
         suitable = []
         for key in self.observed.keys.values():
             if key.is_list is None:
-                key.is_list = any(isinstance(version, tuple) for _, version in key.reads)
-            if (
-                not key.ambiguous
-                and key.is_list
-                and not all(version is None or isinstance(version, tuple) for _, version in key.reads)
-            ):
-                key.ambiguous = "it is read as a list and as a value"
+                first_is_list = key.first is None or isinstance(key.first, tuple)
+                key.is_list = first_is_list and any(isinstance(version, tuple) for _, version in key.reads)
+            key.ambiguous = key.ambiguous or _ambiguity(key)
+            if key.ambiguous != MIXED and key.first is not UNKNOWN:
+                self._values(key)
             if key.ambiguous:
                 self.unsuitable[key.name] = key.ambiguous
                 self.complete = False
@@ -90,7 +99,7 @@ class _Builder:
         pending = {value for value, number in key.writer.items() if self.ops[number].pending}
         if not pending:
             return
-        for _, version in key.reads:
+        for _, version in (*key.reads, *key.shown):
             for value in (version or ()) if key.is_list else (version,):
                 if value in pending:
                     self.seen_pending.add(key.writer[value])
@@ -101,31 +110,56 @@ class _Builder:
     def _odd(self, name: str, key: Key, because: str, *transactions: int) -> None:
         self.oddities.append(Oddity(name, tuple(dict.fromkeys(transactions)), key.name, because))
 
+    def _values(self, key: Key) -> None:
+        """Find reads of values that no committed transaction left behind. This works for ambiguous keys too."""
+        if key.is_list:
+            known = {*key.writer, *(key.first if isinstance(key.first, tuple) else ())}
+            reads = [read for read in (*key.reads, *key.shown) if read[1] is not None and read[1] != key.first]
+            for reader, version in reads:
+                if not isinstance(version, tuple):
+                    self._odd("phantom", key, f"it read {show_value(version)} from the list {key.name}", reader)
+                    continue
+                distinct = set(version)
+                for value in sorted(distinct - known, key=repr):
+                    self._unwritten(key, value, reader)
+                if len(distinct) < len(version) and not key.ambiguous:
+                    twice = next(value for value, count in Counter(version).items() if count > 1)
+                    because = f"{show_value(twice)} appears twice in a read of {key.name}"
+                    self._odd("duplicate-elements", key, because, reader, key.writer.get(twice, reader))
+            key.reads = [read for read in key.reads if read[1] is None or isinstance(read[1], tuple)]
+            return
+        finals = set(key.final.values())
+        for reader, version in key.reads:
+            if version == key.first or version in finals or (version is None and key.first == ()):
+                continue
+            if version is None and version not in key.writer:
+                because = f"it read nothing from {key.name}, which began with {show_value(key.first)}"
+                self._odd("phantom", key, because, reader)
+            elif version not in key.writer:
+                self._unwritten(key, version, reader)
+            elif key.writer[version] != reader:
+                because = f"it read {show_value(version)} from {key.name}, which its writer overwrote before committing"
+                self._odd("G1b", key, because, reader, key.writer[version])
+
     def _unwritten(self, key: Key, value: Any, reader: int) -> None:
-        """A value that no transaction wrote which may have happened."""
+        read = f"it read {show_value(value)} from {key.name}"
         if (key.name, value) in self.observed.aborted:
-            told = f"it read {show_value(value)} from {key.name}, which only a transaction wrote that failed"
-            self._odd("G1a", key, told, reader)
+            self._odd("G1a", key, f"{read}, which only an aborted transaction wrote", reader)
         else:
-            self._odd("phantom", key, f"it read {show_value(value)} from {key.name}, which nobody wrote", reader)
+            self._odd("phantom", key, f"{read}, which nobody wrote", reader)
 
     def _list(self, key: Key) -> None:
         longest_reader, most = max((*key.reads, *key.shown), key=lambda read: len(read[1] or ()), default=(-1, ()))
         longest: tuple[Any, ...] = most or ()
         first = tuple(key.first or ())
+        if longest_reader < 0:
+            longest = first
         if longest[: len(first)] != first:
             self._odd("incompatible-order", key, f"{key.name} began with {show_value(first)}", longest_reader)
             return
         if len(set(longest)) < len(longest):
-            twice = next(value for at, value in enumerate(longest) if value in longest[:at])
-            told = f"{show_value(twice)} stands twice in what was read of {key.name}"
-            self._odd("duplicate-elements", key, told, longest_reader, key.writer.get(twice, longest_reader))
-            return
+            return  # already reported
         writers = [-1 if at < len(first) else key.writer.get(value, -1) for at, value in enumerate(longest)]
-        unwritten = next((longest[at] for at in range(len(first), len(longest)) if writers[at] < 0), None)
-        if unwritten is not None:
-            readers = (reader for reader, seen in key.reads if unwritten in (seen or ()))
-            self._unwritten(key, unwritten, next(readers, longest_reader))
         for reader, shown in key.shown:
             if shown != longest[: len(shown)]:
                 self._forked(key, shown, longest, reader, longest_reader)
@@ -137,7 +171,7 @@ class _Builder:
                 edge(before, WW, after)
             missing = value in key.earlier and key.earlier[value] not in stands
             if missing or (before == after >= 0 and key.earlier.get(value) != longest[at - 1]):
-                told = f"{show_value(value)} does not stand in {key.name} behind what it had appended just before"
+                told = f"{show_value(value)} does not follow the element that was appended to {key.name} just before it"
                 self._odd("own-order", key, told, after, longest_reader)
         last_readers: list[int] = []
         for reader, seen in key.reads:
@@ -175,36 +209,23 @@ class _Builder:
         self._lost_updates(key)
 
     def _forked(self, key: Key, version: Any, longest: Any, *readers: int) -> None:
-        told = f"neither {show_value(version)} nor {show_value(longest)} of {key.name} is the beginning of the other"
+        told = f"neither {show_value(version)} nor {show_value(longest)} of {key.name} is a prefix of the other"
         self._odd("incompatible-order", key, told, *readers)
 
     def _register(self, key: Key) -> None:
-        first = key.first
-        if first in key.writer:
-            self.unsuitable[key.name] = "its first value was written again"
-            self.complete = False
-            return
+        first = None if key.first == () else key.first
         readers: dict[Any, list[int]] = {}
         for reader, version in key.reads:
             writer = key.writer.get(version, -1)
-            if version != first and writer < 0 and not (version is None or version == ()):
-                self._unwritten(key, version, reader)
-                continue
             if writer == reader:
                 self._odd(
                     "future-read", key, f"it read {show_value(version)} from {key.name} before writing it", reader
                 )
                 continue
             if writer >= 0:
-                if key.final[writer] != version:
-                    told = f"it read {show_value(version)} from {key.name}, which the other then replaced itself"
-                    self._odd("G1b", key, told, reader, writer)
                 self.graph.edge(writer, WR, reader)
             elif version != first:
-                self._odd(
-                    "phantom", key, f"it read nothing from {key.name}, which began with {show_value(first)}", reader
-                )
-                continue
+                continue  # already reported
             readers.setdefault(version, []).append(reader)
         self._lost_updates(key)
         follows: dict[Any, int] = {}

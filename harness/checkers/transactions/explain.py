@@ -1,4 +1,4 @@
-"""A broken isolation level in words: the transactions of the shortest cycle, and why each comes before the next."""
+"""Explain a violated isolation level: the transactions of the shortest cycle, and why each precedes the next."""
 
 from __future__ import annotations
 
@@ -14,22 +14,23 @@ from harness.checkers.transactions.levels import LEVELS, Judgement, Level
 from harness.checkers.transactions.observed import Key, Oddity, steps_of
 
 MEANS = {
-    "G0": "two transactions overwrote one another in both directions",
-    "G1a": "a transaction read what another one wrote that failed",
-    "G1b": "a transaction read what another one wrote and then replaced itself",
-    "G1c": "transactions read or overwrote one another in a circle",
-    "G-single": "a transaction missed one write of another whose other effects it, or what came before it, had seen",
-    "G-nonadjacent": "transactions missed writes of others whose effects had been seen",
-    "G2-item": "each of several transactions missed what the next one wrote (write skew)",
-    "phantom": "a value was read that nobody wrote",
-    "internal": "a transaction did not read what it had itself seen or written before",
-    "incompatible-order": "two reads of a list that only grows do not continue one another",
-    "duplicate-elements": "a value that was appended once stands in a list twice",
-    "own-order": "the appends of one transaction do not stand together as it made them",
-    "future-read": "a transaction read what it wrote only later",
-    "lost-update": "two transactions replaced the same version of a key: one update is lost",
+    "G0": "write cycle: transactions overwrote each other in both directions",
+    "G1a": "aborted read: a transaction read a value that an aborted transaction wrote",
+    "G1b": "intermediate read: a transaction read a value that its writer overwrote before committing",
+    "G1c": "circular information flow: transactions read or overwrote each other's writes in a cycle",
+    "G-single": "read skew: a transaction observed some effects of another transaction but missed one of its writes",
+    "G-nonadjacent": "transactions missed writes of others whose effects they had observed",
+    "G2-item": "write skew: each of several transactions missed a write of the next one",
+    "phantom": "a transaction read a value that nobody wrote",
+    "internal": "a read contradicts an earlier read or write of the same transaction",
+    "incompatible-order": "two reads of an append-only list disagree about its order",
+    "duplicate-elements": "a value that was appended once appears twice in a list",
+    "own-order": "the appends of one transaction appear out of order",
+    "future-read": "a transaction read a value that it wrote only later",
+    "lost-update": "lost update: two transactions read the same version of a key, and both overwrote it",
+    "no-write-order": "no order of the writes explains what was read",
 }
-"""What each anomaly means; cycles with ``-process`` or ``-realtime`` behind the name need the order of time for it."""
+"""What each anomaly means. The suffix ``-process`` or ``-realtime`` marks a cycle that involves real-time order."""
 
 
 def meaning(name: str) -> str:
@@ -38,8 +39,8 @@ def meaning(name: str) -> str:
     if plain == name:
         return MEANS[name]
     if plain == "G2-item" or plain.startswith("G-"):
-        return "a transaction missed what had been written before it began"
-    return "a transaction took effect before another that had returned before it began"
+        return "stale read: a transaction missed a write that had completed before it began"
+    return "a transaction took effect before another one that had completed before it began"
 
 
 def broken_told(judgement: Judgement) -> str:
@@ -54,7 +55,7 @@ def levels_told(judgement: Judgement) -> str:
     kept = next((level for level in reversed(LEVELS) if judgement.holds[level] is not False), None)
     if kept is None:
         return told
-    sure = "holds" if judgement.holds[kept] else "is not known to be broken"
+    sure = "holds" if judgement.holds[kept] else "is undecided"
     return f"{told}; {kept} {sure}" if told else f"{kept} {sure}"
 
 
@@ -72,16 +73,22 @@ def reasons(judgement: Judgement, level: Level, in_ns: bool) -> list[str]:
     reason = judgement.broken_by[level]
     if isinstance(reason, Oddity):
         names = " and ".join(f"T{at}" for at in range(1, len(reason.transactions) + 1))
-        return [f"{names}: {reason.because}"]
+        if reason.name != "no-write-order":
+            return [f"{names}: {reason.because}"]
+        return [_legend(judgement, reason), *reason.because.split("; ")]
     count = len(reason.transactions)
-    ops = judgement.found.observed.ops
-    told = [", ".join(f"T{at + 1} is operation {ops[number].index}" for at, number in enumerate(reason.transactions))]
+    told = [_legend(judgement, reason)]
     for at, kind in enumerate(reason.kinds):
         after = (at + 1) % count
         why = _edge(judgement, reason.transactions[at], kind, reason.transactions[after], in_ns)
         told.append(f"T{at + 1} comes before T{after + 1}: {why.format(a=f'T{at + 1}', b=f'T{after + 1}')}")
-    told.append("each would come before itself: impossible")
+    told.append("these dependencies form a cycle, so no order satisfies them")
     return told
+
+
+def _legend(judgement: Judgement, reason: Cycle | Oddity) -> str:
+    ops = judgement.found.observed.ops
+    return ", ".join(f"T{at + 1} is operation {ops[number].index}" for at, number in enumerate(reason.transactions))
 
 
 def _edge(judgement: Judgement, before: int, kind: int, after: int, in_ns: bool) -> str:
@@ -98,7 +105,7 @@ def _edge(judgement: Judgement, before: int, kind: int, after: int, in_ns: bool)
                 return told[1]
         if kind == NEXT and before in key.final and after in key.final:
             return f"{{a}} replaced in {_value(name)} what it had read, before {{b}} wrote there"
-    return "by what was read"
+    return "the reads imply this order"
 
 
 def _written(key: Key, before: int, after: int) -> tuple[int, str] | None:
@@ -110,9 +117,9 @@ def _written(key: Key, before: int, after: int) -> tuple[int, str] | None:
     longest = _longest(key)
     for one, two in pairwise(longest):
         if key.writer.get(one) == before and key.writer.get(two) == after:
-            return WW, f"{_value(two)}, appended by {{b}}, stands in {name} right behind {_value(one)}"
+            return WW, f"{{b}} appended {_value(two)} to {name} directly after {_value(one)}"
     if longest and key.writer.get(longest[-1]) == before and key.final[after] not in longest:
-        return WW, f"{{b}} appended {_value(key.final[after])} to {name}, behind {_value(longest[-1])} of {{a}}"
+        return WW, f"{{b}} appended {_value(key.final[after])} to {name}, after {_value(longest[-1])} of {{a}}"
     return None
 
 

@@ -1,12 +1,13 @@
-"""Which isolation levels a history keeps: each is broken by certain cycles and oddities, and what breaks one breaks all above.
+"""Which isolation levels a history satisfies. An anomaly that violates one level violates all stronger ones.
 
 ====================  =========================================================================================
-level                 what must not be
+level                 forbids
 ====================  =========================================================================================
-read committed        dirty reads (G1a), reads between two writes of a transaction (G1b), cycles of ``ww`` and ``wr``
+read uncommitted      values that nobody wrote, cycles of ``ww`` (see ``uncommitted``)
+read committed        also aborted reads (G1a), intermediate reads (G1b), cycles of ``ww`` and ``wr``
 snapshot isolation    also a transaction that contradicts itself, lost updates, cycles in which no ``rw`` follows another
-serializable          also any other cycle
-strict-serializable   also cycles that need the order of time
+serializable          also every other cycle
+strict serializable   also cycles that involve real-time order
 ====================  =========================================================================================
 """
 
@@ -14,17 +15,19 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from enum import Enum
-from itertools import pairwise
+from itertools import takewhile
 from typing import Any
 
 import msgspec
 
-from harness.checkers.linearizability.history import Op
-from harness.checkers.transactions.cycles import DATA, SERIAL, SESSION, STRICT, WRITES, Cycle, shortest, shortest_apart
+from harness.checkers.linearizability.history import UNKNOWN, Op
+from harness.checkers.linearizability.search import DEFAULT_STEPS
+from harness.checkers.transactions import uncommitted
+from harness.checkers.transactions.cycles import DATA, SERIAL, SESSION, STRICT, Cycle, shortest, shortest_apart
 from harness.checkers.transactions.dependencies import Dependencies, dependencies
-from harness.checkers.transactions.graph import NEXT, Graph, left_over
-from harness.checkers.transactions.observed import Oddity
-from harness.checkers.transactions.witness import has_legal_order
+from harness.checkers.transactions.graph import Graph, left_over
+from harness.checkers.transactions.observed import MIXED, Oddity
+from harness.checkers.transactions.witness import order_writes
 
 
 class Level(Enum):
@@ -44,12 +47,12 @@ BREAKS = {"internal": Level.SNAPSHOT_ISOLATION, "lost-update": Level.SNAPSHOT_IS
 """The weakest level that an oddity breaks; those not named here break read committed."""
 
 READ_UNCOMMITTED = "read-uncommitted"
-"""Below all others: whatever is read may be dirty, intermediate or circular, but there is one order of the writes."""
+"""The weakest level. It is checked separately, and only on request."""
 ONLY_DIRTY = ("G1a", "G1b", "future-read")
 
 
 class Judgement(msgspec.Struct):
-    """``holds[level]``: True, False, or None where nothing speaks against it but nothing proves it."""
+    """``holds[level]``: True, False, or None if it could not be decided."""
 
     holds: dict[Level, bool | None]
     broken_by: dict[Level, Cycle | Oddity]
@@ -61,34 +64,47 @@ class Judgement(msgspec.Struct):
         return next((level for level in LEVELS if self.holds[level] is False), None)
 
 
-def judge(ops: Sequence[Op], failed: Sequence[Op] = (), first: dict[Any, Any] | None = None) -> Judgement:
-    """Judge transactions (``txn``, ``read`` or ``write`` with steps). ``first``: what keys began with."""
+def judge(
+    ops: Sequence[Op],
+    failed: Sequence[Op] = (),
+    first: dict[Any, Any] | None = None,
+    *,
+    wanted: Level | None = None,
+    steps: int = DEFAULT_STEPS,
+) -> Judgement:
+    """Check transactions (``txn``, ``read`` or ``write`` with steps) at every level. ``first``: the initial values of keys.
+
+    The level ``wanted`` may search for ``steps`` steps; the others get a twentieth of that.
+    """
     found = dependencies(ops, failed, first or {})
-    graph = found.graph
     broken: dict[Level, Cycle | Oddity] = {}
     for oddity in found.oddities:
         broken.setdefault(BREAKS.get(oddity.name, Level.READ_COMMITTED), oddity)
-    knots = left_over(graph, STRICT)
+    knots = left_over(found.graph, STRICT)
     if knots:
-        _cycles(graph, knots, broken)
+        _cycles(found.graph, knots, broken)
+    holds: dict[Level, bool | None] = dict.fromkeys(LEVELS)
+    unbroken = list(takewhile(lambda level: level not in broken, LEVELS))
+    while unbroken:
+        level = unbroken[-1]
+        outcome = _decided(level, found, steps if wanted in (None, level) else steps // 20)
+        if isinstance(outcome, Oddity):
+            broken[level] = outcome
+        elif outcome:
+            holds |= dict.fromkeys(unbroken, True)
+            break
+        unbroken.pop()
     reason: Cycle | Oddity | None = None
     for level in LEVELS:
         reason = broken.get(level, reason)
         if reason is not None:
-            broken[level] = reason
-    holds: dict[Level, bool | None] = {}
-    above: bool | None = None
-    for level in reversed(LEVELS):
-        above = False if level in broken else above or _proven(level, found)
-        holds[level] = above
+            broken[level], holds[level] = reason, False
     return Judgement(holds, broken, found)
 
 
 def breaks_read_uncommitted(judgement: Judgement) -> Cycle | Oddity | None:
-    """What not even reads of uncommitted data explain."""
-    found = judgement.found
-    odd = next((one for one in found.oddities if one.name not in (*BREAKS, *ONLY_DIRTY)), None)
-    return odd or shortest(found.graph, WRITES, left_over(found.graph, WRITES))
+    """The anomaly that even reads of uncommitted data cannot explain, if there is one."""
+    return uncommitted.violation(judgement.found)
 
 
 def _cycles(graph: Graph, knots: Sequence[int], broken: dict[Level, Cycle | Oddity]) -> None:
@@ -110,21 +126,42 @@ def _cycles(graph: Graph, knots: Sequence[int], broken: dict[Level, Cycle | Oddi
                 return
 
 
-def _proven(level: Level, found: Dependencies) -> bool | None:
-    """Whether a level surely holds of which nothing is known to break it."""
-    if found.unsuitable:
-        return None
+def _decided(level: Level, found: Dependencies, steps: int) -> bool | Oddity | None:
+    """Decide a level that no known dependency violates. None: undecided."""
     if level is Level.READ_COMMITTED:
-        return True  # the order of writes is free wherever nobody saw it
-    graph = found.graph
-    if level is not Level.SNAPSHOT_ISOLATION:
-        kinds = SERIAL if level is Level.SERIALIZABLE else STRICT
-        return found.complete or has_legal_order(found, kinds) or None
-    if not found.complete:
+        return _reads_have_sources(found) if found.unsuitable else True
+    snapshots = level is Level.SNAPSHOT_ISOLATION
+    if found.complete and not snapshots:
+        return True
+    if not steps:
         return None
-    # Writers of one list must not overlap under snapshot isolation: is there an order for those whose order nobody saw?
-    for numbers in found.free:
-        ordered = sorted(numbers, key=lambda number: (found.observed.ops[number].ret, number))
-        for before, after in pairwise(ordered):
-            graph.edge(before, NEXT, after)
-    return shortest_apart(graph, SERIAL, left_over(graph, SERIAL)) is None or None
+    kinds = STRICT if level is Level.STRICT_SERIALIZABLE else SERIAL
+    outcome = order_writes(found, kinds, snapshots=snapshots, steps=steps)
+    return None if outcome is True and found.unsuitable else outcome
+
+
+def _reads_have_sources(found: Dependencies) -> bool | Oddity | None:
+    """Read committed for registers with repeated values: commit each transaction once everything it read is committed."""
+    keys = found.observed.keys.values()
+    if any(key.is_list or key.ambiguous == MIXED or key.first is UNKNOWN for key in keys):
+        return None
+    missing = [0] * len(found.observed.ops)
+    readers: dict[tuple[Any, Any], list[int]] = {}
+    writes: dict[int, list[tuple[Any, Any]]] = {}
+    for key in keys:
+        for reader, version in key.reads:
+            if version != key.first:
+                missing[reader] += 1
+                readers.setdefault((key.name, version), []).append(reader)
+        for writer, value in key.final.items():
+            writes.setdefault(writer, []).append((key.name, value))
+    committed = [number for number, count in enumerate(missing) if not count]
+    for number in committed:
+        for write in writes.get(number, ()):
+            for reader in readers.pop(write, ()):
+                missing[reader] -= 1
+                if not missing[reader]:
+                    committed.append(reader)
+    stuck = tuple(number for number, count in enumerate(missing) if count)
+    because = "each read a value that could have been committed only after it"
+    return Oddity("G1c", stuck[:6], next(iter(readers))[0], because) if stuck else True

@@ -1,13 +1,13 @@
-"""What transactions tell of each key: who wrote which value, and who saw which version before writing itself.
+"""What transactions reveal about each key: who wrote which value, and who read which version.
 
-A key is a *list* if values are appended to it, else a *register*. A version of a list is all that it holds, a version of a
-register its value. Versions can be told apart if no value is written to a key twice; else the key is *ambiguous*, and left
-to the search.
+A key is a *list* if values are appended to it, and otherwise a *register*. Versions can be told apart only if no value is
+written to a key twice; otherwise the key is *ambiguous* and contributes no dependencies.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from itertools import takewhile
 from typing import Any
 
 import msgspec
@@ -21,10 +21,11 @@ KINDS = (
     | {colon + name: WRITE for name in STEPS_THAT_WRITE for colon in ("", ":")}
     | {"append": APPEND, ":append": APPEND}
 )
+MIXED = "it is both written and appended to"
 
 
 class Oddity(msgspec.Struct):
-    """Something that one or two transactions show without a look at the others."""
+    """An anomaly that is not a single cycle of dependencies."""
 
     name: str
     transactions: tuple[int, ...]
@@ -46,12 +47,14 @@ class Key(msgspec.Struct, gc=False):
     final: dict[int, Any] = {}
     """Transaction -> the last value that it wrote here."""
     reads: list[tuple[int, Any]] = []
-    """(transaction, version that it saw, less what it had written itself)"""
+    """(transaction, version that it read, without its own earlier writes)"""
     shown: list[tuple[int, Any]] = []
     """(transaction, list that it saw with its own appends at the end)"""
     earlier: dict[Any, Any] = {}
     """Value -> the one that the same transaction appended just before."""
     ambiguous: str = ""
+    overwritten: list[tuple[int, Any]] = []
+    """(transaction, version of a register that it read and then overwrote)"""
 
 
 class Observed(msgspec.Struct):
@@ -72,83 +75,105 @@ def steps_of(op: Op) -> Iterable[tuple[Any, ...]]:
 
 
 def observe(ops: Sequence[Op], failed: Sequence[Op], first: dict[Any, Any]) -> Observed:
-    """Go through all steps once. ``first``: what keys began with."""
+    """Go through all steps once. ``first``: the initial values of keys."""
     keys: dict[Any, Key] = {}
     internal: list[Oddity] = []
-
-    def key_of(name: Any) -> Key:
-        found = keys.get(name)
-        if found is None:
-            found = keys[name] = Key(name, first.get(name))
-        return found
-
     for number, op in enumerate(ops):
         answered = not op.pending and op.result is not UNKNOWN
-        seen: dict[Any, Any] = {}
-        """Key -> the version that the transaction must see there now; _Own: of which only its own part is known."""
+        views: dict[Any, _View] = {}
         for step in steps_of(op):
             name = step[1]
-            key = keys.get(name) or key_of(name)
+            key = keys.get(name) or keys.setdefault(name, Key(name, first.get(name)))
+            view = views.get(name) or views.setdefault(name, _View())
             kind = KINDS[step[0]]
-            if kind == READ:
-                if answered and len(step) > 2 and step[2] is not UNKNOWN:
-                    _read(number, key, step[2], seen, internal)
-                continue
-            value = step[2]
-            if key.is_list is None:
-                key.is_list = kind == APPEND
-            elif key.is_list is not (kind == APPEND):
-                key.ambiguous = "it is written and appended to"
-            if value in key.writer:
-                key.ambiguous = key.ambiguous or "a value was written to it twice"
-            key.writer[value] = number
-            if kind == WRITE:
-                seen[name] = value
-            else:
-                if number in key.final:
-                    key.earlier[value] = key.final[number]
-                known = seen.get(name)
-                if isinstance(known, _Own):
-                    known.values += (value,)
-                else:
-                    seen[name] = _Own((value,)) if name not in seen else ((*(known or ()), value))
-            key.final[number] = value
+            if kind != READ:
+                _write(number, key, view, step[2], kind == APPEND)
+            elif answered and len(step) > 2 and step[2] is not UNKNOWN:
+                because = _read(number, key, view, step[2])
+                if because:
+                    internal.append(Oddity("internal", (number,), name, because))
     return Observed(list(ops), keys, _aborted(failed, keys), internal)
 
 
-class _Own(msgspec.Struct):
-    """What a transaction appended to a list of which it had not seen the beginning."""
+def initial_values(ops: Sequence[Op], failed: Sequence[Op]) -> dict[Any, Any]:
+    """Infer the initial values: what was read but never written. UNKNOWN for a register where no read reveals it."""
+    observed = observe(ops, failed, {})
+    first: dict[Any, Any] = {}
+    for name, key in observed.keys.items():
+        versions = [version for _, version in key.reads]
 
-    values: tuple[Any, ...]
+        def unwritten(value: Any, key: Key = key) -> bool:
+            return value not in key.writer and (key.name, value) not in observed.aborted
+
+        if key.is_list:
+            longest = max((version for version in versions if isinstance(version, tuple)), key=len, default=())
+            first[name] = tuple(takewhile(unwritten, longest))
+        elif versions:
+            first[name] = next(filter(unwritten, versions), UNKNOWN)
+    return first
 
 
-def _read(number: int, key: Key, version: Any, seen: dict[Any, Any], internal: list[Oddity]) -> None:
-    if key.name not in seen:
-        seen[key.name] = version
-        key.reads.append((number, version))
-        return
-    expected = seen[key.name]
-    if isinstance(expected, _Own):
-        version = version or ()
-        own = expected.values
-        if isinstance(version, tuple) and version[-len(own) :] == own:
-            seen[key.name] = version
-            key.reads.append((number, version[: -len(own)]))
+class _View(msgspec.Struct, gc=False):
+    """What one transaction has done with one key so far."""
+
+    own: tuple[Any, ...] = ()
+    """The values that it wrote or appended."""
+    expected: Any = UNKNOWN
+    """What its next read must return under snapshot isolation."""
+    external: Any = UNKNOWN
+    """The version of other transactions that it read last."""
+
+
+def _write(number: int, key: Key, view: _View, value: Any, append: bool) -> None:
+    if key.is_list is None:
+        key.is_list = append
+    elif key.is_list is not append:
+        key.ambiguous = MIXED
+    if value in key.writer:
+        key.ambiguous = key.ambiguous or "a value was written to it twice"
+    key.writer[value] = number
+    key.final[number] = value
+    if append:
+        if view.own:
+            key.earlier[value] = view.own[-1]
+        if view.expected is None or isinstance(view.expected, tuple):
+            view.expected = (*(view.expected or ()), value)
+    else:
+        view.expected = value
+        if view.external is not UNKNOWN:
+            key.overwritten.append((number, view.external))
+    view.own += (value,)
+
+
+def _read(number: int, key: Key, view: _View, version: Any) -> str:
+    """Record every read, since a later one can be dirty too. Returns how it contradicts the transaction's earlier steps."""
+    if version == () and version not in key.writer:
+        version = None
+    own, expected, external = view.own, view.expected, version
+    because = ""
+    if expected is not UNKNOWN and version != expected and (version, expected) != (None, ()):
+        because = f"it read {show_value(version)} from {key.name}, but its earlier steps imply {show_value(expected)}"
+    if own and key.is_list:
+        elements = version if isinstance(version, tuple) else ()
+        if expected is UNKNOWN and elements[-len(own) :] != own:
+            because = f"it read {show_value(version)} from {key.name} after appending {show_value(own)}"
+        end = len(elements)
+        while end and elements[end - 1] in own:
+            end -= 1
+        if end < len(elements):
             key.shown.append((number, version))
-            return
-        told = f"it read {show_value(version)} from {key.name} after appending {show_value(own)}"
-        internal.append(Oddity("internal", (number,), key.name, told))
-    elif version != expected and (version or ()) != (expected or ()):
-        told = f"it read {show_value(version)} from {key.name}; by what it had seen and done that was {show_value(expected)}"
-        internal.append(Oddity("internal", (number,), key.name, told))
-    elif key.is_list and number in key.final:
-        key.shown.append((number, version))
+            external = elements[:end] or None
+    view.expected = version
+    if external != view.external and (key.is_list or version not in own):
+        view.external = external
+        key.reads.append((number, external))
+    return because
 
 
 def _aborted(failed: Iterable[Op], keys: dict[Any, Key]) -> dict[tuple[Any, Any], Op]:
     found: dict[tuple[Any, Any], Op] = {}
     for op in failed:
         for step in op.value or ():
-            if KINDS[step[0]] != READ and step[1] in keys and step[2] not in keys[step[1]].writer:
+            if KINDS.get(step[0], READ) != READ and step[1] in keys and step[2] not in keys[step[1]].writer:
                 found[step[1], step[2]] = op
     return found

@@ -1,96 +1,234 @@
-"""A legal order of transactions, where the order in which registers were written is not known.
+"""Search for an order of each key's writes that makes a history serializable or snapshot-isolated.
 
-An order that fits the dependency graph is replayed. Where a transaction does not read what it should, since another write
-came between, that write is put before or behind both, by what their times suggest, and all is tried again. An order that passes
-proves the history legal; that none is found proves nothing.
+Reads of a register do not reveal the order of its writes, so a dependency graph without cycles proves nothing. For every two
+writers A and B of a key, either A and all readers of A's value precede B, or the reverse. A level holds exactly if these choices
+can be made without creating a cycle (Papadimitriou's polygraph). For snapshot isolation, each transaction is split into a start
+node, where it reads, and a commit node, and two writers of a key must not overlap.
+
+The problem is NP-complete. The search keeps one topological order, makes a choice only where that order is wrong, and on a
+conflict jumps back to the latest choice involved. It is exact within its budget of steps.
 """
 
 from __future__ import annotations
 
 import heapq
-from typing import Any
+from collections import deque
+from collections.abc import Iterator
+from itertools import pairwise
+from typing import Any, NamedTuple
 
+import msgspec
+
+from harness.checkers.linearizability.history import show_value
+from harness.checkers.linearizability.search import DEFAULT_STEPS
 from harness.checkers.transactions.dependencies import Dependencies
-from harness.checkers.transactions.graph import KIND_BITS, KIND_MASK, RW, WW, Graph
+from harness.checkers.transactions.graph import KIND_BITS, KIND_MASK, ON, RW
+from harness.checkers.transactions.observed import Oddity
 
 ROUNDS = 30
+"""Unused; a released name."""
+MOST_CASES = 6
+"""How many of the failed choices an explanation lists."""
 
 
 def has_legal_order(found: Dependencies, kinds: int) -> bool:
-    """Whether an order was found that these kinds of edges allow."""
-    if found.unsuitable:
-        return False
-    reads: dict[int, list[tuple[Any, Any]]] = {}
-    writes: dict[int, list[tuple[Any, Any]]] = {}
-    for key in found.observed.keys.values():
-        if key.is_list:
-            continue
-        for reader, version in key.reads:
-            reads.setdefault(reader, []).append((key.name, version))
-        for writer, value in key.final.items():
-            writes.setdefault(writer, []).append((key.name, value))
-    graph = Graph(found.graph.transactions)
-    graph.out = [list(edges) for edges in found.graph.out]
-    happened = set(found.happened)
-    for _ in range(ROUNDS):
-        order = _order(graph, kinds, found)
-        if order is None:
-            return False
-        if not _replay(graph, [number for number in order if number in happened], reads, writes, found):
-            return True
-    return False
+    """Whether a serial order was found that respects these kinds of edges."""
+    return not found.unsuitable and order_writes(found, kinds) is True
 
 
-def _order(graph: Graph, kinds: int, found: Dependencies) -> list[int] | None:
-    """Of all that may come next always the one that returned first; None: there is a cycle."""
-    ops = found.observed.ops
-    out = graph.out
-    missing = [0] * len(out)
-    for edges in out:
-        for edge in edges:
-            missing[edge >> KIND_BITS] += kinds >> (edge & KIND_MASK) & 1
-    count = graph.transactions
-    free = [(ops[node].ret if node < count else -1, node) for node, number in enumerate(missing) if not number]
-    heapq.heapify(free)
-    order: list[int] = []
-    done = 0
-    while free:
-        _, node = heapq.heappop(free)
-        done += 1
-        if node < count:
-            order.append(node)
-        for edge in out[node]:
-            if kinds >> (edge & KIND_MASK) & 1:
-                target = edge >> KIND_BITS
-                missing[target] -= 1
-                if not missing[target]:
-                    heapq.heappush(free, (ops[target].ret if target < count else -1, target))
-    return order if done == len(out) else None
+def order_writes(
+    found: Dependencies, kinds: int, *, snapshots: bool = False, steps: int = DEFAULT_STEPS
+) -> bool | Oddity | None:
+    """True if a legal order exists, the anomaly if none does, and None if the budget ran out.
+
+    Keys in ``found.unsuitable`` are ignored, so True proves the level only if there are none.
+    """
+    return _Search(found, kinds, snapshots, steps).run()
 
 
-def _replay(
-    graph: Graph,
-    order: list[int],
-    reads: dict[int, list[tuple[Any, Any]]],
-    writes: dict[int, list[tuple[Any, Any]]],
-    found: Dependencies,
-) -> int:
-    """How many reads are wrong in this order; for each, an edge is added that may mend it."""
-    ops, keys = found.observed.ops, found.observed.keys
-    latest: dict[Any, int] = {}
-    """Key -> who wrote it last."""
-    wrong = 0
-    for number in order:
-        for name, version in reads.get(number, ()):
-            writer = keys[name].writer.get(version, -1)
-            between = latest.get(name, -1)
-            if between == writer:
+class _Choice(NamedTuple):
+    """``first`` writes ``key`` before ``second``."""
+
+    key: Any
+    first: int
+    second: int
+
+
+class _Decision(msgspec.Struct):
+    untried: list[_Choice]
+    edges: list[tuple[int, int]] = []
+    """The edges that the current choice added."""
+    blamed: set[int] = set()
+    """The earlier decisions, by depth, that ruled out the choices tried so far."""
+    cases: list[tuple[_Choice, list[int]]] = []
+    """Failed choices, each with the cycle that it closed."""
+
+
+class _Search:
+    def __init__(self, found: Dependencies, kinds: int, snapshots: bool, steps: int) -> None:
+        self.ops, self.steps = found.observed.ops, steps
+        self.size = len(found.graph.out)
+        self.start = self.size if snapshots else 0
+        """Added to a transaction's number, gives its start node. The number itself is its commit node."""
+        self.out = self._known_edges(found, kinds)
+        self.order = self._by_time()
+        self.position = [0] * len(self.out)
+        for at, node in enumerate(self.order):
+            self.position[node] = at
+        self.decisions: list[_Decision] = []
+        self.depth_of: dict[tuple[int, int], int] = {}
+        self.writers: dict[Any, list[int]] = {}
+        self.readers: dict[tuple[Any, int], list[int]] = {}
+        happened = set(found.happened)
+        for name, key in found.observed.keys.items():
+            if name in found.unsuitable:
                 continue
-            wrong += 1
-            if writer >= 0 and (ops[between].ret < ops[number].call or ops[between].call < ops[writer].call):
-                graph.edge(between, WW, writer)
-            else:
-                graph.edge(number, RW, between)
-        for name, _ in writes.get(number, ()):
-            latest[name] = number
-    return wrong
+            self.writers[name] = [number for number in key.final if number in happened]
+            for reader, version in () if key.is_list else key.reads:
+                self.readers.setdefault((name, key.writer.get(version, -1)), []).append(reader)
+
+    def _known_edges(self, found: Dependencies, kinds: int) -> list[list[int]]:
+        count, start = len(self.ops), self.start
+        out: list[list[int]] = [[] for _ in range(self.size)]
+        if start:
+            out += [[number] for number in range(count)]
+        for node, edges in enumerate(found.graph.out):
+            for edge in edges:
+                kind, target = edge & KIND_MASK, edge >> KIND_BITS
+                if kinds >> kind & 1:
+                    out[node + start if kind == RW else node].append(target if kind in (RW, ON) else target + start)
+        return out
+
+    def _by_time(self) -> list[int]:
+        """A topological order that stays as close to real time as the known edges allow."""
+        times = [op.call if op.pending else op.ret for op in self.ops]
+        times = [*times, *[-1] * (self.size - len(times)), *times]
+        waiting = [0] * len(self.out)
+        for targets in self.out:
+            for target in targets:
+                waiting[target] += 1
+        ready = sorted((times[node], node) for node, count in enumerate(waiting) if not count)
+        order = []
+        while ready:
+            node = heapq.heappop(ready)[1]
+            order.append(node)
+            for target in self.out[node]:
+                waiting[target] -= 1
+                if not waiting[target]:
+                    heapq.heappush(ready, (times[target], target))
+        return order
+
+    def run(self) -> bool | Oddity | None:
+        if len(self.order) < len(self.out):
+            return Oddity("no-write-order", (), None, "the dependencies form a cycle")
+        position = self.position
+        while True:
+            wrong = []
+            for key, writers in self.writers.items():
+                writers.sort(key=position.__getitem__)
+                pairs = (_Choice(key, first, second) for first, second in pairwise(writers))
+                wrong += [pair for pair in pairs if not self._holds(pair)]
+            if not wrong:
+                return True
+            self.steps -= len(self.ops)
+            for pair in sorted(wrong, key=lambda pair: position[pair.second]):
+                choices = sorted((pair, _Choice(pair.key, pair.second, pair.first)), key=self._unlikeliness)
+                if not any(map(self._holds, choices)) and (outcome := self._decide(choices)) is not True:
+                    return outcome
+
+    def _edges(self, choice: _Choice) -> Iterator[tuple[int, int]]:
+        yield choice.first, choice.second + self.start
+        for reader in self.readers.get((choice.key, choice.first), ()):
+            if reader != choice.second:
+                yield reader + self.start, choice.second
+
+    def _holds(self, choice: _Choice) -> bool:
+        return all(self.position[source] < self.position[target] for source, target in self._edges(choice))
+
+    def _unlikeliness(self, choice: _Choice) -> tuple[bool, int]:
+        """Try the order of real time first; of concurrent writes, the one that was read later probably came later."""
+        seen = (choice.first, *self.readers.get((choice.key, choice.first), ()))
+        return self.ops[choice.second].ret < self.ops[choice.first].call, max(self.ops[one].call for one in seen)
+
+    def _decide(self, choices: list[_Choice]) -> bool | Oddity | None:
+        """Make one of the choices, or else revise an earlier decision."""
+        decisions = self.decisions
+        decisions.append(_Decision(choices))
+        while self.steps > 0:
+            decision = decisions[-1]
+            if decision.untried:
+                if self._try(decision, decision.untried.pop(0)):
+                    return True
+                continue
+            if not decision.blamed:
+                return self._anomaly(decision.cases)
+            depth = max(decision.blamed)
+            while len(decisions) > depth + 1:
+                self._undo(decisions.pop())
+            earlier = decisions[depth]
+            self._undo(earlier)
+            earlier.blamed |= decision.blamed - {depth}
+            earlier.cases = (earlier.cases + decision.cases)[: MOST_CASES + 1]
+        return None
+
+    def _try(self, decision: _Decision, choice: _Choice) -> bool:
+        depth = len(self.decisions) - 1
+        for source, target in self._edges(choice):
+            path = self._reorder(source, target)
+            if path:
+                decision.blamed |= {self.depth_of.get(edge, depth) for edge in pairwise(path)} - {depth}
+                decision.cases.append((choice, path))
+                self._undo(decision)
+                return False
+            if target not in self.out[source]:
+                self.out[source].append(target)
+                self.depth_of[source, target] = depth
+                decision.edges.append((source, target))
+        return True
+
+    def _undo(self, decision: _Decision) -> None:
+        """Removing edges leaves the topological order valid."""
+        while decision.edges:
+            edge = decision.edges.pop()
+            self.out[edge[0]].pop()
+            del self.depth_of[edge]
+
+    def _reorder(self, source: int, target: int) -> list[int]:
+        """Move ``target`` and its successors behind ``source``. If that is impossible, return the path between them."""
+        position = self.position
+        low, high = position[target], position[source]
+        self.steps -= 1 + max(0, high - low)
+        if high < low:
+            return []
+        came = {target: target}
+        queue = deque([target])
+        while queue and source not in came:
+            node = queue.popleft()
+            for after in self.out[node]:
+                if position[after] <= high and after not in came:
+                    came[after] = node
+                    queue.append(after)
+        if source in came:
+            path = [source]
+            while path[-1] != target:
+                path.append(came[path[-1]])
+            return path[::-1]
+        self.order[low : high + 1] = window = sorted(self.order[low : high + 1], key=came.__contains__)
+        for at, node in enumerate(window, low):
+            position[node] = at
+        return []
+
+    def _anomaly(self, cases: list[tuple[_Choice, list[int]]]) -> Oddity:
+        names: dict[int, str] = {}
+
+        def name(number: int) -> str:
+            return names.setdefault(number, f"T{len(names) + 1}")
+
+        lines = []
+        for choice, path in cases[:MOST_CASES]:
+            numbers = dict.fromkeys(node % self.size for node in path if node % self.size < len(self.ops))
+            order = f"if {name(choice.first)} wrote {show_value(choice.key)} before {name(choice.second)}"
+            cycle = [name(number) for number in numbers]
+            lines.append(f"{order}, there is a cycle {' → '.join([*cycle, cycle[0]])}")
+        more = "; all other orders fail too" if len(cases) > MOST_CASES else ""
+        return Oddity("no-write-order", tuple(names), cases[0][0].key, "; ".join(lines) + more)

@@ -21,7 +21,7 @@ def apply(state: State, steps: Sequence[tuple[Any, ...]]) -> tuple[State, bool]:
             state[key] = (*(state.get(key) or ()), value)
         elif f == "w":
             state[key] = value
-        elif value is not UNKNOWN and (state.get(key) or None) != (value or None):
+        elif value is not UNKNOWN and state.get(key) != value:
             right = False
     return state, right
 
@@ -40,12 +40,12 @@ def choices(ops: Sequence[Op]) -> Iterator[list[Op]]:
             yield [op for op in ops if not op.pending or op in some]
 
 
-def serializable(ops: Sequence[Op], *, strict: bool) -> bool:
+def serializable(ops: Sequence[Op], first: State, *, strict: bool) -> bool:
     for chosen in choices(ops):
         for order in itertools.permutations(chosen):
             if strict and any(later.ret < op.call for at, op in enumerate(order) for later in order[at + 1 :]):
                 continue
-            state: State = {}
+            state = first
             for op in order:
                 state, right = apply(state, steps_of(op))
                 if not right:
@@ -55,7 +55,7 @@ def serializable(ops: Sequence[Op], *, strict: bool) -> bool:
     return False
 
 
-def snapshot_isolated(ops: Sequence[Op]) -> bool:
+def snapshot_isolated(ops: Sequence[Op], first: State) -> bool:
     """Some order of starts and commits: each reads what stood at its start, and of two that write a key one ends before the
     other starts."""
 
@@ -80,114 +80,160 @@ def snapshot_isolated(ops: Sequence[Op]) -> bool:
                 return True
         return False
 
-    return any(go({}, chosen, []) for chosen in choices(ops))
+    return any(go(first, chosen, []) for chosen in choices(ops))
 
 
-def read_committed(ops: Sequence[Op]) -> bool:
-    """Some order in which the first read of each key by a transaction shows what it held after some transaction before.
+def reads(op: Op) -> Iterator[tuple[Any, Any, tuple[Any, ...]]]:
+    """Every read: its key, its result, and what the transaction had written to the key before."""
+    steps = steps_of(op)
+    for at, (f, key, value) in enumerate(steps):
+        if f == "r" and value is not UNKNOWN:
+            yield key, value, tuple(step[2] for step in steps[:at] if step[0] != "r" and step[1] == key)
 
-    A list that a transaction read after appending to it must also be the beginning of what is there at the end.
+
+def read_committed(ops: Sequence[Op], first: State) -> bool:
+    """In some commit order, every read returns an earlier committed state or the transaction's own writes.
+
+    A list that ends in the transaction's own appends must also be a prefix of the final list.
     """
+
+    def explained(key: Any, value: Any, own: tuple[Any, ...], earlier: list[State], last: State) -> bool:
+        if isinstance(value, tuple):
+            if last.get(key, ())[: len(value)] != value:
+                return False
+            while value and value[-1] in own:
+                value = value[:-1]
+            value = value or None
+        elif value in own and not isinstance(last.get(key), tuple):
+            return True
+        return any(state.get(key) == value for state in earlier)
+
     for chosen in choices(ops):
         for order in itertools.permutations(chosen):
-            states: list[State] = [{}]
+            states = [first]
             for op in order:
-                fine = all(
-                    any((state.get(key) or None) == (version or None) for state in states)
-                    for key, version in first_reads(steps_of(op))
-                )
-                if not fine:
-                    break
                 states.append(apply(states[-1], steps_of(op))[0])
-            else:
-                shown = [one for op in order for one in with_own(op)]
-                if all(tuple(states[-1].get(key, ()))[: len(seen)] == seen for key, seen in shown):
-                    return True
+            if all(explained(*read, states[: at + 1], states[-1]) for at, op in enumerate(order) for read in reads(op)):
+                return True
     return False
 
 
-def with_own(op: Op) -> list[tuple[Any, Any]]:
-    """Lists that a transaction read with its own appends, right, at the end."""
-    found = []
-    own: dict[Any, tuple[Any, ...]] = {}
-    base: dict[Any, Any] = {}
-    for f, key, value in steps_of(op):
-        if f == "append":
-            own[key] = (*own.get(key, ()), value)
-        elif f == "r" and isinstance(value, (tuple, type(None))):
-            mine = own.get(key, ())
-            if mine and tuple(value or ())[-len(mine) :] == mine:
-                before = tuple(value)[: -len(mine)]
-                if base.setdefault(key, before) == before:
-                    found.append((key, tuple(value)))
-            elif not mine:
-                base.setdefault(key, tuple(value or ()))
+def read_uncommitted(ops: Sequence[Op], failed: Sequence[Op], first: State) -> bool:
+    """Every value read was written by someone, and the committed writes have an order that all reads agree with."""
+
+    def written(some: Sequence[Op]) -> set[tuple[Any, Any]]:
+        return {(key, value) for op in some for f, key, value in op.value if f != "r"}
+
+    if serializable(ops, first, strict=False):  # the rules below assume that values are unique
+        return True
+    done = [op for op in ops if not op.pending]
+    anyone, committed = written([*ops, *failed]), written(done)
+    lists = []
+    for key, value, _ in (read for op in done for read in reads(op)):
+        if isinstance(value, tuple) or isinstance(first.get(key), tuple):
+            start, value = first.get(key, ()), value or ()
+            if value[: len(start)] != start or len(set(value)) < len(value):
+                return False
+            if any((key, element) not in anyone for element in value[len(start) :]):
+                return False
+            lists.append((key, (*start, *(element for element in value if (key, element) in committed))))
+        elif value != first.get(key) and (key, value) not in anyone:
+            return False
+    for order in itertools.permutations(done):
+        state = first
+        for op in order:
+            state = apply(state, op.result)[0]
+        overwrites_later = any(
+            overwritten(op) & written(order[at + 1 :]) - written(order[: at + 1]) - first.items()
+            for at, op in enumerate(order)
+        )
+        if not overwrites_later and all(state.get(key, ())[: len(value)] == value for key, value in lists):
+            return True
+    return False
+
+
+def overwritten(op: Op) -> set[tuple[Any, Any]]:
+    """The values of other transactions that it read last before each of its writes to a register."""
+    last: State = {}
+    own, found = set(), set()
+    for f, key, value in op.result:
+        if f == "r" and (key, value) not in own:
+            last[key] = value
+        elif f == "w":
+            own.add((key, value))
+            found |= {(key, last[key])} if key in last else set()
     return found
 
 
-def first_reads(steps: Sequence[tuple[Any, ...]]) -> list[tuple[Any, Any]]:
-    """Of each key, what the transaction saw of others first: less what it had appended itself."""
-    found: dict[Any, Any] = {}
-    own: dict[Any, list[Any]] = {}
-    over: set[Any] = set()
-    for f, key, value in steps:
-        if f != "r":
-            own.setdefault(key, []).append(value)
-            if f == "w":
-                over.add(key)
-        elif key not in found and key not in over and value is not UNKNOWN:
-            mine = tuple(own.get(key, ()))
-            if not mine:
-                found[key] = value
-            elif tuple(value or ())[-len(mine) :] == mine:
-                found[key] = tuple(value)[: -len(mine)]
-    return list(found.items())
-
-
 class Executions:
-    """Transactions that read old states now and then, so that every level is kept by some and broken by others."""
+    """Random transactions with stale, dirty, intermediate and garbage reads, so that each level holds in some histories."""
 
-    def __init__(self, seed: int, write: str) -> None:
+    def __init__(self, seed: int, write: str, *, repeats: bool = False) -> None:
         self.draw = random.Random(seed)
-        self.write = write
+        self.write, self.repeats = write, repeats
 
-    def next(self, most: int = 4) -> list[Op]:
+    def next(self, most: int = 4) -> tuple[list[Op], list[Op], State]:
+        """The transactions that may have committed, those that aborted, and the initial state."""
         draw = self.draw
-        count = draw.randrange(2, most + 1)
-        old = draw.choice([0.0, 0.2, 0.5])
-        states: list[State] = [{}]
+        first: State = draw.choice([{}, {}, {"x": 0 if self.write == "w" else (0,)}])
+        stale, wild = draw.choice([0.0, 0.2, 0.5]), draw.choice([0.0, 0.0, 0.15])
+        states = [first]
+        versions: State = {key: [first.get(key), None, 99 if self.write == "w" else (99,)] for key in "xy"}
         ops: list[Op] = []
-        values = itertools.count(1)
+        failed: list[Op] = []
+        values = (draw.randrange(1, 4) if self.repeats else value for value in itertools.count(1))
         clock = 0
-        for number in range(count):
-            steps = []
-            for _ in range(draw.randrange(1, 4)):
-                f = draw.choice(["r", self.write])
-                steps.append((f, draw.choice("xy"), None if f == "r" else next(values)))
-            seen = states[draw.randrange(len(states))] if draw.random() < old else states[-1]
+        for number in range(draw.randrange(2, most + 1)):
+            kinds = [draw.choice(["r", self.write]) for _ in range(draw.randrange(1, 5))]
+            steps = [(f, draw.choice("xy"), None if f == "r" else next(values)) for f in kinds]
+            state = draw.choice(states) if draw.random() < stale else states[-1]
             answered = []
-            state = dict(seen)
             for f, key, value in steps:
-                state, _ = apply(state, [(f, key, value if f != "r" else UNKNOWN)])
+                state = apply(state, [(f, key, value)])[0]
+                versions[key].append(state.get(key))
                 answered.append((f, key, state.get(key) if f == "r" else value))
-            after = dict(states[-1])
-            after = apply(after, [(f, key, UNKNOWN if f == "r" else value) for f, key, value in steps])[0]
-            states.append(after)
             call = clock + draw.randrange(4)
             clock += draw.choice([0, 1, 3])
             op = Op(number, number, "txn", None, tuple(steps), tuple(answered), call, call + draw.randrange(1, 6))
-            if draw.random() < 0.15:
+            fate = draw.random()
+            (failed if fate < 0.1 else ops).append(op)
+            if fate > 0.15:
+                states.append(apply(states[-1], steps)[0])
+            if 0.1 <= fate < 0.25:
                 op.ret, op.result = NEVER, UNKNOWN
-            ops.append(op)
-        if draw.random() < 0.2:
-            self.bend(ops)
-        return ops
+        for op in ops:
+            if not op.pending:
+                op.result = tuple(
+                    (f, key, draw.choice(versions[key]) if f == "r" and draw.random() < 2 * wild else value)
+                    for f, key, value in op.result
+                )
+        return ops, failed, first
 
-    def bend(self, ops: list[Op]) -> None:
-        """Put what one read into another's answer."""
-        draw = self.draw
-        reads = [(op, at, step) for op in ops if not op.pending for at, step in enumerate(op.result) if step[0] == "r"]
-        if reads:
-            op, at, step = draw.choice(reads)
-            version = draw.choice(reads)[2][2]
-            op.result = (*op.result[:at], ("r", step[1], version), *op.result[at + 1 :])
+
+def snapshot_database(seed: int, count: int, clients: int = 10, keys: int = 8) -> list[Op]:
+    """A long history of a correct database with snapshot isolation, where the first committer wins."""
+    draw = random.Random(seed)
+    state: State = {}
+    running: dict[int, tuple[Op, State]] = {}
+    ops: list[Op] = []
+    values = itertools.count(1)
+    for clock in itertools.count():
+        client = draw.randrange(clients)
+        if client in running:
+            op, view = running.pop(client)
+            writes = {key: value for f, key, value in op.value if f == "w"}
+            if all(state.get(key) == view.get(key) for key in writes):
+                state = state | writes
+                op.ret = clock + draw.randrange(10)
+                ops.append(op)
+                if len(ops) == count:
+                    break
+            continue
+        steps, view = [], dict(state)
+        for _ in range(draw.randrange(1, 5)):
+            f, key = draw.choice("rw"), draw.randrange(keys)
+            if f == "w":
+                view[key] = next(values)
+            steps.append((f, key, view.get(key)))
+        running[client] = Op(clock, clock, "txn", None, tuple(steps), tuple(steps), clock - draw.randrange(10)), state
+    return sorted(ops, key=lambda op: op.call)

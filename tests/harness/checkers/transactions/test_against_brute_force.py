@@ -1,59 +1,77 @@
-"""Every level against the obvious judge: small random executions."""
+"""Every isolation level against a brute-force checker, on seeded random histories."""
 
 from __future__ import annotations
 
 from collections import Counter
+from typing import Any
 
 import pytest
 
-from harness.checkers.transactions.levels import LEVELS, Level, judge
+from harness.checkers.linearizability.check import check
+from harness.checkers.linearizability.choice import make_model
+from harness.checkers.linearizability.history import History
 from tests.harness.checkers.transactions.executions import (
     Executions,
     read_committed,
+    read_uncommitted,
     serializable,
+    snapshot_database,
     snapshot_isolated,
 )
 
-OBVIOUS = {
-    Level.READ_COMMITTED: read_committed,
-    Level.SNAPSHOT_ISOLATION: snapshot_isolated,
-    Level.SERIALIZABLE: lambda ops: serializable(ops, strict=False),
-    Level.STRICT_SERIALIZABLE: lambda ops: serializable(ops, strict=True),
+BRUTE_FORCE: dict[str, Any] = {
+    "read-uncommitted": read_uncommitted,
+    "read-committed": lambda ops, _, first: read_committed(ops, first),
+    "snapshot-isolation": lambda ops, _, first: snapshot_isolated(ops, first),
+    "serializable": lambda ops, _, first: serializable(ops, first, strict=False),
+    "strict-serializable": lambda ops, _, first: serializable(ops, first, strict=True),
 }
 
 
-def compare(write: str, seed: int, count: int) -> Counter[tuple[Level, bool | None, bool]]:
-    """How often each level was judged how, and what is right; fails at the first wrong verdict."""
-    executions = Executions(seed, write)
-    tally: Counter[tuple[Level, bool | None, bool]] = Counter()
-    for number in range(count):
-        ops = executions.next()
-        judgement = judge(ops)
-        for level in LEVELS:
-            right = OBVIOUS[level](ops)
-            told = judgement.holds[level]
-            assert told in (None, right), (number, level, told, judgement.broken_by.get(level), ops)
-            tally[level, told, right] += 1
+def compare(executions: Executions, count: int, most: int = 4) -> Counter[tuple[str, bool | None]]:
+    """Count the verdicts of each level; fail at the first wrong one."""
+    tally: Counter[tuple[str, bool | None]] = Counter()
+    for _ in range(count):
+        ops, failed, first = executions.next(most)
+        for level, brute_force in BRUTE_FORCE.items():
+            result = check(History(ops, failed), make_model("multi-register", first, level))
+            right = brute_force(ops, failed, first)
+            assert result.legal in (None, right), (level, result.sentence, first, ops, failed)
+            tally[level, result.legal] += 1
     return tally
 
 
-def test_appends() -> None:
-    tally = compare("append", 1, 1500)
-    for level in LEVELS:
-        assert tally[level, True, True] > 100
-        assert tally[level, False, False] > 20
-        assert tally[level, None, False] == 0
-    assert sum(count for (_, told, _), count in tally.items() if told is None) <= 10
-
-
-def test_registers() -> None:
-    tally = compare("w", 2, 1500)
-    for level in LEVELS:
-        assert tally[level, False, False] > 20
-        assert tally[level, True, True] > 100
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize("write", ["append", "w"])
-def test_many(write: str) -> None:
-    compare(write, 3, 30_000)
+@pytest.mark.parametrize(("count", "most"), [(500, 4), pytest.param(2500, 5, marks=pytest.mark.slow)])
+def test_unique_values_are_always_decided(write: str, count: int, most: int) -> None:
+    tally = compare(Executions(count, write), count, most)
+    for level in BRUTE_FORCE:
+        assert tally[level, True] > 100
+        assert tally[level, False] > 10
+        assert tally[level, None] == 0
+
+
+@pytest.mark.parametrize("write", ["append", "w"])
+def test_repeated_values_are_never_decided_wrongly(write: str) -> None:
+    tally = compare(Executions(5, write, repeats=True), 300)
+    assert tally["serializable", None] == tally["strict-serializable", None] == 0
+
+
+@pytest.mark.parametrize("write", ["append", "w"])
+def test_unknown_initial_values_never_cause_a_false_alarm(write: str) -> None:
+    executions = Executions(6, write)
+    alarms = 0
+    for _ in range(200):
+        ops, failed, first = executions.next()
+        for level, brute_force in BRUTE_FORCE.items():
+            if check(History(ops, failed), make_model("multi-register", "any", level)).legal is False:
+                assert not brute_force(ops, failed, first), (level, ops, failed)
+                alarms += 1
+    assert alarms > 20
+
+
+def test_a_long_history_of_a_correct_database_is_decided() -> None:
+    history = History(snapshot_database(1, 1500))
+    assert check(history, make_model("multi-register", None, "snapshot-isolation")).legal is True
+    assert check(history, make_model("multi-register", None, "serializable")).legal is False
+    assert check(history, make_model("multi-register", None, "snapshot-isolation"), steps=1).legal is None

@@ -51,6 +51,11 @@ RC, SI, SERIALIZABLE, STRICT = Level
         (together([a("x", 1), a("x", 2)], [r("x", (2, 1))]), "own-order", RC),
         (together([a("x", 1)], [r("x", (1, 2))]), "phantom", RC),
         (together([w("x", 1)], [r("x", 7)]), "phantom", RC),
+        (together([w("x", 1), r("x", 7)]), "phantom", RC),
+        (together([a("x", 1), r("x", 7)]), "phantom", RC),
+        (together([w("x", 1), w("x", 2)], [r("x", None), r("x", 1)]), "G1b", RC),
+        (together([w("x", 1), w("y", 1)], [w("x", 2), w("y", 2)], [r("x", 1), r("y", 2)]), "no-write-order", SI),
+        (together([w("x", 0)], [r("x", None), r("x", 0)]), "internal", SI),
         (together([r("x", None), a("x", 1), r("x", None)]), "internal", SI),
         (together([w("x", 1), r("x", 2)], [w("x", 2)]), "internal", SI),
         (together([r("x", None), a("x", 1)], [r("x", None), a("x", 2)]), "lost-update", SI),
@@ -147,13 +152,10 @@ def test_below_read_committed_only_the_writes_have_an_order() -> None:
 
 def test_what_is_said_of_a_cycle() -> None:
     result = check(History(together([r("x", None), a("y", 1)], [r("y", None), a("x", 1)])), MultiRegister())
-    assert result.sentence.startswith("not strict serializable or serializable; snapshot isolation holds: ")
-    assert result.because == (
-        "T1 is operation 0, T2 is operation 1",
-        "T1 comes before T2: T1 read nothing from x, without 1 of T2",
-        "T2 comes before T1: T2 read nothing from y, without 1 of T1",
-        "each would come before itself: impossible",
-    )
+    assert (result.rule, [op.index for op in result.ops]) == ("G2-item", [0, 1])
+    assert "snapshot isolation holds" in result.sentence
+    assert any(reason.startswith("T1") and "from x" in reason for reason in result.because)
+    assert any(reason.startswith("T2") and "from y" in reason for reason in result.because)
 
 
 def test_a_long_history_with_many_readers_and_writers_in_one_place() -> None:

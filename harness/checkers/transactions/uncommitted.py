@@ -1,0 +1,67 @@
+"""Read uncommitted: reads may show writes that are aborted or unfinished, but the committed writes have one order.
+
+The level is violated by a value that no transaction wrote, by an element that appears twice, by lists whose committed elements
+disagree about their order, and by a cycle of write dependencies (G0). A transaction without a reply may have aborted, so its
+writes impose no order.
+"""
+
+from __future__ import annotations
+
+from itertools import pairwise
+from typing import Any
+
+from harness.checkers.linearizability.history import show_value
+from harness.checkers.transactions.cycles import WRITES, Cycle, shortest
+from harness.checkers.transactions.dependencies import Dependencies
+from harness.checkers.transactions.graph import WW, Graph, left_over
+from harness.checkers.transactions.observed import Key, Observed, Oddity
+
+
+def violation(found: Dependencies, *, list_order: bool = True) -> Cycle | Oddity | None:
+    """What violates read uncommitted, if anything. Without ``list_order``, lists may disagree, as Elle allows."""
+    garbage = next((one for one in found.oddities if one.name in ("phantom", "duplicate-elements")), None)
+    if garbage is not None:
+        return garbage
+    observed = found.observed
+    graph = Graph(len(observed.ops))
+    for key in observed.keys.values():
+        if key.name in found.unsuitable:
+            continue
+        if not key.is_list:
+            _register(key, observed, graph)
+        elif (oddity := _list(key, observed, graph)) is not None and list_order:
+            return oddity
+    return shortest(graph, WRITES, left_over(graph, WRITES))
+
+
+def _register(key: Key, observed: Observed, graph: Graph) -> None:
+    for reader, version in key.overwritten:
+        writer = key.writer.get(version, reader)
+        if writer != reader and not observed.ops[writer].pending:
+            graph.edge(writer, WW, reader)
+
+
+def _list(key: Key, observed: Observed, graph: Graph) -> Oddity | None:
+    committed = {value: number for value, number in key.writer.items() if not observed.ops[number].pending}
+    first = tuple(key.first or ())
+    reads: list[tuple[int, tuple[Any, ...]]] = []
+    for reader, version in (*key.reads, *key.shown):
+        if (version or ())[: len(first)] != first:
+            return Oddity("incompatible-order", (reader,), key.name, f"{key.name} began with {show_value(first)}")
+        reads.append((reader, tuple(value for value in version or () if value in committed)))
+    longest_reader, longest = max(reads, key=lambda read: len(read[1]), default=(-1, ()))
+    for reader, version in reads:
+        if version != longest[: len(version)]:
+            because = f"the committed elements of {key.name} were read as {show_value(version)} and {show_value(longest)}"
+            return Oddity("incompatible-order", tuple(dict.fromkeys((reader, longest_reader))), key.name, because)
+    for before, value in pairwise((None, *longest)):
+        if key.earlier.get(value, before) != before and key.earlier[value] not in longest[: longest.index(value)]:
+            because = f"{show_value(value)} appears in {key.name} without the element that was appended before it"
+            return Oddity("own-order", tuple(dict.fromkeys((committed[value], longest_reader))), key.name, because)
+    writers = [committed[value] for value in longest]
+    for one, other in pairwise(writers):
+        if one != other:
+            graph.edge(one, WW, other)
+    unread = dict.fromkeys(committed[value] for value in committed.keys() - set(longest))
+    graph.all_to_all(writers[-1:], WW, sorted(unread))
+    return None
