@@ -19,6 +19,7 @@ from typing import Any, NoReturn
 
 import click
 
+from harness.commands.control_characters import escaped_output
 from harness.commands.plain_signs import write_plain_signs
 
 EXIT_USAGE, EXIT_BROKE, EXIT_INTERRUPTED = 2, 70, 130
@@ -101,6 +102,7 @@ def torture() -> None:
     """
 
 
+@escaped_output()
 def main(args: list[str] | None = None) -> None:
     """Run the command line; never shows a traceback for a mistake of the user. With ``--json`` an error is an object too."""
     write_plain_signs()

@@ -11,6 +11,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable
+from itertools import islice
 from pathlib import Path
 from typing import Any, Literal, TypeVar, get_args, get_type_hints
 
@@ -18,6 +19,7 @@ import msgspec
 
 from nemesis.checks import problems
 from nemesis.faults import KINDS, Fault, Parameter
+from nemesis.nesting import MOST_DEPTH, Nesting
 from nemesis.shorthand import ShorthandError, expand
 from nemesis.suggest import did_you_mean
 
@@ -286,11 +288,21 @@ def _key(fault: Fault) -> str:
     return f"{fault.kind}@{fault.trigger}+{fault.after_ns}" if fault.after_ns else f"{fault.kind}@{fault.trigger}"
 
 
+MOST_FAULTS = 100_000
+MOST_PLAN_BYTES = 64 << 20
+MOST_PROBLEMS = 20
+
+
 class PlanError(ValueError):
     """A plan that cannot be run because of a mistake in it. ``problems``: one line each, where and what."""
 
     def __init__(self, where: str, problems: list[str]) -> None:
-        super().__init__("\n  ".join([f"{where} is not a plan that can be run:", *problems]))
+        shown = [
+            problem if len(problem) < 1000 else f"{problem[:500]} … {problem[-400:]}"
+            for problem in problems[:MOST_PROBLEMS]
+        ]
+        more = [f"… and more; only the first {MOST_PROBLEMS} are listed"] if len(problems) > MOST_PROBLEMS else []
+        super().__init__("\n  ".join([f"{where} is not a plan that can be run:", *shown, *more]))
         self.where = where
         self.problems = problems
 
@@ -299,14 +311,20 @@ def validate(plan: Plan, where: str = "the plan") -> None:
     """Check everything that a type does not say; raises PlanError with all problems found."""
     if plan.version != PLAN_VERSION:
         raise PlanError(where, [_version_problem(plan.version)])
-    found = list(problems(plan, members(plan.cluster), FUNCTIONS))
+    found = list(islice(problems(plan, members(plan.cluster), FUNCTIONS), MOST_PROBLEMS + 1))
     if found:
         raise PlanError(where, found)
 
 
 def load_plan(path: Path) -> Plan:
     """The plan in that file, checked. Raises PlanError, or OSError if the file cannot be read."""
-    return decode_plan(path.read_bytes(), str(path))
+    return decode_plan(read_plan_bytes(path), str(path))
+
+
+def read_plan_bytes(path: Path) -> bytes:
+    """The content of a plan file, but only as much as ``decode_plan`` needs to refuse one that is too large."""
+    with path.open("rb") as file:
+        return file.read(MOST_PLAN_BYTES + 1)
 
 
 def decode_plan(
@@ -314,9 +332,13 @@ def decode_plan(
 ) -> Plan:
     """A plan from its JSON text, checked; ``where`` names it in errors. ``complete`` may fill in what the text leaves out.
     Raises PlanError."""
+    if len(data) > MOST_PLAN_BYTES:
+        limits = f"{MOST_PLAN_BYTES >> 20} MB (and {MOST_FAULTS:,} faults)"
+        raise PlanError(where, [f"the file is larger than the limit of {limits}; split it into shorter plans"])
     encoding = json.detect_encoding(data)
     if encoding != "utf-8":  # a byte-order mark, or UTF-16, as Windows saves text
         data = data.decode(encoding, "replace").encode("utf-8", "replace")
+    _expect_limits(data, where)
     try:
         written = expand(msgspec.json.decode(data), Plan())
         plan = msgspec.convert(complete(written) if complete and isinstance(written, dict) else written, Plan)
@@ -328,6 +350,21 @@ def decode_plan(
         raise PlanError(where, [_json_problem(str(error), data)]) from None
     validate(plan, where)
     return plan
+
+
+class _RawFaults(msgspec.Struct):
+    faults: list[msgspec.Raw] = []
+
+
+def _expect_limits(data: bytes, where: str) -> None:
+    if Nesting().too_deep_at(data) is not None:
+        raise PlanError(where, [f"values are nested more deeply than the limit of {MOST_DEPTH} levels"])
+    try:
+        count = len(msgspec.json.decode(data, type=_RawFaults).faults)
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        return  # the full decoding explains it
+    if count > MOST_FAULTS:
+        raise PlanError(where, [f"faults: {count:,} are more than the limit of {MOST_FAULTS:,}; split the plan"])
 
 
 def _version_problem(version: int) -> str:

@@ -1,19 +1,23 @@
-"""`torture check`: judge what was recorded, by this harness or by another tool."""
+"""`torture check`: check a stored run, or a history from another tool."""
 
 from __future__ import annotations
 
 import gc
+from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, BinaryIO
 
 import click
 
+from harness.commands.control_characters import one_line
 from harness.commands.options import Choice, Name, emit, json_option
 from harness.errors import UserError
 
 if TYPE_CHECKING:
     from harness.record.results import CheckResult
 
+MOST_LINE = 2000
+"""Longer lines of an explanation are cut; ``--json`` has them in full."""
 _UNASKED = (None, "auto", ())
 """What the options on histories hold as long as nobody asks for something."""
 
@@ -40,52 +44,57 @@ class ModelName(Name):
     type=Choice(["auto", "native", "edn", "jepsen-log", "table", "log", "etcd-report"]),
     default="auto",
     show_default=True,
-    help="Of a history; auto: by its content.",
+    help="Format of the history; auto detects it from the content.",
 )
 @click.option(
     "--model",
     type=ModelName("model", _models),
     default="auto",
     show_default=True,
-    help="What the operations should mean: a name of `torture list models`, or FILE.py:Class of your own.",
+    help="The model to check against: a name from `torture list models`, or your own FILE.py:Class.",
 )
 @click.option(
     "--level",
     type=Choice(["strict-serializable", "serializable", "snapshot-isolation", "read-committed", "read-uncommitted"]),
-    help="Isolation that transactions must keep.  [default: strict-serializable]",
+    help="Isolation level that transactions must satisfy.  [default: strict-serializable]",
 )
 @click.option(
-    "--init", metavar="VALUE", help="First value of every key, as JSON or EDN; any: not known.  [default: nothing]"
+    "--init",
+    metavar="VALUE",
+    help="Initial value of every key, as JSON or EDN, or `any` if it is unknown.  [default: nothing]",
 )
 @click.option(
     "--fields",
     multiple=True,
     metavar="ROLE=FIELD,…",
-    help="What the fields of a record are called, if that cannot be guessed: start=call_ms,op=kind.",
+    help="Give fields their roles, such as start=call_ms,error=result.error,ignore=shard.",
 )
 @click.option(
-    "--names", multiple=True, metavar="ITS=OURS,…", help="What its functions are called here: write-set=add,0=read."
+    "--names",
+    multiple=True,
+    metavar="NAME=MEANING,…",
+    help="Translate function names and status words, such as write-set=add,NACK=fail.",
 )
-@click.option("--key-field", metavar="FIELD", help="Field that holds the key; value: each value is [key value].")
+@click.option("--key-field", metavar="FIELD", help="Field that holds the key, or `value` if each value is [key value].")
 @click.option(
     "--fails",
-    type=Choice(["did-not-happen", "differed"]),
-    help="What a failed compare-and-set means.  [default: by the format]",
+    type=Choice(["did-not-happen", "differed", "unknown"]),
+    help="What a failed operation means; differed is for compare-and-set.  [default: depends on the format]",
 )
 @click.option(
     "--nothing",
     type=Choice(["strict", "unknown"]),
-    help="Reading nothing: the key holds nothing, or the value is not known.  [default: by the format]",
+    help="Whether an empty read means an empty key or an unknown value.  [default: depends on the format]",
 )
 @click.option(
     "--order",
     type=Choice(["auto", "time", "index", "lines"]),
     default="auto",
     show_default=True,
-    help="What tells which event came first, where they contradict each other.",
+    help="What orders the events if times, indexes and lines disagree.",
 )
-@click.option("--encoding", metavar="NAME", help="Of a text that is no Unicode, such as cp1252.")
-@click.option("--steps", type=click.IntRange(1), help="Budget of the search; spent, the verdict is INCONCLUSIVE.")
+@click.option("--encoding", metavar="NAME", help="Encoding of a file that is not Unicode, such as cp1252.")
+@click.option("--steps", type=click.IntRange(1), help="Search budget. If it runs out, the verdict is INCONCLUSIVE.")
 @click.option(
     "--export",
     type=click.Path(path_type=Path, dir_okay=False),
@@ -93,17 +102,17 @@ class ModelName(Name):
 )
 @json_option
 def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> int:
-    """Judge a run (default: store/latest) from its directory alone, years later if need be, or another tool's history.
+    """Check a stored run again (default: store/latest), or check a history that another tool recorded.
 
-    Histories: Jepsen's history.edn, logs and store folders, JSON, CSV, reports of etcd's robustness tests, also packed;
-    docs/histories.md tells more. - is the standard input.
+    A history can be Jepsen's history.edn, log or store folder, JSON, CSV, or a report of etcd's robustness tests, and may be
+    compressed. Use - for standard input. See docs/histories.md.
     """
     from harness.histories.source import is_history_folder
 
     stream = str(path) == "-" or path.is_fifo()
     if stream or (path.is_file() and path.name != "plan.json") or is_history_folder(path):
         if export is not None:
-            raise UserError(f"--export writes the history of a run; {path} is a history already")
+            raise UserError(f"--export writes the history of a run; {path} is already a history")
         return (_check_stream if stream else _check_file)(path, as_json, options)
     if path.suffix and not path.exists():
         raise UserError(f"no such file: {path}")
@@ -114,9 +123,7 @@ def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> i
     directory = find_run(path)
     unused = [f"--{name.replace('_', '-')}" for name, value in options.items() if value not in _UNASKED]
     if unused:
-        raise UserError(
-            f"{', '.join(unused)}: only for the history of another tool; the plan of a run says that already"
-        )
+        raise UserError(f"{', '.join(unused)}: only for a history file; a run is checked as its plan specifies")
     if export is not None:
         _export(directory, export)
     warnings: list[str] = []
@@ -131,7 +138,6 @@ def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> i
 
 def _check_stream(path: Path, as_json: bool, options: dict[str, Any]) -> int:
     """What comes through a pipe: a history is looked at twice, so it is kept in a file meanwhile."""
-    import shutil
     import sys
     import tempfile
 
@@ -141,11 +147,22 @@ def _check_stream(path: Path, as_json: bool, options: dict[str, Any]) -> int:
             if str(path) == "-":
                 if sys.stdin is None:
                     raise UserError("the standard input is closed; name a file, or pipe a history into it")
-                shutil.copyfileobj(sys.stdin.buffer, target)
+                _copy(sys.stdin.buffer, target)
             else:
                 with path.open("rb") as source:
-                    shutil.copyfileobj(source, target)
+                    _copy(source, target)
         return _check_file(kept, as_json, options, "standard input" if str(path) == "-" else str(path))
+
+
+def _copy(source: BinaryIO, target: BinaryIO) -> None:
+    from harness.histories.limits import MB, MOST_UNPACKED_BYTES
+
+    while piece := source.read(MB):
+        target.write(piece)
+        if target.tell() > MOST_UNPACKED_BYTES:
+            raise UserError(
+                f"more than the limit of {MOST_UNPACKED_BYTES // MB} MB came through the pipe; check a file instead"
+            )
 
 
 def _check_file(path: Path, as_json: bool, options: dict[str, Any], name: str = "") -> int:
@@ -186,28 +203,29 @@ def _print(result: CheckResult) -> None:
     from harness.commands.run import MARKS
 
     mark, colour = MARKS[result.verdict]
-    click.secho(f"{mark} {result.verdict}  {result.summary}", fg=colour, bold=True)
+    click.secho(one_line(f"{mark} {result.verdict}  {result.summary}"), fg=colour, bold=True)
+    for line in _details(result):
+        click.echo(f"  {one_line(line[:MOST_LINE])}{'…' if len(line) > MOST_LINE else ''}")
+
+
+def _details(result: CheckResult) -> Iterator[str]:
     for violation in result.violations:
-        for operation in violation.operations:
-            click.echo(f"  {_operation(operation)}")
+        yield from map(_operation, violation.operations)
         mistake = violation.details.get("probable_client_mistake")
-        for reason in violation.because:
-            if reason != mistake:
-                click.echo(f"  because {reason}")
+        yield from (f"because {reason}" for reason in violation.because if reason != mistake)
         for name, value in violation.details.items():
             if name == "possible_states":
-                continue  # the reasons go through them
+                continue  # the reasons already list them
             for one in value if isinstance(value, list) else [value]:
-                told = _operation(one) if isinstance(one, dict) and "process" in one else one
-                click.echo(f"  {name.replace('_', ' ')}: {told}")
+                yield f"{name.replace('_', ' ')}: {_operation(one) if isinstance(one, dict) and 'process' in one else one}"
     for note in (*result.stats.get("notes", ()), *result.stats.get("other_models", ())):
-        click.echo(f"  note: {note}")
+        yield f"note: {note}"
     faults = result.stats.get("faults")
     if faults:
-        during = f"{faults['succeeded_meanwhile'] or 'no'} operations succeeded while a fault was on"
-        click.echo(f"  faults: {faults['faults']} ({', '.join(faults['kinds'])}); {during}")
-    guessed = " (by what it does; --model names another)" if result.stats.get("model_guessed") else ""
-    click.echo(f"  model {result.stats.get('model')}{guessed}, engine {result.stats.get('engine')}")
+        during = f"{faults['succeeded_meanwhile'] or 'no'} operations succeeded while a fault was active"
+        yield f"faults: {faults['faults']} ({', '.join(faults['kinds'])}); {during}"
+    guessed = " (inferred; choose another with --model)" if result.stats.get("model_guessed") else ""
+    yield f"model {result.stats.get('model')}{guessed}, engine {result.stats.get('engine')}"
 
 
 def _operation(operation: dict[str, Any]) -> str:

@@ -27,7 +27,7 @@ def take_answer(op: Op, event: Event, nothing: Nothing, completed_value: bool, n
         return ""
     if f == "txn":
         wrong = other_steps(op.value, value)
-        op.result = value
+        op.result = loose(value) if nothing == "unknown" and value is not None else value
         return wrong
     if f == "drain" and not isinstance(value, (tuple, frozenset, type(None))):
         value = () if str(value).startswith(":") else (value,)  # :exhausted, where each value came out by a dequeue

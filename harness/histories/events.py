@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     from harness.histories.pairing import collect as collect
     from harness.histories.pairing import of_one_client as of_one_client
 
-Fails = Literal["did-not-happen", "differed"]
-"""What a failed compare-and-set means: it surely did not run, or it ran and found another value."""
+Fails = Literal["did-not-happen", "differed", "unknown"]
+"""What a failed compare-and-set means: it did not run, it ran and found another value, or it may have taken effect."""
 Nothing = Literal["strict", "unknown"]
 """What reading nothing means: there was nothing, or the client could not tell."""
 
@@ -28,6 +28,8 @@ class FormatError(ValueError):
     """A file that cannot be read: where, what was found, what was expected."""
 
     def __init__(self, path: Path | str, line: int, what: str) -> None:
+        if len(what) > 3000:
+            what = f"{what[:1500]} … {what[-1000:]}"
         super().__init__(f"{path}, line {line}: {what}")
         self.path, self.line = str(path), line
 

@@ -1,18 +1,20 @@
-"""Which field of a record means what: ``client``, ``op``, ``start_ms``, … as home-made harnesses name them.
+"""Which field of a record has which role: ``client``, ``op``, ``start_ms`` and the other names that home-made harnesses use.
 
-A record is an *event* (an invocation or a completion, told apart by its ``type``), or a whole *operation* with its call and
-its return. Names count without case, ``_``, ``-``, spaces and units; ``--fields start=begun,op=what`` names those that cannot
-be guessed. Records within records are laid out flat before (``unfolded.py``).
+A record is either an *event* (an invocation or a completion, distinguished by its ``type``) or a whole *operation* with its
+call and return. Names are compared without case, separators and units. A nested field is named by its path, ``result.error``
+(see ``unfolded``). ``--fields`` names the rest, and ``certainty`` decides whether a field without a role may be ignored.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import lru_cache
 from typing import Any
 
 import msgspec
 
+from harness.checkers.linearizability.history import Truth
 from harness.histories.events import tidy
 from harness.histories.times import UNITS, is_time
 
@@ -53,19 +55,41 @@ ROLES: dict[str, str] = {
     "index": "index idx seq sequence position opindex",
     "duration": "duration latency elapsed took durationtime rtt",
     "ok": "ok success succeeded successful status outcome state completedok httpstatus httpstatuscode statuscode httpcode",
-    "error": "error err exception failure errormessage failed",
+    "error": "error err exception failure errormessage errormsg errorcode errno failed timedout",
     "applied": "applied swapped",
-    "seen": "seen found actual current previous prev",
-    "expected": "expected expect compare old oldvalue oldval from",
+    "found": "found exists",
+    "seen": "seen found actual current previous prev actualvalue currentvalue prevvalue previousvalue",
+    "expected": "expected expect expectedvalue compare old oldvalue oldval from",
     "new": "new newval swap desired to",
     "id": "id opid operationid requestid callid",
 }
 """Role -> names that a field in it goes by, the most telling first. Beside an ``end``, a ``return`` is the answer."""
 SPELLED = {name: role for role, names in ROLES.items() for name in [role, *names.split()]} | {
-    "op": "f",
     "start": "call",
+    "found": "found",
+    "op": "f",
 }
 """What ``--fields`` takes on its left side."""
+REPLIES = frozenset(
+    {"output", "out", "response", "result", "reply", "resp", "res", "answer", "return", "ret", "outcome"}
+)
+"""Names of a nested record that holds the reply."""
+_IN_REPLY = {
+    "result": f"value val v data values {_ANSWERS}",
+    "ok": f"{ROLES['ok']} type kind",
+    "ret": "time timestamp ts at",
+} | {role: ROLES[role] for role in ("error", "applied", "found", "seen", "duration")}
+"""The roles that a field inside a reply can have."""
+_SEVERAL = ("result", "ok", "error", "applied")
+"""Roles that several fields can share."""
+_CONTEXT = re.compile(
+    r"(node|server|host|hostname|replica|endpoint|addr|address|peer|leader|target|port|url|region|zone|dc|shard|partition"
+    r"|attempt|retry|retries|redirect|term|epoch|revision|rev|version|lsn|offset|slot|ttl|size|bytes|seed|run|test|trace|span"
+    r"|level|logger|tag|label|comment|note|final|intended|consistency|debug|uuid|inreplyto)s?(id|name|count|no|index)?"
+    r"|(msg|message|req|request|op|txn|tx|correlation|client|thread|session)?id|(log|commit|raft)index"
+)
+"""Names of fields that say where and how an operation ran, and never what it returned."""
+IGNORE = "ignore"
 TIMES = ("time", "call", "ret", "duration")
 _UNIT = re.compile(rf"(?<=[a-z\d])[\s_.(\[-]+({'|'.join(UNITS)})[)\]]?$", re.IGNORECASE)
 _CAMEL_UNIT = re.compile(r"(?<=[a-z\d])(Ns|Us|Ms|Nanos|Micros|Millis|Seconds|Nanoseconds|Microseconds|Milliseconds)$")
@@ -83,6 +107,25 @@ class Fields(msgspec.Struct):
     names: dict[str, str]
     units: dict[str, int]
     """Of times: nanoseconds in one of their units, where the name tells it."""
+    more: dict[str, list[str]] = {}
+    """Role -> further fields with that role. Those that the user wants ignored have the role ``ignore``."""
+
+    def all(self, role: str) -> list[str]:
+        return [self.names[role], *self.more.get(role, ())] if role in self.names else []
+
+    def get(self, row: Mapping[str, Any], role: str) -> Any:
+        """The first value that a field with this role holds."""
+        value = row.get(self.names.get(role, ""))
+        if value is None and role in self.more:
+            return next((row[name] for name in self.more[role] if row.get(name) is not None), None)
+        return value
+
+    def unknown(self, rows: Iterable[Mapping[str, Any]]) -> list[str]:
+        """The fields that hold something and have no role."""
+        known = {*self.names.values(), *(name for names in self.more.values() for name in names)}
+        return list(
+            dict.fromkeys(name for row in rows for name in row if name not in known and row[name] not in (None, ""))
+        )
 
     @property
     def whole_operations(self) -> bool:
@@ -92,7 +135,12 @@ class Fields(msgspec.Struct):
 
 def plain(name: Any) -> str:
     """``Start Time`` and ``:start-time`` -> ``starttime``"""
-    return re.sub(r"[\s_:./()\[\]-]", "", tidy(name)).lower()
+    return _plain(str(name))
+
+
+@lru_cache(maxsize=4096)
+def _plain(name: str) -> str:
+    return re.sub(r"[\s_:./()\[\]?-]", "", tidy(name)).lower()
 
 
 def without_unit(name: Any) -> tuple[str, int | None]:
@@ -104,57 +152,95 @@ def without_unit(name: Any) -> tuple[str, int | None]:
     return plain(text[: found.start()]), UNITS[found[1].lower()]
 
 
-def told_fields(rows: Sequence[Mapping[str, Any]], given: Mapping[str, str] | None = None) -> Fields:
-    """What the fields of these records mean, by their names and what stands in them.
+@lru_cache(maxsize=4096)
+def leaf(name: Any) -> str:
+    """``args.Key`` -> ``key``"""
+    return without_unit(str(name).rpartition(".")[2])[0]
 
-    ``given``: role -> name, as the user says. Raises ValueError for a role or a field that does not exist.
+
+def is_context(name: str) -> bool:
+    """Whether the name alone shows that a field is neither a value nor an outcome."""
+    word = leaf(name)
+    measured = SPELLED.get(word) in (*TIMES, "process", "index", "id") and word not in _ALSO_ANSWERS
+    return measured or without_unit(name)[1] is not None or _CONTEXT.fullmatch(word) is not None
+
+
+def told_fields(rows: Sequence[Mapping[str, Any]], given: Mapping[str, str] | None = None) -> Fields:
+    """The roles of the fields of these records, from their names and contents.
+
+    ``given``: role -> name, from ``--fields``. Raises ValueError for a role or a field that does not exist.
     """
     columns = list(dict.fromkeys(name for row in rows for name in row))
-    names: dict[str, str] = {}
-    units: dict[str, int] = {}
-    for spelled, column in (given or {}).items():
-        role = SPELLED.get(without_unit(spelled)[0])
-        if role is None:
-            raise ValueError(f"--fields {spelled}={column}: no such role; there are {', '.join(ROLES)}")
-        match = next((name for name in columns if name == column or plain(name) == plain(column)), None)
-        if match is None:
-            raise ValueError(f"--fields {spelled}={column}: no such field; there are {', '.join(map(str, columns))}")
-        names[role] = match
-        unit = without_unit(spelled)[1] or without_unit(match)[1]
-        if unit is not None:
-            units[role] = unit
-    free = [name for name in columns if name not in names.values()]
-    read = {name: without_unit(name) for name in free}
-    for role, spellings in ROLES.items():
-        if role in names:
+    fields = _given(columns, given or {})
+    names, units = fields.names, fields.units
+    taken = {*names.values(), *(name for more in fields.more.values() for name in more)}
+    # A field that holds a status for writes may still hold the value for reads.
+    shared = {name for role in ("ok", "applied", "seen") for name in fields.all(role)}
+    chosen = set(names)
+    for role, column in _candidates(columns):
+        if column in taken and not (role == "result" and column in shared and role not in names):
             continue
-        for spelling in spellings.split():
-            found = next((name for name in free if spelling in (read[name][0], plain(name))), None)
-            if found is None or not _fits(role, found, rows, names):
-                continue
-            names[role] = found
-            free.remove(found)
-            if read[found][1] is not None and role in TIMES:
-                units[role] = read[found][1] or 1
-            break
+        several = role in _SEVERAL or ("." in str(column) and role in ("value", "key"))
+        if (role in names and (not several or (role in chosen and role == "result"))) or not _fits(role, column, rows):
+            continue
+        taken.add(column)
+        if names.setdefault(role, column) != column:
+            fields.more.setdefault(role, []).append(column)
+        elif role in TIMES and (unit := without_unit(column)[1]) is not None:
+            units[role] = unit
     if {"call", "ret", "duration"} <= names.keys() and "result" not in names and plain(names["ret"]) in _ALSO_ANSWERS:
-        names["result"] = names.pop("ret")  # when it ended is told by how long it took
+        names["result"] = names.pop("ret")  # the duration gives the end
         units.pop("ret", None)
-    return Fields(names, units)
+    return fields
+
+
+def _given(columns: list[str], given: Mapping[str, str]) -> Fields:
+    fields = Fields({}, {})
+    for spelled, listed in given.items():
+        role = IGNORE if spelled == IGNORE else SPELLED.get(without_unit(spelled)[0])
+        if role is None:
+            raise ValueError(f"--fields {spelled}={listed}: no such role; there are {', '.join([*ROLES, IGNORE])}")
+        for column in [listed] if listed in columns else listed.split("+"):
+            matches = [name for name in columns if name == column or plain(name) == plain(column)][:1]
+            if role == IGNORE:
+                matches += [name for name in columns if str(name).startswith(f"{column}.")]
+            if not matches:
+                there = ", ".join(map(str, columns[:40]))
+                raise ValueError(f"--fields {spelled}={column}: no such field; there are {there}")
+            if role == IGNORE or fields.names.setdefault(role, matches[0]) != matches[0]:
+                fields.more.setdefault(role, []).extend(matches)
+            unit = without_unit(spelled)[1] or without_unit(matches[0])[1]
+            if unit is not None:
+                fields.units[role] = unit
+    return fields
+
+
+def _candidates(columns: list[str]) -> Iterator[tuple[str, str]]:
+    """(role, field) for every name that suggests a role: whole names first, then the last parts of nested ones."""
+    whole: dict[str, list[str]] = {}
+    in_reply: dict[str, list[str]] = {}
+    elsewhere: dict[str, list[str]] = {}
+    for name in columns:
+        for word in dict.fromkeys((without_unit(name)[0], plain(name))):
+            whole.setdefault(word, []).append(name)
+        outer, dot, _ = str(name).partition(".")
+        if dot:
+            (in_reply if plain(outer) in REPLIES else elsewhere).setdefault(leaf(name), []).append(name)
+    for named, roles in ((whole, ROLES), (in_reply, _IN_REPLY), (elsewhere, ROLES)):
+        for role, spellings in roles.items():
+            for spelling in spellings.split():
+                yield from ((role, name) for name in named.get(spelling, ()))
 
 
 _KNOWN_TO_US = frozenset({"node", "intended_ns"})
-"""Fields of our own format that no verdict needs."""
+"""Fields of the native format that no verdict needs."""
 
 
 def note_unused(fields: Fields, rows: Iterable[Mapping[str, Any]], note: Callable[[str], None]) -> None:
-    """Tell the fields that hold something and are left out of account, as those may be that nobody could tell."""
-    used = {*fields.names.values(), *_KNOWN_TO_US}
-    unused = list(
-        dict.fromkeys(str(name) for row in rows for name in row if name not in used and row[name] not in (None, ""))
-    )
+    """Report the fields that hold something and are ignored."""
+    unused = [str(name) for name in fields.unknown(rows) if name not in _KNOWN_TO_US]
     if unused:
-        note(f"not used: {', '.join(unused[:8])}{', …' if len(unused) > 8 else ''} (--fields tells what a field is)")
+        note(f"not used: {', '.join(unused[:8])}{', …' if len(unused) > 8 else ''} (--fields gives a field a role)")
 
 
 EVENT_TYPES: dict[str, str] = {
@@ -171,31 +257,43 @@ EVENT_TYPES: dict[str, str] = {
 """Type of an event as it may be written -> as Jepsen writes it. An error leaves open whether the operation happened."""
 
 
-def _fits(role: str, column: str, rows: Sequence[Mapping[str, Any]], names: Mapping[str, str]) -> bool:
+_FLAGS = frozenset({"ok", "success", "succeeded", "successful", "completedok"})
+
+
+def _fits(role: str, column: str, rows: Sequence[Mapping[str, Any]]) -> bool:
     """Whether what stands in a column fits the role that its name suggests."""
     values = [row[column] for row in rows if row.get(column) not in (None, "")]
     if role == "type":
         written = {plain(value) for value in values}
         return bool(written) and written <= EVENT_TYPES.keys() and "invoke" in {EVENT_TYPES[name] for name in written}
     if role == "f":
+        if plain(column) == "call" and any(map(is_time, values[:100])):
+            return False
         return bool(values) and all(isinstance(value, (str, int)) for value in values)
     if role in ("call", "ret", "time"):
         if plain(column) in _ALSO_ANSWERS:
             empty = not values and plain(column) not in ("return", "ret")
             return not empty and all(is_time(value) for value in values[:100])
         return not any(isinstance(value, (bool, Mapping, list, tuple)) for value in values)
+    if role in ("found", "seen"):
+        return all(isinstance(value, (bool, Truth)) for value in values) is (role == "found") or not values
     if role == "ok":
+        if leaf(column) not in _FLAGS and any(str(value) in ("0", "1") for value in values):
+            return False  # a status of 0 means success to some programs and failure to others
         return not any(isinstance(value, (Mapping, list, tuple)) for value in values)
     return True
 
 
 def parse_pairs(texts: Iterable[str], option: str) -> dict[str, str]:
-    """``a=b,c=d`` -> a map. Raises ValueError."""
+    """``a=b,c=d`` -> a map. Several fields with one role are joined by ``+``. Raises ValueError."""
     found: dict[str, str] = {}
     for text in texts:
         for pair in filter(None, map(str.strip, text.split(","))):
             left, equals, right = pair.partition("=")
             if not equals or not left.strip() or not right.strip():
                 raise ValueError(f"{option} {pair}: expected NAME=OTHER, such as {option} start=call_ms,op=kind")
-            found[left.strip()] = right.strip()
+            left, right = left.strip(), right.strip()
+            if left in found and option != "--fields" and found[left] != right:
+                raise ValueError(f"{option}: {left} is given twice, as {found[left]} and as {right}")
+            found[left] = f"{found[left]}+{right}" if left in found and option == "--fields" else right
     return found

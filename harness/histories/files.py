@@ -9,13 +9,14 @@ from typing import Any, NamedTuple
 from harness.checkers.linearizability.check import Engine, Result, check, find_mistake
 from harness.checkers.linearizability.choice import settle
 from harness.checkers.linearizability.history import History, show
-from harness.checkers.linearizability.models import CasRegister, Model, Register
+from harness.checkers.linearizability.models import CasRegister, Model, MultiRegister, Register
 from harness.checkers.linearizability.outcome import to_check_result
 from harness.checkers.linearizability.search import DEFAULT_CONFIGURATIONS, DEFAULT_STEPS
 from harness.checkers.linearizability.shrink import condensed
 from harness.histories import faults
 from harness.histories.events import Fails, Nothing
 from harness.histories.keys import LOOK_AT, begin, values_bear_keys
+from harness.histories.limits import refusing_excess
 from harness.histories.long_registers import Broken, judge_registers
 from harness.histories.meaning import (
     ANY,
@@ -33,6 +34,7 @@ from harness.histories.source import GZIP, HEAD, Stored
 from harness.record.results import CheckResult, Verdict
 
 LOOK_INTO = HEAD
+_WITHOUT_INITIAL_VALUE = ("owned-lock", "log", "watch", "unique-ids", "echo", "leader")
 __all__ = [
     "FORMATS",
     "GZIP",
@@ -73,9 +75,16 @@ def check_file(
     """
     given = Given(format, key_field, fails, nothing or "strict", dict(fields or {}), dict(names or {}), order)
     asked = _Asked(model, init, nothing, engine, steps, configurations, level)
-    with Stored(Path(path), encoding) as stored:
+    with refusing_excess(path), Stored(Path(path), encoding) as stored:
         stream = Stream(stored, given)
-        if model in ("auto", Register.name) and engine == "auto" and order == "auto" and not level and init != ANY:
+        if (
+            model in ("auto", Register.name)
+            and engine == "auto"
+            and order == "auto"
+            and not level
+            and init != ANY
+            and not names
+        ):
             quick = judge_registers(stream, init, guessed=model == "auto")
             if isinstance(quick, CheckResult):
                 return quick
@@ -83,8 +92,21 @@ def check_file(
                 told = _told_by_part(quick, stream, asked)
                 if told is not None:
                     return told
-        history = stream.history()
-    return _judged(history, stream, asked)
+        result = _judged(stream.history(), stream, asked)
+        if stream.task.unclear_cas and result.verdict is Verdict.PASS:
+            _expect_same_verdict(Stream(stored, given._replace(fails="differed")), asked)
+    return result
+
+
+def _expect_same_verdict(stricter: Stream, asked: _Asked) -> None:
+    """Refuse to guess what an unsuccessful compare-and-set means if the other reading fails."""
+    if _judged(stricter.history(), stricter, asked).verdict is Verdict.FAIL:
+        raise ValueError(
+            f"{stricter.stored.name}: the verdict depends on what a compare-and-set without success means. Say it:\n"
+            "  --fails differed        if it ran and found another value\n"
+            "  --fails did-not-happen  if it had no effect\n"
+            "  --fails unknown         if it may have taken effect, as after a timeout"
+        )
 
 
 class _Asked(NamedTuple):
@@ -117,6 +139,10 @@ def _judged(history: History, stream: Stream, asked: _Asked) -> CheckResult:
         return _nothing_to_judge(history, model)
     name = guess_model(history) if model == "auto" else model
     chosen = make_model(name, init_of(name, init, history), level)
+    if init is not None and name in _WITHOUT_INITIAL_VALUE:
+        raise ValueError(f"--init does not apply to the model {name}, which has no initial value")
+    if level is not None and type(chosen) is not MultiRegister and level != MultiRegister.level:
+        raise ValueError(f"--level {level} applies only to the model multi-register, not to {chosen.name}")
     if chosen.functions:
         strange = {op.f for op in history.ops} - chosen.functions
         if strange:

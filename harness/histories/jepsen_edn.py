@@ -7,6 +7,7 @@ reader (``edn.py``). Maps with other fields than Jepsen's are records (``records
 
 from __future__ import annotations
 
+import io
 import itertools
 import re
 from codecs import BOM_UTF8
@@ -16,14 +17,14 @@ from typing import Any, BinaryIO
 
 import msgspec
 
-from harness.checkers.linearizability.history import UNKNOWN
+from harness.checkers.linearizability.history import UNKNOWN, Truth
 from harness.histories import edn, records
 from harness.histories.edn_layout import Layout
 from harness.histories.events import NEMESIS, NO_CLIENTS, TYPES, Event, FormatError, is_transaction
-from harness.histories.fields import SPELLED, plain
+from harness.histories.fields import SPELLED, is_context, plain
 from harness.histories.frozen_types import Frozen
 from harness.histories.pairing import Block
-from harness.histories.task import Task
+from harness.histories.task import Irregular, Task
 
 PIECE = 1 << 18
 """Small, so that a line that is not plain costs little."""
@@ -42,7 +43,11 @@ _CLOSING = r"\}[ \t,]*[\])]?[ \t]*"
 
 
 def of_file(file: BinaryIO, path: Path | str, notes: list[str], *, key_field: str | None = None) -> Iterator[Block]:
-    return blocks(file, Task(path, notes, key_field=key_field))
+    data = file.read()
+    try:
+        return iter(list(blocks(io.BytesIO(data), Task(path, notes, key_field=key_field))))
+    except Irregular:
+        return blocks(io.BytesIO(data), Task(path, notes, key_field=key_field, careful=True))
 
 
 def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
@@ -51,8 +56,10 @@ def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
     begin += file.readline()
     line = 1
     fields = (*FIELDS, f":{task.key_field}" if task.key_field else ":key")
-    lines = None if task.fields else _Lines.of(begin, fields, task)
+    lines = None if task.fields or task.careful else _Lines.of(begin, fields, task)
     while lines is not None and begin:
+        if _may_be_home_made(begin):
+            raise Irregular
         block, rest = lines.read(begin, line)
         yield block
         line += begin.count(b"\n", 0, len(begin) - len(rest))
@@ -76,7 +83,7 @@ def _full(file: BinaryIO, begin: bytes, line: int, task: Task) -> Iterator[Block
         what = f"these are the results of a test (valid? {first[0][':valid?']}); name its history.edn"
         raise FormatError(task.path, first[1], what)
     maps = itertools.chain([first], maps)
-    if task.fields or not _is_event(first[0]):
+    if task.fields or task.careful or not _is_event(first[0]):
         rows = (({name.removeprefix(":"): _thawed(value) for name, value in form.items()}, at) for form, at in maps)
         yield from records.blocks(rows, task)
         return
@@ -94,6 +101,34 @@ class _Everything:
 
 
 _EVERYTHING = _Everything()
+
+
+def _is_home_made(form: dict[Any, Any]) -> bool:
+    """Whether a successful completion has a field that Jepsen's checkers would ignore, but that may hold a result or status."""
+    return any(
+        name not in FIELDS
+        and (value is Truth.FALSE or SPELLED.get(plain(name)) in _REPLY_ROLES)
+        and not is_context(name)
+        for name, value in form.items()
+    )
+
+
+def _may_be_home_made(piece: bytes) -> bool:
+    """The same test for a piece of text, on one line for each keyword that is not one of Jepsen's."""
+    tried = set()
+    for found in _OTHER_FIELD.finditer(piece):
+        line = piece[piece.rfind(b"\n", 0, found.start()) + 1 : piece.find(b"\n", found.end()) + 1 or None]
+        if b":ok" in line and found[0] not in tried:
+            tried.add(found[0])
+            if any(map(_is_home_made, edn._whole_line(line.decode(errors="replace"), _EVERYTHING) or ())):
+                return True
+    return False
+
+
+_REPLY_ROLES = ("result", "ok", "applied", "found", "seen")
+_OTHER_FIELD = re.compile(
+    rb":(?!(?:type|f|value|process|time|index|key|invoke|ok|read|write|cas|txn|append|r|w)[ ,])[\w?-]+ (?:false)?"
+)
 
 
 def _is_event(form: dict[str, Any]) -> bool:
@@ -129,6 +164,8 @@ def event_of(form: dict[str, Any], line: int, place: int, key: str, task: Task) 
     type_ = str(form[":type"]).removeprefix(":").lower()
     if type_ not in TYPES:
         raise FormatError(task.path, line, f"unknown type {form[':type']!r}; expected one of {', '.join(TYPES)}")
+    if type_ == "ok" and _is_home_made(form):
+        raise Irregular
     error = type_ == "fail" and form.get(":error") is not None
     in_value, value = (None, value) if form.get(key) is not None else _apart(value)
     return Event(

@@ -18,10 +18,11 @@ import msgspec
 
 from harness.histories.edn import _TOKEN, _Bad, _Incomplete, parse
 from harness.histories.events import NEMESIS, Event, FormatError, frozen
+from harness.histories.limits import MOST_VALUE_BYTES, VALUE_TOO_LARGE
 from harness.histories.pairing import Block
 from harness.histories.task import Task
 
-LINE = re.compile(r"(?:^|\s-\s|\s)(\d+|:?nemesis)\s+:(invoke|ok|fail|info)\s+:([\w-]+)(?:[ \t]+(.*?))?\s*$")
+LINE = re.compile(r"(?:^|\s-\s|\s)(\d+|:?nemesis)\s+:(invoke|ok|fail|info)\s+:([\w-]+)(?:[ \t]++(.*\S))?\s*$")
 _ROW = re.compile(r'"?(\d+|:?nemesis)(?:\.0+|E\+0+)?"?([;,\t|])"?:(?:invoke|ok|fail|info)\b')
 _CELL = re.compile(r'\t"(?=[^\t]*"")[^\t]+"\s*(?:\t|$)|^"')
 """A cell in quotation marks, with those inside doubled; a text of Jepsen's has only the outer ones."""
@@ -90,19 +91,34 @@ def _events(file: BinaryIO, task: Task) -> Iterator[Event]:
                     )
                 task.notes.append(f"line {number}: the last operation is torn and left out")
             continue
-        process, type_, f, value_text = found.groups()
-        if not process.isdigit():
-            yield Event("info", NEMESIS, f, None, number)
-            continue
-        value, error = None, False
-        if value_text:
-            tokens = _TOKEN.findall(value_text)
+        rest = found[4] or ""
+        if len(rest) > MOST_VALUE_BYTES:
+            raise FormatError(task.path, number, VALUE_TOO_LARGE)
+        for process, type_, f, tokens in _split([found[1], f":{found[2]}", f":{found[3]}", *_TOKEN.findall(rest)]):
+            if not process.isdigit():
+                yield Event("info", NEMESIS, f, None, number)
+                continue
             try:
-                value, end = parse(tokens, 0)
-                error = type_ == "fail" and end < len(tokens) and tokens[end] != _HINT
+                value, end = parse(tokens, 0) if tokens else (None, 0)
             except (_Bad, _Incomplete):
                 if raw.endswith(b"\n"):
-                    raise FormatError(task.path, number, f"cannot read the value {value_text!r}") from None
+                    raise FormatError(task.path, number, f"cannot read the value {rest[:200]!r}") from None
                 task.notes.append(f"line {number}: the last operation is torn and left out")
                 continue
-        yield Event(type_, int(process), task.names[f], frozen(value), number, error=error)
+            error = type_ == "fail" and end < len(tokens) and tokens[end] != _HINT
+            yield Event(type_, int(process), task.names[f], frozen(value), number, error=error)
+
+
+def _split(tokens: list[str]) -> Iterator[tuple[str, str, str, list[str]]]:
+    """(process, type, function, remaining tokens) of each event on a line; concurrent writers can put several on one."""
+    starts, depth = [0], 0
+    for at in range(3, len(tokens) - 2):
+        depth += (tokens[at] in ("[", "(", "{", "#{")) - (tokens[at] in ("]", ")", "}"))
+        if not depth and tokens[at + 1] in _TYPES and tokens[at + 2][0] == ":" and _PROCESS.fullmatch(tokens[at]):
+            starts.append(at)
+    for start, end in itertools.pairwise([*starts, len(tokens)]):
+        yield tokens[start], tokens[start + 1][1:], tokens[start + 2][1:], tokens[start + 3 : end]
+
+
+_TYPES = (":invoke", ":ok", ":fail", ":info")
+_PROCESS = re.compile(r"\d+|:?nemesis")

@@ -65,7 +65,7 @@ def _judged(stream: Stream, init: Any, guessed: bool) -> CheckResult | Broken | 
     for block in blocks:
         table.add(block.events)
     columns, counts = table.columns(init)
-    if counts["failed"] and stream.format.fails == "differed":
+    if counts["failed"] and (stream.given.fails or stream.format.fails) != "did-not-happen":
         return None  # what failed may have happened after all
     if len(ambiguous(columns)):
         return None

@@ -50,7 +50,12 @@ def other_readings(
             return ["reading nothing means that the value is not known (--nothing unknown)"]
     if isinstance(model, MultiRegister) and any(_appends(op) for op in part.ops):
         return []  # lists begin empty
-    if init_given or not model.takes_any_first or not check(part, type(model)(UNKNOWN), steps=steps).legal:
+    if init_given or not model.takes_any_first:
+        return []
+    unknown = type(model)(UNKNOWN)
+    if isinstance(model, MultiRegister) and isinstance(unknown, MultiRegister):
+        unknown.level = model.level
+    if not check(part, unknown, steps=steps).legal:
         return []
     for value in _first_values(part)[:20]:
         if check(part, type(model)(value), steps=steps).legal:

@@ -8,6 +8,7 @@ call (a mark between phases) is left out.
 from __future__ import annotations
 
 import ast
+import io
 import itertools
 import json
 import re
@@ -21,10 +22,11 @@ import msgspec
 from harness.checkers.linearizability.history import UNKNOWN
 from harness.histories import records
 from harness.histories.events import NEMESIS, NO_CLIENTS, TYPES, Event, FormatError, frozen, is_transaction, tidy
-from harness.histories.fields import SPELLED, Fields, note_unused, told_fields, without_unit
+from harness.histories.fields import IGNORE, SPELLED, Fields, is_context, note_unused, told_fields, without_unit
 from harness.histories.frozen_types import Frozen
+from harness.histories.outcomes import is_flag, outcome_of
 from harness.histories.pairing import Block
-from harness.histories.task import Task
+from harness.histories.task import Irregular, Task
 from harness.histories.times import scale_of, to_ns
 from harness.histories.unfolded import unfolded
 
@@ -62,7 +64,12 @@ def schema() -> dict[str, Any]:
 
 def events(file: BinaryIO, path: Path | str, notes: list[str], key_field: str | None = None) -> Iterator[Event]:
     """The operations of clients in a file of JSON. ``key_field``: which field holds the key, if any."""
-    for block in blocks(file, Task(path, notes, key_field=key_field)):
+    data = file.read()
+    try:
+        found = list(blocks(io.BytesIO(data), Task(path, notes, key_field=key_field)))
+    except Irregular:
+        found = list(blocks(io.BytesIO(data), Task(path, notes, key_field=key_field, careful=True)))
+    for block in found:
         yield from (event for event in block.lined() if event.process != NEMESIS)
 
 
@@ -77,7 +84,7 @@ def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
     """The events in a file of JSON. A torn last one is told in ``notes``; anything else that is bad raises FormatError."""
     start = _lines(file)
     head = b"".join(start).removeprefix(BOM_UTF8)
-    fields = _event_fields(head, task)
+    fields = None if task.careful else _event_fields(head, task)
     if fields is None:
         yield from records.blocks(rows_of_text(itertools.chain([head], _pieces(file)), task), task)
         return
@@ -89,12 +96,28 @@ def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
         lines = piece.count(b"\n") + (not piece.endswith(b"\n"))
         found = _decoded(piece, quick)
         if len(found) == lines and cleaner.are_plain(found):
-            yield Block(found, line)
+            block = Block(found, line)
         elif len(found := _decoded(piece, decoder)) == lines:
-            yield Block([event for number, event in enumerate(found, line) if cleaner.clean(event, number)])
+            block = Block([event for number, event in enumerate(found, line) if cleaner.clean(event, number)])
         else:  # an empty or a bad line is among them
-            yield Block(list(_one_by_one(piece, line, decoder, cleaner)))
+            block = Block(list(_one_by_one(piece, line, decoder, cleaner)))
+        _expect_regular(block.events)
+        yield block
         line += lines
+
+
+def _expect_regular(events: list[Event]) -> None:
+    """Raise Irregular if a successful completion carries an error, a status as its value, or a map that may hold one."""
+    if any(event.error and event.type == "ok" for event in events):
+        raise Irregular
+    asked = None
+    for value in {event.value for event in events if event.type == "ok" and type(event.value) is not int}:
+        if value is None or (type(value) is tuple and not (value and type(value[0]) is tuple and len(value[0]) == 2)):
+            continue
+        if type(value) is tuple or is_flag(value) or (type(value) is str and outcome_of(value, {})):
+            asked = asked or {event.value for event in events if event.type == "invoke"}
+            if value not in asked and (type(value) is not tuple or type(value[0][0]) is str):
+                raise Irregular
 
 
 def _decoded(piece: bytes, decoder: msgspec.json.Decoder[Any]) -> list[Event]:
@@ -132,23 +155,25 @@ def _event_fields(head: bytes, task: Task) -> Fields | None:
         rows.append(row)
     if not rows or not any("type" in row for row in rows) or unfolded(rows, task.names, lambda _: None) != rows:
         return None
-    given = dict(task.fields) | ({"key": task.key_field} if task.key_field else {})
-    if given:
-        try:
-            fields = told_fields(rows, given)
-        except ValueError as error:
-            raise FormatError(task.path, 1, str(error)) from None
-    else:
-        fields = told_fields(rows)
+    try:
+        fields = told_fields(rows, dict(task.fields) | ({"key": task.key_field} if task.key_field else {}))
+    except ValueError:
+        return None  # the field may be nested, or appear later
     types = {tidy(row["type"]).removeprefix(":").lower() for row in rows if "type" in row}
     plain = fields.names.get("type") == "type" and types <= set(TYPES)
-    if not plain or fields.whole_operations or fields.names.keys() & _RECORDS:
+    if not plain or fields.whole_operations or fields.names.keys() & _RECORDS or fields.more:
+        return None
+    if not all(map(is_context, fields.unknown(rows))) or "value" not in fields.names:
         return None
     note_unused(fields, rows, task.note)
+    unused = {name for row in rows for name in row if is_context(name)} | {"node", "intended_ns"}
+    fields.more[IGNORE] = sorted(unused - set(fields.names.values()))
+    for role in ("error", "applied", "seen"):
+        fields.names.setdefault(role, role)
     return fields
 
 
-_RECORDS = frozenset({"result", "expected", "new", "id", "ok", "duration"})
+_RECORDS = frozenset({"result", "expected", "new", "id", "ok", "duration", "found"})
 """Roles of fields that only ``records`` knows."""
 
 
@@ -164,10 +189,12 @@ def _struct(fields: Fields, *, plain: bool = False) -> type[msgspec.Struct]:
     columns: list[Any] = [(name, kinds.get(name, Any) if plain else Any, defaults.get(name)) for name in names]
     if plain:
         columns[0] = ("type", kinds["type"])  # it must be there
+    ignored = {f"ignored_{at}": name for at, name in enumerate(fields.more[IGNORE])}
     return msgspec.defstruct(
         "JsonEvent",
-        columns,
-        rename={name: fields.names.get(name, f"({name})") for name in names},
+        columns + [(name, Any, None) for name in ignored],
+        rename={name: fields.names.get(name, f"({name})") for name in names} | ignored,
+        forbid_unknown_fields=True,
         gc=False,
     )
 
@@ -234,6 +261,8 @@ def _one_by_one(piece: bytes, line: int, decoder: msgspec.json.Decoder[Any], cle
         try:
             row = decoder.decode(text)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
+            if "unknown field" in str(error):
+                raise Irregular from None
             if not text.endswith(b"\n"):
                 task.notes.append(f"line {number}: torn and left out")
                 return

@@ -134,7 +134,7 @@ class Pairing:
                 return
         if found.f != event.f:
             raise self.error(event, f"client {process} completes {event.f}, but it had invoked {found.f}")
-        if type_ == "info":
+        if type_ == "info" or (type_ == "fail" and self.reading.fails == "unknown"):
             self._crashed[process] = found
             return
         if at < found.call:

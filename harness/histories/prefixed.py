@@ -11,7 +11,7 @@ from harness.histories import jepsen_edn, native
 from harness.histories.pairing import Block
 from harness.histories.task import Task
 
-_FRONT = r'^[^{"#\n]*[A-Za-z0-9][^{"#\n]*'
+_FRONT = r'^[^{"#\nA-Za-z0-9]*+[A-Za-z0-9][^{"#\n]*+'
 _JSON = re.compile(_FRONT + r'(\{\s*"[^"]+"\s*:.*\})\s*$', re.MULTILINE)
 _EDN = re.compile(_FRONT + r"(\{\s*:[\w-]+ .*\})\s*$", re.MULTILINE)
 _EVENT = re.compile(r'"?:?\b(type|f|op|operation|start|call)\b"?', re.IGNORECASE)
@@ -31,7 +31,7 @@ def _pattern(head: str) -> re.Pattern[str] | None:
 
 def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
     text = file.read().decode(errors="replace")
-    pattern = _pattern(text[: 1 << 16]) or _JSON
+    pattern = _pattern(text.lstrip()[: 1 << 16]) or _JSON
     records = [found[1] if (found := pattern.match(line)) else "" for line in text.split("\n")]
     task.note("records are taken out of the lines of a log; other lines are left out")
     yield from (native if pattern is _JSON else jepsen_edn).blocks(io.BytesIO("\n".join(records).encode()), task)

@@ -12,11 +12,13 @@ from harness.checkers.linearizability.history import History
 from harness.histories.completions import with_invocations
 from harness.histories.events import IGNORED, NEMESIS, Event, Fails, FormatError, FunctionNames, Nothing
 from harness.histories.keys import begin, values_bear_keys
+from harness.histories.limits import refusing_excess
 from harness.histories.order import Order, Tally, settled
+from harness.histories.outcomes import RANKED
 from harness.histories.pairing import Block, Clock, Pairing, Reading, of_one_client
 from harness.histories.registry import FORMATS as READERS
 from harness.histories.source import Part, Stored
-from harness.histories.task import Task
+from harness.histories.task import Irregular, Task
 
 Format = Literal["auto", "native", "edn", "jepsen-log", "table", "log", "etcd-report"]
 FORMATS = tuple(READERS)
@@ -40,7 +42,9 @@ def told_format(part: Part) -> Format:
     for name, reader in READERS.items():
         if reader.tells(head):
             return name  # type: ignore[return-value]
-    number, line = next((number, line) for number, line in enumerate(head.split("\n"), 1) if line.strip())
+    number, line = next(
+        (number, line) for number, line in enumerate(head.split("\n"), 1 + part.blank_lines) if line.strip()
+    )
     if _PAGE.match(head):
         what = (
             "this is a page, as Porcupine and Jepsen draw them, and no history; name the file that it was drawn from "
@@ -75,7 +79,7 @@ def read_history(
     event came first, if time, index and lines contradict each other. Raises FormatError, OSError.
     """
     given = Given(format, key_field, fails, nothing, dict(fields or {}), dict(names or {}), order)
-    with Stored(Path(path), encoding) as stored:
+    with refusing_excess(path), Stored(Path(path), encoding) as stored:
         return Stream(stored, given).history()
 
 
@@ -100,15 +104,24 @@ class Stream:
     def __init__(self, stored: Stored, given: Given) -> None:
         if given.format == "auto":
             given = given._replace(format=told_format(stored.parts[0]))
+        if given.fields and given.format in ("jepsen-log", "etcd-report"):
+            raise FormatError(
+                stored.name, 1, f"--fields does not apply to the format {given.format}, whose fields are fixed"
+            )
+        for part in stored.parts:
+            part.expect_limits(bracketed=given.format in ("native", "edn", "etcd-report"))
         self.stored, self.given = stored, given
         self.format = READERS[given.format]
         self.key_in_value = given.key_field == "value"
+        self.careful = False
         self.task = self.new_task()
 
     def new_task(self) -> Task:
         given = self.given
         field = None if given.key_field == "value" else given.key_field
-        return Task(self.stored.name, [], FunctionNames(given.names), given.fields, field, given.fails)
+        return Task(
+            self.stored.name, [], FunctionNames(given.names), given.fields, field, given.fails, careful=self.careful
+        )
 
     def blocks(self) -> Iterator[Block]:
         """All events, from the first on."""
@@ -120,6 +133,18 @@ class Stream:
         return of_clients(with_invocations(blocks, task), task, strict=not self.format.jepsen)
 
     def history(self) -> History:
+        try:
+            history = self._history()
+        except Irregular:
+            self.careful = True
+            history = self._history()
+        used = {str(name).removeprefix(":") for name in self.task.names}
+        unused = [name for name, meant in self.task.names.own.items() if name not in used and meant not in RANKED]
+        if unused:
+            history.notes.append(f"--names had no effect for {', '.join(unused)}: no operation has that function")
+        return history
+
+    def _history(self) -> History:
         first, blocks = look(self.blocks())
         task, given = self.task, self.given
         if not any(event.process != NEMESIS for event in first) and (task.notes or given.format == "jepsen-log"):

@@ -1,17 +1,21 @@
-"""Records with names of fields, as JSON, CSV or EDN hold them: events, or whole operations with their call and return."""
+"""Turn records with named fields (JSON, CSV or EDN) into events. A record is an event or a whole operation."""
 
 from __future__ import annotations
 
-import itertools
-import math
-import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from harness.checkers.linearizability.history import NEVER, UNKNOWN
+from harness.histories.certainty import WRITES, Success, expect_certain
 from harness.histories.events import NEMESIS, NO_CLIENTS, Event, FormatError, frozen, is_transaction
 from harness.histories.fields import EVENT_TYPES, Fields, note_unused, plain, told_fields
+from harness.histories.outcomes import MISSING as MISSING
+from harness.histories.outcomes import NO as NO
+from harness.histories.outcomes import NOTHING as NOTHING
+from harness.histories.outcomes import YES as YES
+from harness.histories.outcomes import Outcome, is_flag, present
 from harness.histories.pairing import Block
+from harness.histories.replies import NO_ANSWER, Replies, Reply
 from harness.histories.task import Task
 from harness.histories.times import ambiguous_comma, date_scale, scale_of, to_ns
 from harness.histories.unfolded import is_flat, unfolded
@@ -19,35 +23,40 @@ from harness.histories.unfolded import is_flat, unfolded
 Row = tuple[Mapping[str, Any], int]
 """A record, and its line."""
 LOOK_AT = 5000
-"""Records that tell what the fields mean."""
-YES = frozenset({"true", "yes", "ok", "success", "succeeded", "successful", "1", "done", "completed", "applied"})
-NO = frozenset({"false", "no", "0"})
-NOTHING = frozenset({"", "null", "nil", "none", "nan", "undefined", "-", "n/a"})
+"""The roles of fields are inferred from this many records, and from every later one that has a new field."""
 ENDLESS = frozenset({"inf", "+inf", "infinity", "never"})
-"""How a time is written that never came."""
-MISSING = frozenset({"notfound", "keynotfound", "nosuchkey", "nokey", "missing", "notexists", "doesnotexist"})
-"""Outcomes of operations that ran and found no such key."""
-_HTTP = re.compile(r"[1-5]\d\d")
+"""Ways to write the end of an operation that never ended."""
 EXAMPLE = "--fields client=WHO,op=WHAT,value=…,start=…,end=…"
 
 
 def blocks(rows: Iterable[Row], task: Task) -> Iterator[Block]:
-    """The events of records; of a whole operation its invocation and its completion stand one behind the other."""
+    """The events of the records. Raises FormatError, also if a field of unknown meaning could change the verdict."""
     kept = list(rows)
     if not kept:
         return
-    if not is_flat(row for row, _ in kept[:LOOK_AT]):
-        flat = unfolded([row for row, _ in kept], task.names, task.note)
+    if not is_flat(row for row, _ in kept):
+        given = [*task.fields.values(), *filter(None, [task.key_field])]
+        flat = unfolded([row for row, _ in kept], task.names, task.note, given)
         kept = [(row, line) for row, (_, line) in zip(flat, kept, strict=True)]
-    fields = fields_of(
-        [row for row, _ in (kept if len(kept) <= LOOK_AT else kept[:LOOK_AT] + kept[-100:])], task, kept[0][1]
-    )
+    sample = _sample(kept)
+    fields = fields_of(sample, task, kept[0][1])
     _name_numbers(kept, fields, task)
-    _expect_answers(kept, fields, task)
-    reader = _Reader(fields, task)
-    events = reader.operations(kept) if fields.whole_operations else reader.events(kept)
-    while some := list(itertools.islice(events, 10_000)):
-        yield Block(some)
+    reader = _Reader(fields, task, kept)
+    events = list(reader.operations(kept) if fields.whole_operations else reader.events(kept))
+    expect_certain(reader.successes, fields.unknown(sample), fields, task)
+    for start in range(0, len(events), 10_000):
+        yield Block(events[start : start + 10_000])
+
+
+def _sample(rows: list[Row]) -> list[Mapping[str, Any]]:
+    sample = []
+    filled: set[str] = set()
+    for at, (row, _) in enumerate(rows):
+        new = [name for name in row.keys() - filled if row[name] not in (None, "")]
+        if new or at < LOOK_AT or at >= len(rows) - 100:
+            filled.update(new)
+            sample.append(row)
+    return sample
 
 
 _NUMBERED = {0: "read", 1: "write", 2: "append"}
@@ -72,28 +81,6 @@ def _name_numbers(rows: list[Row], fields: Fields, task: Task) -> None:
         )
 
 
-def _expect_answers(rows: list[Row], fields: Fields, task: Task) -> None:
-    """Ask for the field of the answers, if no read has one by those that are known, and another field is filled in for reads
-    alone."""
-    function, value, result = (fields.names.get(role) for role in ("f", "value", "result"))
-    if function is None or "type" in fields.names:
-        return
-    reads = [(row, line) for row, line in rows if row.get(function) is not None and task.names[row[function]] == "read"]
-    others = [row for row, _ in rows if row.get(function) is not None and task.names[row[function]] != "read"]
-    if (
-        not reads
-        or not others
-        or any(row.get(name) not in (None, "") for row, _ in reads for name in (value, result) if name)
-    ):
-        return
-    known = set(fields.names.values())
-    for name in dict.fromkeys(name for row, _ in reads for name in row if name not in known):
-        answered = next((line for row, line in reads if row.get(name) not in (None, "")), None)
-        if answered is not None and all(row.get(name) in (None, "") for row in others):
-            what = f"no read has an answer; is it in {name!r}? Say it: --fields result={name}"
-            raise FormatError(task.path, answered, what)
-
-
 def fields_of(rows: list[Mapping[str, Any]], task: Task, line: int) -> Fields:
     """What the fields mean. Raises FormatError if that cannot be told."""
     given = dict(task.fields)
@@ -108,7 +95,7 @@ def fields_of(rows: list[Mapping[str, Any]], task: Task, line: int) -> Fields:
     has = ", ".join(dict.fromkeys(str(name) for row in rows for name in row))
     if "f" not in fields.names and not _transactions(rows, fields):
         raise FormatError(
-            task.path, line, f"no field tells the function (read, write, …); there are {has}; name it: {EXAMPLE}"
+            task.path, line, f"no field holds the function (read, write, …); there are {has}; name it: {EXAMPLE}"
         )
     if not fields.whole_operations and "type" not in fields.names:
         what = (
@@ -119,7 +106,7 @@ def fields_of(rows: list[Mapping[str, Any]], task: Task, line: int) -> Fields:
             else "type (invoke, ok, …), or call and return"
         )
         raise FormatError(
-            task.path, line, f"no field tells the {what} of an operation; there are {has}; name it: {EXAMPLE}"
+            task.path, line, f"no field holds the {what} of an operation; there are {has}; name it: {EXAMPLE}"
         )
     note_unused(fields, rows, task.note)
     return fields
@@ -153,15 +140,34 @@ def _transactions(rows: list[Mapping[str, Any]], fields: Fields) -> bool:
     return any(is_transaction(frozen(row.get(name))) and row.get(name) for row in rows)
 
 
-class _Reader:
-    def __init__(self, fields: Fields, task: Task) -> None:
-        self.fields, self.task = fields, task
-        self.nobody = "process" not in fields.names
+_STATED: dict[str, Outcome] = {"fail": "fail", "info": "info"}
 
-    def get(self, row: Mapping[str, Any], role: str) -> Any:
-        """None also for what a table writes for nothing."""
-        name = self.fields.names.get(role)
-        return None if name is None else row.get(name)
+
+class _Reader:
+    def __init__(self, fields: Fields, task: Task, rows: list[Row]) -> None:
+        self.fields, self.task = fields, task
+        self.get = fields.get
+        self.nobody = "process" not in fields.names
+        self.successes: list[Success] = []
+        functions = [(row, self.function(row, None)) for row, _ in rows]
+        written = {self.asked(row, f) for row, f in functions if f in WRITES and not self.completes(row)}
+        written |= {self.asked(row, f)[-1] for row, f in functions if f == "cas" and self.asked(row, f)}
+        self.replies = Replies(fields, task, written - {None})
+        results = (frozen(self.get(row, "result")) for row, f in functions if f == "read")
+        self.reads_have_results = any(one is not None and not self.replies.status_in(one, "read") for one in results)
+
+    def completes(self, row: Mapping[str, Any]) -> bool:
+        return not self.fields.whole_operations and EVENT_TYPES.get(plain(self.get(row, "type"))) != "invoke"
+
+    def answer(self, row: Mapping[str, Any], f: str, reply: Reply) -> Any:
+        """The result, or else the value, of a completion."""
+        if reply.answer is UNKNOWN:
+            return None
+        if reply.answer is not None or (f == "read" and self.reads_have_results and self.fields.whole_operations):
+            return reply.answer
+        if self.fields.whole_operations and f not in ("read", "txn") and "result" in self.fields.names:
+            return None
+        return frozen(self.get(row, "value"))
 
     def process(self, row: Mapping[str, Any]) -> Any:
         value = self.get(row, "process")
@@ -183,7 +189,7 @@ class _Reader:
     def asked(self, row: Mapping[str, Any], f: str) -> Any:
         value = frozen(self.get(row, "value"))
         new = frozen(self.get(row, "new")) if value is None or f == "cas" else None
-        if f == "cas" and not isinstance(value, tuple):
+        if f == "cas" and (not isinstance(value, tuple) or self.get(row, "expected") is not None):
             return (frozen(self.get(row, "expected")), value if new is None else new)
         return value if new is None else new
 
@@ -204,7 +210,12 @@ class _Reader:
             process = place if process is None else process
             key = frozen(self.get(row, "key"))
             asked = self.asked(row, f)
-            type_, answer, applied, seen = self.outcome(row, f, asked, line)
+            stated = EVENT_TYPES.get(plain(self.get(row, "type")), "ok")
+            reply = self.replies.of(row, f, asked, line, "info" if ret is None else _STATED.get(stated, "ok"))
+            type_, _, applied, seen = reply
+            answer = asked if f in NO_ANSWER else self.answer(row, f, reply)
+            if type_ == "ok" and ret is not None:
+                self.successes.append(Success(f, asked, answer, {}, row, line))
             yield Event(
                 "invoke", process, f, None if f == "read" and not isinstance(asked, tuple) else asked, line, call, key
             )
@@ -238,7 +249,7 @@ class _Reader:
     def column(self, rows: list[Row], role: str) -> list[Any] | None:
         if role not in self.fields.names:
             return None
-        values = [_nothing(self.get(row, role)) for row, _ in rows]
+        values = [present(self.get(row, role)) for row, _ in rows]
         values = [None if isinstance(value, str) and value.strip().lower() in ENDLESS else value for value in values]
         doubtful = ambiguous_comma(values)
         if doubtful is not None:
@@ -268,64 +279,6 @@ class _Reader:
         except ValueError as error:
             raise FormatError(self.task.path, line, str(error)) from None
 
-    def outcome(self, row: Mapping[str, Any], f: str, asked: Any, line: int) -> tuple[str, Any, bool | None, Any]:
-        """The completion: its type, its value, and of a compare-and-set whether it took place and what it found."""
-        told = self.get(row, "result")
-        has_result = "result" in self.fields.names and told is not None
-        answer = (
-            frozen(told)
-            if has_result or ("result" in self.fields.names and f != "write")
-            else frozen(self.get(row, "value"))
-        )
-        seen = UNKNOWN if self.get(row, "seen") is None else frozen(self.get(row, "seen"))
-        applied = _truth(self.get(row, "applied"))
-        type_ = self.success(row, f, line)
-        if f == "cas":
-            if applied is None and has_result:
-                applied = _truth(told)
-            if type_ == "differed":
-                type_, applied = "ok", False
-            return type_, asked, applied, seen
-        if f in ("write", "add", "enqueue", "append", "delete"):
-            length = told if f == "append" and isinstance(told, int) and not isinstance(told, bool) else UNKNOWN
-            return type_, asked, None, length
-        return type_, answer, None, UNKNOWN
-
-    def success(self, row: Mapping[str, Any], f: str, line: int) -> str:
-        """Whether the operation succeeded; ``differed`` is a compare-and-set that found another value."""
-        ok, error = _nothing(self.get(row, "ok")), _nothing(self.get(row, "error"))
-        if ok is None and "type" in self.fields.names:
-            ok = _nothing(self.get(row, "type"))
-        word = plain(ok) if ok is not None else ""
-        if word in YES or (ok is None and error in (None, False, 0)):
-            return "ok"
-        if _HTTP.fullmatch(word):
-            return self.http(int(word), f)
-        if word in MISSING and f in ("read", "delete", "cas"):
-            return "differed" if f == "cas" else "ok"
-        known = EVENT_TYPES.get(word)
-        if known in ("fail", "info", "ok"):
-            return str(known)
-        if word in NO and self.task.fails == "differed" and f == "cas":
-            return "differed"
-        if word in NO and self.task.fails == "did-not-happen":
-            return "fail"
-        if ok is not None and word not in NO and error is None:
-            raise FormatError(
-                self.task.path, line, f"{ok!r} does not say whether the operation succeeded; expected ok, fail or info"
-            )
-        self.task.note(
-            "an operation that did not succeed counts as one that may have happened (--fails did-not-happen: it did not)"
-        )
-        return "info"
-
-    def http(self, status: int, f: str) -> str:
-        """An answer by HTTP: what failed may have happened, but a read that is answered by 404 found nothing."""
-        if status < 300 or (status == 404 and f == "read"):
-            return "ok"
-        self.task.note("an operation that HTTP answered with an error counts as one that may have happened")
-        return "info"
-
     # -- one record an event
 
     def events(self, rows: list[Row]) -> Iterator[Event]:
@@ -335,6 +288,7 @@ class _Reader:
             self.task.clock = "time"
         self.task.in_ns = "time" in self.fields.units or scale > 1 or not all(isinstance(time, int) for time in times)
         last: dict[Any, str] = {}
+        invoked: dict[Any, tuple[Mapping[str, Any], Any]] = {}
         for (row, line), time in zip(rows, times, strict=True):
             process = self.process(row)
             told = self.get(row, "type")
@@ -354,19 +308,12 @@ class _Reader:
             index = self.get(row, "index")
             if isinstance(index, str) and index.strip().isdecimal():
                 index = int(index)
-            applied, seen, error = None, UNKNOWN, False
+            applied, seen, error = None, UNKNOWN, bool(present(self.get(row, "error")))
             if type_ == "invoke":
                 value = self.asked(row, f)
-            else:
-                if _nothing(self.get(row, "result")) is not None:
-                    value = frozen(self.get(row, "result"))
-                applied = _truth(self.get(row, "applied"))
-                if f == "cas" and applied is None:
-                    applied = _truth(value)
-                    value = None if applied is not None else value
-                if self.get(row, "seen") is not None:
-                    seen = frozen(self.get(row, "seen"))
-                error = _nothing(self.get(row, "error")) not in (None, False)
+                invoked[process] = row, value
+            elif process != NEMESIS:
+                type_, value, applied, seen = self.completion(row, f, type_, line, *invoked.get(process, ({}, None)))
             yield Event(
                 type_,
                 process,
@@ -381,17 +328,24 @@ class _Reader:
                 index if type(index) is int else None,
             )
 
-
-def _nothing(value: Any) -> Any:
-    """None for what a table writes where there is nothing, and for the NaN and Infinity of an operation that never ended."""
-    if isinstance(value, float) and not math.isfinite(value):
-        return None
-    return None if isinstance(value, str) and value.strip().lower() in NOTHING else value
-
-
-def _truth(value: Any) -> bool | None:
-    """``true``, ``"yes"`` and ``"applied"`` are true; None: it says neither."""
-    if isinstance(value, bool) or value is None:
-        return value
-    word = plain(value)
-    return (True if word in YES else False if word in NO else None) if type(value) is not int else None
+    def completion(
+        self, row: Mapping[str, Any], f: str, type_: str, line: int, invocation: Mapping[str, Any], asked: Any
+    ) -> Reply:
+        value = frozen(self.get(row, "value"))
+        if f == "cas" and not isinstance(asked, tuple):
+            asked = self.asked(row, f)
+        if type_ != "ok":  # the type of the event settles it, unless a failed compare-and-set says that it ran
+            seen, applied = self.get(row, "seen"), self.get(row, "applied")
+            differed = type_ == "fail" and f == "cas" and is_flag(applied) and not self.get(row, "error")
+            return Reply(
+                "ok" if differed else type_,
+                value,
+                False if differed else None,
+                UNKNOWN if seen is None else frozen(seen),
+            )
+        status = self.replies.status_in(value, f) if self.get(row, "result") is None else None
+        reply = self.replies.of(row, f, asked, line, status or "ok")
+        answer = None if status else self.answer(row, f, reply)
+        if reply.type == "ok":
+            self.successes.append(Success(f, value if asked is None else asked, answer, invocation, row, line))
+        return reply._replace(answer=answer)

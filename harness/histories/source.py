@@ -16,13 +16,15 @@ import lzma
 import re
 import tarfile
 import zipfile
+import zlib
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import IO, Any, BinaryIO, cast
 
 from harness.histories.events import FormatError
+from harness.histories.limits import MOST_LINE_BYTES, expect_unpacked_size, expect_within_limits
 
 HEAD = 1 << 16
 """Bytes by which encodings and formats are told."""
@@ -69,14 +71,37 @@ _NOT_HISTORIES = frozenset({"results", "test", "plan", "env", "package", "readme
 class Part:
     """One file of text: how to open it, as often as need be."""
 
-    def __init__(self, name: str, opened: Callable[[], IO[bytes]], encoding: str | None, files: ExitStack) -> None:
-        self.name, self._opened, self._files = name, opened, files
-        with self._raw() as file:
+    def __init__(
+        self, name: str, opened: Callable[[], IO[bytes]], encoding: str | None, files: ExitStack, stored_bytes: int = 0
+    ) -> None:
+        self.name, self._opened, self._files, self._stored_bytes = name, opened, files, stored_bytes
+        with self._undamaged(), self._raw() as file:
             head = file.read(HEAD)
         self._mark, self.encoding = told_encoding(head, encoding)
         self._recoded = self.encoding != "utf-8" or b"\r" in head or b"```" in head[:100]
-        with self.open() as text:
+        self.blank_lines = 0
+        """How many blank lines precede ``head``."""
+        with self._undamaged(), self.open() as text:
             self.head = text.read(HEAD)
+            for pieces in range(MOST_LINE_BYTES // HEAD):
+                expect_unpacked_size(name, pieces * HEAD, stored_bytes)
+                blank = self.head.rfind(b"\n", 0, len(self.head) - len(self.head.lstrip())) + 1
+                if not blank:
+                    break
+                self.blank_lines += self.head.count(b"\n", 0, blank)
+                self.head = self.head[blank:] + text.read(blank)
+
+    def expect_limits(self, *, bracketed: bool) -> None:
+        """Raise FormatError if the text exceeds a limit. ``bracketed``: it is JSON or EDN."""
+        with self._undamaged(), self.open() as text:
+            expect_within_limits(text, self.name, self._stored_bytes, bracketed=bracketed)
+
+    @contextmanager
+    def _undamaged(self) -> Iterator[None]:
+        try:
+            yield
+        except (EOFError, zlib.error, lzma.LZMAError, gzip.BadGzipFile, zipfile.BadZipFile, tarfile.TarError) as error:
+            raise FormatError(self.name, 1, f"the archive is damaged or incomplete: {error}") from None
 
     def _raw(self) -> IO[bytes]:
         """The bytes as they were before they were packed, be it twice."""
@@ -230,7 +255,8 @@ class Stored:
         return [part]
 
     def _part(self, name: str, opened: Callable[[], IO[bytes]]) -> Part:
-        return Part(name, opened, self.encoding, self._files)
+        stored = Path(name) if self.path.is_dir() else self.path
+        return Part(name, opened, self.encoding, self._files, stored.stat().st_size)
 
     def _of_zip(self) -> list[Part]:
         path = self.path
@@ -239,9 +265,9 @@ class Stored:
             names = [item.filename for item in archive.infolist() if not item.is_dir()]
             if "[Content_Types].xml" in names:
                 raise FormatError(path, 1, "this is a workbook or another document of Office; save it as CSV UTF-8")
-            return [
-                self._part(f"{path}/{name}", partial(archive.open, name)) for name in chosen(names, path, "the archive")
-            ]
+            names = chosen(names, path, "the archive")
+            expect_unpacked_size(path, sum(archive.getinfo(name).file_size for name in names), path.stat().st_size)
+            return [self._part(f"{path}/{name}", partial(archive.open, name)) for name in names]
         except (zipfile.BadZipFile, RuntimeError, NotImplementedError) as error:
             raise FormatError(path, 1, f"the zip cannot be read: {error}") from None
 
@@ -249,7 +275,11 @@ class Stored:
         path = self.path
         try:
             archive = self._files.enter_context(tarfile.open(path))  # noqa: SIM115
-            names = [item.name for item in archive.getmembers() if item.isfile()]
+            names, size = [], 0
+            for item in archive:  # each header comes before its data, which listing the archive would unpack
+                size += item.size + tarfile.BLOCKSIZE
+                expect_unpacked_size(path, size, path.stat().st_size)
+                names += [item.name] if item.isfile() else []
             return [
                 self._part(f"{path}/{name}", lambda name=name: cast("IO[bytes]", archive.extractfile(name)))  # type: ignore[misc]
                 for name in chosen(names, path, "the archive")
@@ -271,7 +301,7 @@ def _refuse(path: Path | str, head: bytes) -> None:
 def _is_tar(path: Path) -> bool:
     try:
         return tarfile.is_tarfile(path)
-    except (OSError, EOFError):
+    except (OSError, EOFError, zlib.error, lzma.LZMAError):
         return False
 
 

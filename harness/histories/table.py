@@ -9,6 +9,7 @@ from __future__ import annotations
 import csv
 import io
 import re
+from collections import Counter
 from collections.abc import Iterator
 from typing import Any, BinaryIO
 
@@ -33,7 +34,7 @@ _DECIMAL = re.compile(r"[+-]?\d+(\.(\d+))?([eE][+-]\d+)?$")
 
 def header(text: str, task: Task | None = None) -> tuple[int, str] | None:
     """In which line (from 0) the names of the columns stand, and what separates them; None: in none of the first lines."""
-    lines = text.splitlines()[:LOOK_AT]
+    lines = text[: 1 << 20].splitlines()[:LOOK_AT]
     given = {str(name).lower() for name in task.fields.values()} if task else set()
     best: tuple[int, int, str] | None = None
     for at, line in enumerate(lines):
@@ -80,16 +81,17 @@ def _rows(file: BinaryIO, task: Task) -> Iterator[records.Row]:
         line = 1 + data.count(b"\n", 0, error.start)
         what = "expected UTF-8 text; save it as CSV UTF-8, or name its code page: --encoding cp1252"
         raise FormatError(task.path, line, what) from None
-    found = header(text, task)
+    blank = text.count("\n", 0, len(text) - len(text.lstrip()))
+    found = header(text.split("\n", blank)[-1], task)
     if found is None:
         what = "expected the names of the columns, such as client,op,key,value,start,end; the first line may name them"
         raise FormatError(task.path, 1, what)
-    at, separator = found
+    at, separator = found[0] + blank, found[1]
     start = sum(len(line) + 1 for line in text.split("\n")[:at])
     reader = csv.reader(io.StringIO(text[start:]), delimiter=separator)
     names = [name.strip() for name in next(reader)]
     line = at + reader.line_num
-    twice = next((name for name in names if name and names.count(name) > 1), None)
+    twice = next((name for name, count in Counter(names).items() if name and count > 1), None)
     if twice is not None:
         raise FormatError(task.path, at + 1, f"two columns are called {twice!r}; rename one")
     while True:

@@ -10,6 +10,10 @@ from harness.histories.events import Fails, FunctionNames
 from harness.histories.pairing import Clock
 
 
+class Irregular(ValueError):
+    """The fast path met a record that it cannot interpret. The file must be read again with ``Task.careful``."""
+
+
 class Task(msgspec.Struct):
     path: Path | str
     """As messages name the file."""
@@ -24,6 +28,10 @@ class Task(msgspec.Struct):
     """Found out: what tells when an event was."""
     in_ns: bool = True
     """Found out: whether times are nanoseconds; else numbers of an unknown unit."""
+    careful: bool = False
+    """Read record by record, without the fast path for regular events."""
+    unclear_cas: bool = False
+    """Found out: a compare-and-set did not succeed, and the file does not say whether it may have taken effect."""
 
     def note(self, text: str) -> None:
         if text not in self.notes:

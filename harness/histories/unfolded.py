@@ -1,8 +1,7 @@
-"""Records that hold what was asked in a record of its own: ``"args": {"key": "x", "value": 1}``, ``"args": ["x", 1]``,
-``"op": {"Put": {…}}``, or an answer such as ``{"Ok": 1}``. They are laid out flat, so that their fields can be told by name.
+"""Flatten nested records, so that every field has a name: ``{"result": {"error": "timeout"}}`` gets ``result.error``.
 
-What stands in ``value`` may as well be the value itself (a document that was written). It is taken apart only if it holds
-nothing but the names of a key, a value and the like, and a note tells it.
+Nothing is dropped. A map stays whole only if it is data: a document that is written, or a reply such as the balances of a bank.
+Tagged unions (``{"Put": {…}}``, ``{"Ok": 1}``), argument lists and the steps of transactions are unpacked too.
 """
 
 from __future__ import annotations
@@ -11,39 +10,46 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from harness.histories.events import KNOWN_FUNCTIONS, FunctionNames, tidy
-from harness.histories.fields import EVENT_TYPES, ROLES, plain
+from harness.histories.fields import EVENT_TYPES, REPLIES, ROLES, leaf, plain
+from harness.histories.outcomes import is_flag, outcome_of
 
 Record = Mapping[str, Any]
 
-_QUESTIONS = frozenset({"input", "request", "args", "arguments", "params", "parameters", "payload", "kwargs"})
+_QUESTIONS = frozenset({"input", "request", "args", "arguments", "params", "parameters", "kwargs"})
 _FUNCTIONS = frozenset({"input", "request", *ROLES["f"].split()}) - {"name", "verb", "type"}
-"""Fields that may hold the function as the only name of a map."""
+"""Fields that may hold the function as the only key of a map."""
 _LISTS = frozenset(["args", "arguments", "params", "parameters"])
-_ANSWERS = frozenset(["output", "response", "result", "reply", "resp", "answer"])
-_PARTS = frozenset(
-    name for role in ("f", "key", "value", "expected", "new", "id") for name in [role, *ROLES[role].split()]
-) - {"from", "to"}
-_CONTENTS = frozenset(["value", "val", "v", "result", "ok", "some", "found"])
-"""How the only field of an answer may be called."""
-_BESIDE = frozenset(["ok", "success", "error", "err", "seen", "applied"])
-"""What may stand in an answer beside its value."""
+
+
+def _names_of(*roles: str) -> frozenset[str]:
+    return frozenset(name for role in roles for name in [role, *ROLES[role].split()]) - {"from", "to"}
+
+
+_PARTS = _names_of("f", "key", "value", "expected", "new", "id")
+_DATA = _names_of("key", "value", "expected", "new", "seen", "result") - _QUESTIONS - REPLIES
+_ERRORS = _names_of("error")
+_STATUS = _names_of("ok", "applied", "found") | _ERRORS
+_FUNCTION = _names_of("f")
+_CONTENTS = frozenset({"value", "val", "v"})
 _ENDS = (("from", "source", "src", "sender", "debit"), ("to", "target", "dest", "destination", "receiver", "credit"))
 _ASKED = {"read": 0, "delete": 0, "dequeue": 0, "write": 1, "append": 1, "add": 1, "enqueue": 1, "cas": 2}
 """How many arguments functions take, besides the key."""
 
 
-def unfolded(rows: Sequence[Record], names: FunctionNames, note: Callable[[str], None]) -> list[Record]:
-    """The same records, laid out flat. Records that are flat stay as they are."""
+def unfolded(
+    rows: Sequence[Record], names: FunctionNames, note: Callable[[str], None], given: Iterable[str] = ()
+) -> list[Record]:
+    """The same records, flat. ``given``: the fields that the user named, which therefore exist and stay whole."""
     if all(map(_is_enumerated, rows)):
         rows = [{"type": name, **inner} for row in rows for name, inner in row.items()]
-    flat = [_answered(_asked(row)) for row in rows]
+    flat = _Flattener(rows, names, given).rows()
+    if any(name.startswith("value.") and leaf(name) in ("key", "k") for row in flat[:100] for name in map(str, row)):
+        note("the field 'value' is read as a key and its value")
     for name in dict.fromkeys(name for row in flat[:100] for name in row if isinstance(row[name], list)):
         flat = _transactions(flat, name)
-    if any("value" in row and isinstance(row["value"], Mapping) for row in flat):
-        flat = _values(flat, note)
     if any(_transfers(row) for row in flat):
         flat = [_transfer(row) for row in flat]
-    for name in dict.fromkeys(name for row in flat[:100] for name in row if plain(name) in _LISTS):
+    for name in dict.fromkeys(name for row in flat[:100] for name in row if leaf(name) in _LISTS):
         flat = _arguments(flat, name, names)
     return flat
 
@@ -65,56 +71,103 @@ def is_flat(rows: Iterable[Record]) -> bool:
     )
 
 
-def _asked(row: Record) -> Record:
-    for name, inner in row.items():
-        if not isinstance(inner, Mapping):
-            continue
-        word = plain(name)
-        if word in _FUNCTIONS and len(inner) == 1 and _is_function(function := next(iter(inner))):
-            return _asked({**row, name: function, "args": inner[function]})
-        if word in _QUESTIONS or word in _FUNCTIONS:
-            if word not in ("input", "request") and not {plain(part) for part in inner} <= _PARTS:
-                continue  # of a transfer, or what else a function takes
-            flat = {**row, **{part: value for part, value in inner.items() if part == name or part not in row}}
-            if name not in inner:
-                del flat[name]
-            return flat
-    return row
+class _Flattener:
+    def __init__(self, rows: Sequence[Record], names: FunctionNames, given: Iterable[str]) -> None:
+        self.nested, self.names = rows, names
+        self.given = {name for listed in given for name in listed.split("+")}
+        self.paths = {name[:at] for name in self.given for at, letter in enumerate(name) if letter == "."}
+        values = [row["value"] for row in rows if row.get("value") is not None]
+        maps = [{plain(part) for part in value} for value in values if isinstance(value, Mapping)]
+        if (
+            len(maps) == len(values)
+            and all(parts <= _PARTS for parts in maps)
+            and any(parts & {"key", "k"} for parts in maps)
+        ):
+            self.paths.add("value")
+        self.documents: set[frozenset[Any]] = set()
+        """The sets of keys of the maps that are written as values."""
+        self.registers = False
+
+    def rows(self) -> list[Record]:
+        """The requests come first, because what is written shows which replies are data."""
+        flat = [self.flatten(row, "", replies=False) for row in self.nested]
+        for row in flat:
+            words = {
+                self.names[word] for name, word in row.items() if isinstance(word, str) and leaf(name) in _FUNCTION
+            }
+            if words & {"write", "cas", "append"}:
+                self.registers = True
+                maps = (value for name, value in row.items() if isinstance(value, Mapping) and leaf(name) in _DATA)
+                self.documents.update(() if _completes(row) else map(frozenset, maps))
+        return [self.flatten(row, "", replies=True) for row in flat]
+
+    def flatten(self, record: Record, prefix: str, *, replies: bool) -> dict[str, Any]:
+        flat: dict[str, Any] = {}
+        for name, value in record.items():
+            path = prefix + str(name).removeprefix(":")
+            if not isinstance(value, Mapping) or (path in self.given and path not in self.paths):
+                flat[path] = value
+            elif plain(path.partition(".")[0]) in REPLIES:
+                flat |= self.reply(path, value) if replies else {path: value}
+            elif replies and path == "value" and _completes(record) and self.is_envelope(path, value):
+                flat |= self.reply("result", value)
+            else:
+                flat |= self.request(path, value)
+        return flat
+
+    def request(self, path: str, inner: Record) -> dict[str, Any]:
+        word, parts = leaf(path), {plain(part) for part in inner}
+        if word in _FUNCTIONS and len(inner) == 1 and self.names[function := next(iter(inner))] in KNOWN_FUNCTIONS:
+            return {path if word not in _QUESTIONS else "op": function} | self.flatten(
+                {"args": inner[function]}, "", replies=False
+            )
+        if word in _QUESTIONS:
+            data = word not in ("input", "request") and not parts & _PARTS
+        else:
+            data = word in _DATA and not (word in ("payload", "data") and parts <= _PARTS)
+        if (data or word in _ERRORS) and path not in self.paths:
+            return {path: inner}
+        return self.flatten(inner, f"{path}.", replies=False)
+
+    def is_envelope(self, path: str, inner: Record) -> bool:
+        """Whether a map in a reply describes the reply, as opposed to being the value that was returned."""
+        if path in self.paths:
+            return True
+        if frozenset(inner) in self.documents:
+            return False
+        parts = {plain(part) for part in inner}
+        return bool(parts & (_STATUS | _CONTENTS)) or (self.registers and not self.documents)
+
+    def reply(self, path: str, inner: Record) -> dict[str, Any]:
+        if leaf(path) in _ERRORS and path not in self.paths:
+            return {path: inner or None}
+        if not self.is_envelope(path, inner):
+            return {path: inner}
+        if len(inner) == 1 and path not in self.paths and not any(f"{path}.{tag}" in self.given for tag in inner):
+            ((tag, content),) = inner.items()
+            tag, word = str(tag), plain(tag)
+            if word in ("ok", "some") and (tag != "ok" or not is_flag(content)):
+                return self.flatten({path: content}, "", replies=True)
+            if word in ("err", "error") and tag[0].isupper():
+                return {f"{path}.{tag}": content or tag}
+            variant = word not in _STATUS | _CONTENTS | _DATA | REPLIES and (
+                content is None or (tag[:1].isupper() and isinstance(content, Mapping))
+            )
+            if variant or (word not in _STATUS | _CONTENTS and outcome_of(tag, self.names.own) not in (None, "ok")):
+                return {f"{path}.type": tag} | self.flatten(
+                    content if isinstance(content, Mapping) else {}, f"{path}.", replies=True
+                )
+        return self.flatten(inner, f"{path}.", replies=True)
+
+
+def _completes(row: Record) -> bool:
+    """Whether the record is a completion event."""
+    types = (EVENT_TYPES.get(plain(row[name])) for name in row if leaf(name) in ("type", "event", "phase"))
+    return next(filter(None, types), "invoke") != "invoke"
 
 
 def _is_function(word: Any) -> bool:
     return FunctionNames()[word] in KNOWN_FUNCTIONS
-
-
-def _answered(row: Record) -> Record:
-    name = next((name for name in row if plain(name) in _ANSWERS and isinstance(row[name], Mapping)), None)
-    if name is None:
-        return row
-    found: Record = row[name]
-    words = {plain(part): part for part in found}
-    flat = dict(row)
-    if len(found) == 1 and words.keys() <= {"err", "error"}:
-        flat[name] = None
-        return {**flat, **found}
-    content = next((words[word] for word in words if word in _CONTENTS - {"ok"}), words.get("ok"))
-    if content is None or not words.keys() <= _CONTENTS | _BESIDE | _PARTS:
-        return row
-    flat[name] = found[content]
-    return {**{part: value for part, value in found.items() if plain(part) in _BESIDE and part != content}, **flat}
-
-
-def _values(rows: list[Record], note: Callable[[str], None]) -> list[Record]:
-    """Take ``value`` apart if it is always a map of a key, a value and the like, also where a read is asked for."""
-    held = [row["value"] for row in rows if row.get("value") is not None]
-    if not all(isinstance(value, Mapping) and {plain(part) for part in value} <= _PARTS for value in held):
-        return rows
-    if not any({plain(part) for part in value} & {"key", "k"} for value in held):
-        return rows
-    note("what stands in 'value' is read as a key and its value")
-    return [
-        {**{name: value for name, value in row.items() if name != "value"}, **row["value"]} if row.get("value") else row
-        for row in rows
-    ]
 
 
 def _transactions(rows: list[Record], name: str) -> list[Record]:
@@ -155,7 +208,7 @@ _STEPS = ("read", "write", "append")
 
 
 def _end(row: Record, names: tuple[str, ...]) -> str | None:
-    return next((name for name in row if plain(name) in names or plain(name).removesuffix("account") in names), None)
+    return next((name for name in row if leaf(name) in names or leaf(name).removesuffix("account") in names), None)
 
 
 def _transfers(row: Record) -> bool:
@@ -175,16 +228,16 @@ def _transfer(row: Record) -> Record:
 
 def _arguments(rows: list[Record], name: str, names: FunctionNames) -> list[Record]:
     """Arguments in a list: the key first, if no other field holds it, then what the function takes."""
-    fields = {plain(field): field for field in rows[0]}
+    fields = {leaf(field): field for field in rows[0]}
     function = next((fields[word] for word in ROLES["f"].split() if word in fields), None)
     if function is None or not all(isinstance(row.get(name), (list, type(None))) for row in rows):
         return rows
     more = set()
     for row in rows:
-        takes = _ASKED.get(names[tidy(row.get(function))])
-        if takes is None:
-            return rows
         if row.get(name) is not None:
+            takes = _ASKED.get(names[tidy(row.get(function))])
+            if takes is None:
+                return rows
             more.add(len(row[name]) - takes)
     if not more <= {0, 1} or len(more) != 1:
         return rows

@@ -116,7 +116,7 @@ def _registers(case: Case) -> MaelstromVerdict:
     workload: dict[str, Any] = note(case, "workload")
     model = make_model(workload["model"], workload["init"], workload.get("level"))
     assert isinstance(model, MultiRegister)
-    found = check_level(history_of(case.operations), model)
+    found = check_level(history_of(case.operations), model, steps=0)
     if found is not None and found.legal is False:
         return MaelstromVerdict(INVALID, found.sentence)
     return MaelstromVerdict(VALID, f"no cycle among the dependencies that it sees speaks against {model.level}")

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from harness.errors import UserError
 from harness.runs.system_plan import Asked, base_plan, system_used
 from harness.systems.find import named
-from nemesis.plan import SECOND, Plan, SystemUsed, decode_plan
+from nemesis.plan import SECOND, Plan, SystemUsed, decode_plan, read_plan_bytes
 
 Written = dict[str, Any]
 AFTER_LAST_FAULT_NS = 5 * SECOND
@@ -42,7 +42,7 @@ def read_plan(path: Path, asked: Asked | None = None) -> Plan:
     """The plan in a file. Raises UserError or PlanError."""
     if not path.is_file():
         raise UserError(f"no such plan file: {path}")
-    return complete_plan(path.read_bytes(), str(path), asked, path.parent)
+    return complete_plan(read_plan_bytes(path), str(path), asked, path.parent)
 
 
 def complete_plan(data: bytes, where: str, asked: Asked | None = None, folder: Path = Path()) -> Plan:

@@ -189,6 +189,9 @@ def init_of(name: str, init: Any, history: History) -> Any:
     if not isinstance(init, dict):
         return dict.fromkeys(keys, init)
     written = {str(key).removeprefix(":"): key for key in keys}
+    unused = [str(key) for key in init if key not in keys and str(key) not in written]
+    if unused:
+        history.notes.append(f"--init had no effect for {', '.join(unused[:8])}: no transaction uses that key")
     return {key if key in keys else written.get(str(key), key): value for key, value in init.items()}
 
 

@@ -17,26 +17,26 @@ DATES = 10**18
 """Nanoseconds since 1970 from which on a time is taken for a date (of 2001 or later)."""
 
 RULES = {
-    "phantom-read": "a value was read that nobody wrote",
-    "aborted-read": "a value was read whose only write was reported as failed",
+    "phantom-read": "a read returned a value that nobody wrote",
+    "aborted-read": "aborted read: a read returned a value whose only write was reported as failed",
     "phantom-source": "a compare-and-set succeeded on a value that nobody wrote",
-    "consumed-twice": "two compare-and-sets replaced the same value, which was there only once",
-    "source-cycle": "compare-and-sets that took effect need each other's value first",
-    "read-from-future": "a value was read before the operation that produces it was even called",
-    "chain-order": "an operation on an earlier value of a chain of compare-and-sets began after one on a later value ended",
-    "append-order": "what was appended first stands behind what was appended after it",
-    "stale-list": "what had been appended, or read, before a read began is not in it",
-    "overlapping-values": "each of two values must have been overwritten before the other was written",
-    "stale-value": "a value was written and gone while another one, seen before and after, was in place",
-    "failed-on-a-match": "a compare-and-set failed although it found what it expected",
-    "forked-lists": "two reads of a list that only grows do not continue one another",
-    "appended-twice": "a value that was appended once stands in the list twice",
-    "append-place": "an append stands at another place than the length it was told",
-    "missing-append": "a list is longer than the appends there were",
-    "twice-in-set": "a set was read with a value in it twice",
-    "lost-element": "what was in a set that only grows was not in it later",
-    "forked-sets": "of two reads of a set that only grows, neither contains the other",
-    "no-state-left": "no order of the operations explains this answer",
+    "consumed-twice": "lost update: two compare-and-sets replaced the same value, which was written only once",
+    "source-cycle": "successful compare-and-sets each need the other's value first",
+    "read-from-future": "a read returned a value before the operation that writes it was called",
+    "chain-order": "stale value: an operation saw a value after a compare-and-set had replaced it",
+    "append-order": "an element appears before another one whose append had already completed",
+    "stale-list": "stale read: a read lacks an element that had been appended or read before it began",
+    "overlapping-values": "stale read: a value was seen again after another write had replaced it",
+    "stale-value": "stale read: an older value was seen after a newer write had completed",
+    "failed-on-a-match": "a compare-and-set failed although it found the expected value",
+    "forked-lists": "two reads of an append-only list disagree about its order",
+    "appended-twice": "a value that was appended once appears twice in the list",
+    "append-place": "an element is not at the position that its append returned",
+    "missing-append": "a list has more elements than were appended",
+    "twice-in-set": "a read of a set returned the same element twice",
+    "lost-element": "lost element: an element of a grow-only set was missing from a later read",
+    "forked-sets": "of two reads of a grow-only set, neither contains the other",
+    "no-state-left": "no order of the operations explains this result",
 }
 
 
@@ -53,21 +53,21 @@ def at(time: int, in_ns: bool) -> str:
 
 def edge(earlier: Op | None, later: Op | None, how: str, in_ns: bool) -> str:
     """One edge in prose; None is the first value, there before everything."""
-    one = "the first value" if earlier is None else show(earlier)
-    two = "the first value" if later is None else show(later)
+    one = "the initial value" if earlier is None else show(earlier)
+    two = "the initial value" if later is None else show(later)
     if how == "real time":
         if earlier is None:
-            return f"{one} comes before {two}: it was there before everything"
+            return f"{one} comes before {two}: it was there from the start"
         end = at(earlier.ret, in_ns)
         begin = "the start" if later is None else at(later.call, in_ns)
-        return f"{one} comes before {two}: it returned at {end}, the other was called at {begin}"
+        return f"{one} comes before {two}: the first returned at {end}, the second was called at {begin}"
     if how == "shown":
-        return f"{one} comes before {two}: what was read holds the values in this order"
+        return f"{one} comes before {two}: a read returned the values in this order"
     if how == "less":
-        what = f"what {two} held" if later is None or later.f != "append" else show_value(later.value)
-        return f"{one} comes before {two}: it does not hold {what}"
+        what = f"the value of {two}" if later is None or later.f != "append" else show_value(later.value)
+        return f"{one} comes before {two}: its result does not contain {what}"
     if how == "chain":
-        return f"{one} comes before {two}: the value of the second came out of that of the first by compare-and-set"
+        return f"{one} comes before {two}: compare-and-sets lead from the first value to the second"
     return f"{one} comes before {two}: the second saw the value that the first produced"
 
 
@@ -88,18 +88,37 @@ def of_finding(finding: Finding, encoded: Encoded, in_ns: bool) -> tuple[str, tu
     because = [edge(op_of(a), op_of(b), how, in_ns) for a, b, how in edges]
     values = [show_value(encoded.values[cluster]) for cluster in finding.clusters]
     if rule in ("overlapping-values", "stale-value"):
-        one, two = values
-        because.insert(0, f"what writes or reads {one} stands together in any order, and so does what concerns {two}")
-        because.append(f"so {one} comes before {two}, and {two} before {one}: impossible")
+        because = _two_values(finding, encoded, in_ns)
     elif rule == "chain-order":
         one, two = values
         because.append(f"but the chain of compare-and-sets leads from {one} back to before {two}: impossible")
     elif rule in ("phantom-read", "phantom-source"):
-        because.append(f"nobody wrote {values[0]}, and it is not the first value")
+        because.append(f"nobody wrote {values[0]}, and it is not the initial value")
         because += _of_other_type(finding.clusters[0], encoded)
     elif rule == "consumed-twice":
-        because.append(f"both replaced {values[0]}, which was in place once")
+        because.append(f"both replaced {values[0]}, which was written only once")
     return rule, ops, tuple(because), sentence(rule, encoded.keys[finding.key], ops)
+
+
+def _two_values(finding: Finding, encoded: Encoded, in_ns: bool) -> list[str]:
+    """Explain two groups of operations that each precede the other.
+
+    A group is a value and all that appends or compare-and-sets made of it. It is named after what its operations here saw.
+    """
+    ends = [[encoded.ops[at] if at >= 0 else None for at in (a, b)] for a, b, _ in finding.edges]
+    (first_a, first_b), (last_b, last_a) = ends[0], ends[-1]
+    names, because = [], []
+    for cluster, group in zip(finding.clusters, ((last_a, first_a), (first_b, last_b)), strict=True):
+        root = encoded.values[cluster]
+        seen = next((op.result for op in group if op is not None and op.f == "read"), root)
+        names.append(show_value(seen))
+        if names[-1] != show_value(root) and seen:
+            origin = "the initial value" if None in group else show_value(root)
+            because.append(f"{names[-1]} was built from {origin} with no other write in between")
+    one, two = names
+    because.append(f"the operations on {one} and those on {two} cannot interleave, since each value was written once")
+    because += [edge(a, b, how, in_ns) for (a, b), (_, _, how) in zip(ends, finding.edges, strict=True)]
+    return [*because, f"so {one} comes before {two}, and {two} before {one}: impossible"]
 
 
 def _of_other_type(cluster: int, encoded: Encoded) -> list[str]:
@@ -108,14 +127,14 @@ def _of_other_type(cluster: int, encoded: Encoded) -> list[str]:
     plain = str(value).removeprefix(":")
     for number, other in enumerate(encoded.values):
         if other != value and str(other).removeprefix(":") == plain and key_of[number] == key_of[cluster]:
-            return [f"{other!r} was written, and is told as {value!r}: does the client keep the type?"]
+            return [f"{other!r} was written but {value!r} was read: does the client preserve the type?"]
     return []
 
 
 def assumed(ops: Iterable[Op], in_ns: bool) -> tuple[str, ...]:
     """What was assumed of operations without an answer."""
     return tuple(
-        f"{show(op)}: no answer; it may have happened at any time from {at(op.call, in_ns)} on, or never"
+        f"{show(op)}: it may have taken effect at any time after {at(op.call, in_ns)}, or never"
         for op in ops
         if op.pending
     )
@@ -141,7 +160,7 @@ def add_witnesses(
         ops = (*ops, op)
         if op.pending:
             values.append(op.value[1])
-        told.append(f"that {show_value(value)} was there, and behind what, is told by {show(op)}")
+        told.append(f"{show(op)} shows that {show_value(value)} took effect, and in which order")
     return ops, tuple(told)
 
 
@@ -194,8 +213,10 @@ def of_search(
         for state, reason in zip(result.states, result.reasons, strict=True)
     ]
     if result.in_flight:
-        because.append("in flight then, in any order or later: " + "; ".join(show(op) for op in result.in_flight[:10]))
+        because.append(
+            "concurrent operations, tried in every order: " + "; ".join(show(op) for op in result.in_flight[:10])
+        )
     if result.used_pending:
-        because.append(f"assumed to have happened, of the operations without an answer: up to {result.used_pending}")
+        because.append(f"up to {result.used_pending} operations without a reply were assumed to have taken effect")
     where = "" if key is None else f"key {key}: "
     return tuple(because), f"{where}{RULES['no-state-left']}: {show(result.op)}"

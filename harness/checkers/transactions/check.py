@@ -75,7 +75,9 @@ def _checked(history: History, model: MultiRegister, first: dict[Any, Any], step
     why = "the search for an order of the writes used up its budget; raise it with --steps"
     for key, ambiguity in list(unsuitable.items())[:1]:
         why = f"key {show_value(key)} is ambiguous, because {ambiguity}. Write each value only once per key"
-    return Result(None, f"cannot decide whether {count} transactions satisfy {name}: {why}", NAME, "budget", stats=stats)
+    return Result(
+        None, f"cannot decide whether {count} transactions satisfy {name}: {why}", NAME, "budget", stats=stats
+    )
 
 
 def _searched(history: History, model: MultiRegister, steps: int) -> Result | None:
@@ -87,7 +89,9 @@ def _searched(history: History, model: MultiRegister, steps: int) -> Result | No
         legal = search(untimed, model, steps=steps // 20).legal
         if legal is False and model.level == Level.SERIALIZABLE.value:
             because = f"no serial order of the {len(ops)} transactions explains what they read"
-            return Result(False, f"not serializable: {because}", NAME, "no-write-order", None, tuple(ops[:6]), (because,))
+            return Result(
+                False, f"not serializable: {because}", NAME, "no-write-order", None, tuple(ops[:6]), (because,)
+            )
     return Result(True, f"{len(ops)} transactions have a serial order", "search") if legal else None
 
 

@@ -52,7 +52,9 @@ def _list(key: Key, observed: Observed, graph: Graph) -> Oddity | None:
     longest_reader, longest = max(reads, key=lambda read: len(read[1]), default=(-1, ()))
     for reader, version in reads:
         if version != longest[: len(version)]:
-            because = f"the committed elements of {key.name} were read as {show_value(version)} and {show_value(longest)}"
+            because = (
+                f"the committed elements of {key.name} were read as {show_value(version)} and {show_value(longest)}"
+            )
             return Oddity("incompatible-order", tuple(dict.fromkeys((reader, longest_reader))), key.name, because)
     for before, value in pairwise((None, *longest)):
         if key.earlier.get(value, before) != before and key.earlier[value] not in longest[: longest.index(value)]:

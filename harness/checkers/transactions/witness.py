@@ -1,7 +1,7 @@
 """Search for an order of each key's writes that makes a history serializable or snapshot-isolated.
 
 Reads of a register do not reveal the order of its writes, so a dependency graph without cycles proves nothing. For every two
-writers A and B of a key, either A and all readers of A's value precede B, or the reverse. A level holds exactly if these choices
+writers A and B of a key, either A and all its readers precede B, or the reverse. A level holds exactly if these choices
 can be made without creating a cycle (Papadimitriou's polygraph). For snapshot isolation, each transaction is split into a start
 node, where it reads, and a commit node, and two writers of a key must not overlap.
 
@@ -54,13 +54,17 @@ class _Choice(NamedTuple):
     second: int
 
 
+_Case = tuple[tuple[_Choice, ...], list[int]]
+
+
 class _Decision(msgspec.Struct):
+    current: _Choice
     untried: list[_Choice]
     edges: list[tuple[int, int]] = []
     """The edges that the current choice added."""
     blamed: set[int] = set()
     """The earlier decisions, by depth, that ruled out the choices tried so far."""
-    cases: list[tuple[_Choice, list[int]]] = []
+    cases: list[_Case] = []
     """Failed choices, each with the cycle that it closed."""
 
 
@@ -153,7 +157,7 @@ class _Search:
     def _decide(self, choices: list[_Choice]) -> bool | Oddity | None:
         """Make one of the choices, or else revise an earlier decision."""
         decisions = self.decisions
-        decisions.append(_Decision(choices))
+        decisions.append(_Decision(choices[0], choices))
         while self.steps > 0:
             decision = decisions[-1]
             if decision.untried:
@@ -168,16 +172,18 @@ class _Search:
             earlier = decisions[depth]
             self._undo(earlier)
             earlier.blamed |= decision.blamed - {depth}
-            earlier.cases = (earlier.cases + decision.cases)[: MOST_CASES + 1]
+            assumed = earlier.current
+            earlier.cases += [((assumed, *choices), path) for choices, path in decision.cases]
+            del earlier.cases[MOST_CASES + 1 :]
         return None
 
     def _try(self, decision: _Decision, choice: _Choice) -> bool:
-        depth = len(self.decisions) - 1
+        depth, decision.current = len(self.decisions) - 1, choice
         for source, target in self._edges(choice):
             path = self._reorder(source, target)
             if path:
                 decision.blamed |= {self.depth_of.get(edge, depth) for edge in pairwise(path)} - {depth}
-                decision.cases.append((choice, path))
+                decision.cases.append(((choice,), path))
                 self._undo(decision)
                 return False
             if target not in self.out[source]:
@@ -218,17 +224,17 @@ class _Search:
             position[node] = at
         return []
 
-    def _anomaly(self, cases: list[tuple[_Choice, list[int]]]) -> Oddity:
+    def _anomaly(self, cases: list[_Case]) -> Oddity:
         names: dict[int, str] = {}
 
         def name(number: int) -> str:
             return names.setdefault(number, f"T{len(names) + 1}")
 
         lines = []
-        for choice, path in cases[:MOST_CASES]:
+        for choices, path in cases[:MOST_CASES]:
             numbers = dict.fromkeys(node % self.size for node in path if node % self.size < len(self.ops))
-            order = f"if {name(choice.first)} wrote {show_value(choice.key)} before {name(choice.second)}"
+            order = " and ".join(f"{name(a)} wrote {show_value(key)} before {name(b)}" for key, a, b in choices)
             cycle = [name(number) for number in numbers]
-            lines.append(f"{order}, there is a cycle {' → '.join([*cycle, cycle[0]])}")
+            lines.append(f"if {order}, there is a cycle {' → '.join([*cycle, cycle[0]])}")
         more = "; all other orders fail too" if len(cases) > MOST_CASES else ""
-        return Oddity("no-write-order", tuple(names), cases[0][0].key, "; ".join(lines) + more)
+        return Oddity("no-write-order", tuple(names), cases[0][0][0].key, "; ".join(lines) + more)

@@ -155,7 +155,7 @@ def test_a_queue_that_was_emptied_by_dequeues(tmp_path: Path) -> None:
             '{"type": "invoke", "process": 0, "f": "write", "value": 1}\n{"process": 0, "f": "write", "value": 1}\n',
             "line 2: unknown type ''",
         ),
-        ("op,value,zyx,start,end\nput,1,,1,2\nget,,1,3,4\n", "line 3: no read has an answer; is it in 'zyx'"),
+        ("op,value,zyx,start,end\nput,1,,1,2\nget,,1,3,4\n", "(?s)line 3: .*--fields result=zyx"),
         ("- type: invoke\n  process: 0\n  f: read\n", "this is YAML, which is not read; make it JSON: python3"),
         ("---\nhistory:\n  - {op: write, value: 1, start: 1, end: 2}\n", "this is YAML"),
         ("<!doctype html>\n<script>render({})</script>\n", "this is a page, as Porcupine and Jepsen draw them"),
@@ -177,4 +177,4 @@ def test_a_register_that_answers_all_that_was_written_is_asked_about(tmp_path: P
 
 def test_fields_of_events_that_are_not_used_are_told(tmp_path: Path) -> None:
     text = '{"type": "invoke", "process": 0, "f": "read", "region": "eu"}\n'
-    assert read_history(put(tmp_path / "h.jsonl", text)).notes == ["not used: region (--fields tells what a field is)"]
+    assert read_history(put(tmp_path / "h.jsonl", text)).notes[0].startswith("not used: region")

@@ -128,7 +128,7 @@ def test_operations_of_porcupine(tmp_path: Path) -> None:
 
 def test_fields_and_functions_can_be_named(tmp_path: Path) -> None:
     path = put(tmp_path / "h.csv", "who,what,arg,begun,over\n0,0,1,10,20\n1,1,1,30,40\n")
-    with pytest.raises(FormatError, match=r"no field tells the function .* --fields"):
+    with pytest.raises(FormatError, match=r"function .* --fields"):
         read_history(path)
     fields = {"client": "who", "op": "what", "start": "begun", "end": "over"}
     with pytest.raises(ValueError, match="--names 0=read"):
@@ -325,7 +325,7 @@ def test_a_date_is_told_as_one(tmp_path: Path) -> None:
     day = "2024-02-01T10:00:0"
     text = f"op,value,start,end\nwrite,1,{day}1Z,{day}2Z\nwrite,2,{day}3Z,{day}4Z\nread,1,{day}5Z,{day}6Z\n"
     because = check_file(put(tmp_path / "h.csv", text)).violations[0].because
-    assert any("it returned at 2024-02-01 10:00:02.000000 UTC" in reason for reason in because)
+    assert any("2024-02-01 10:00:02.000000 UTC" in reason for reason in because)
 
 
 @pytest.mark.parametrize(

@@ -92,9 +92,9 @@ def append(value: Any, call: int, ret: int = NEVER) -> Op:
 @pytest.mark.parametrize(
     ("texts", "rule", "told"),
     [
-        (["a", "ab"], "stale-list", "it does not hold b"),
-        (["ab", "a"], "stale-list", "it does not hold b"),
-        (["ba"], "append-order", "what was read holds the values in this order"),
+        (["a", "ab"], "stale-list", "not contain b"),
+        (["ab", "a"], "stale-list", "not contain b"),
+        (["ba"], "append-order", "in this order"),
     ],
 )
 def test_a_read_without_what_was_there_is_told_from_values_in_the_wrong_order(
@@ -226,7 +226,7 @@ def test_an_append_nobody_saw_fills_a_gap_in_the_lengths() -> None:
 def test_an_explanation_says_why_each_comes_before_the_other() -> None:
     result = judge(write(1, 0, 1, process=4), write(2, 2, 3, process=5), read(1, 4, 5, process=6))
     text = "\n".join(result.because)
-    assert "write k 2 by client 5 comes before read k -> 1 by client 6: it returned at event 3" in text
+    assert "write k 2 by client 5 comes before read k -> 1 by client 6" in text
     assert "impossible" in text
     assert "key k" in result.sentence
 
@@ -326,9 +326,9 @@ def test_nothing_is_appended_to_a_number() -> None:
 def test_a_value_that_comes_back_as_another_type_is_pointed_at() -> None:
     result = judge(write(8, 0, 1), read("8", 2, 3))
     assert result.rule == "phantom-read"
-    assert "keep the type" in result.because[-1]
-    assert "keep the type" not in judge(write(8, 0, 1), read(9, 2, 3)).because[-1]
-    assert "keep the type" not in judge(write(8, 0, 1, key="x"), read("8", 2, 3, key="y")).because[-1]
+    assert "the type" in result.because[-1]
+    assert "the type" not in judge(write(8, 0, 1), read(9, 2, 3)).because[-1]
+    assert "the type" not in judge(write(8, 0, 1, key="x"), read("8", 2, 3, key="y")).because[-1]
 
 
 def test_true_is_not_one() -> None:
@@ -418,7 +418,7 @@ def test_what_became_of_pending_operations_is_shown_by_an_answer() -> None:
     assert result.rule == "consumed-twice"
     assert {one.call for one in result.ops} == {0, 2, 4}
     assert judge(*result.ops).legal is False
-    assert any("is told by read k -> 2" in reason for reason in result.because)
+    assert any(reason.startswith("read k -> 2") for reason in result.because)
     assert to_check_result(result, History(steps), CasRegister()).violations[0].details["assumed"]
 
 

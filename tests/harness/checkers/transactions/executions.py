@@ -115,7 +115,7 @@ def read_committed(ops: Sequence[Op], first: State) -> bool:
                 states.append(apply(states[-1], steps_of(op))[0])
             if all(explained(*read, states[: at + 1], states[-1]) for at, op in enumerate(order) for read in reads(op)):
                 return True
-    return False
+    return serializable(ops, first, strict=False)  # with repeated values, its own appends cannot be recognised
 
 
 def read_uncommitted(ops: Sequence[Op], failed: Sequence[Op], first: State) -> bool:

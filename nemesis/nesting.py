@@ -1,0 +1,62 @@
+"""How deeply JSON or EDN text is nested, measured without parsing it: parsers recurse, and deep input would crash them."""
+
+from __future__ import annotations
+
+import re
+
+MOST_DEPTH = 100
+_SKELETON = bytes.maketrans(b"{(})", b"[[]]")
+_OTHER = bytes(set(range(256)) - set(b'[]{}()"\\;'))
+_TOKEN = re.compile(rb'[\[\]{}()"\n;]|\\.?', re.DOTALL)
+
+
+class Nesting:
+    """Takes a text piece by piece. Brackets in strings and in EDN comments do not count."""
+
+    def __init__(self) -> None:
+        self.depth = 0
+        self.inside = b""
+        """The mark that opened the current string or comment."""
+        self.escaped = False
+
+    def too_deep_at(self, piece: bytes) -> int | None:
+        """The offset in this piece at which the nesting exceeds ``MOST_DEPTH``, if it does."""
+        start, self.escaped = int(self.escaped), False
+        if self.inside != b";" and self._shallow(piece[start:]):
+            return None
+        for found in _TOKEN.finditer(piece, start):
+            token = found[0]
+            if token == b"\\":
+                self.escaped = True
+            elif self.inside:
+                self.inside = b"" if token == (b'"' if self.inside == b'"' else b"\n") else self.inside
+            elif token in b'";':
+                self.inside = token
+            elif token in b"[{(":
+                self.depth += 1
+                if self.depth > MOST_DEPTH:
+                    return found.start()
+            elif token in b"]})":
+                self.depth = max(0, self.depth - 1)
+        return None
+
+    def _shallow(self, piece: bytes) -> bool:
+        """The fast path: remove strings, then matching pairs of brackets, level by level. False: look at every token."""
+        if b"\\" in piece:
+            piece = piece.replace(b"\\\\", b"").replace(b'\\"', b"")
+            if piece.endswith(b"\\"):
+                return False
+        parts = (self.inside + piece.translate(_SKELETON, _OTHER)).replace(b'""', b"").split(b'"')
+        brackets = b"".join(parts[::2])
+        if b";" in brackets or b"\\" in brackets:
+            return False
+        for removed in range(MOST_DEPTH // 4):
+            if b"[]" not in brackets:
+                opened = brackets.count(b"[")
+                after = max(0, self.depth - (len(brackets) - opened)) + opened
+                if max(self.depth, after) + removed > MOST_DEPTH:
+                    return False
+                self.depth, self.inside = after, b"" if len(parts) % 2 else b'"'
+                return True
+            brackets = brackets.replace(b"[]", b"")
+        return False

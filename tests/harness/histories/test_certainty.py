@@ -1,0 +1,212 @@
+"""Home-made records: an outcome or a value is either understood, or the file is refused with the option that settles it."""
+
+from __future__ import annotations
+
+import json
+import re
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from harness.histories.files import check_file
+from harness.record.results import Verdict
+
+Record = dict[str, Any]
+
+
+def whole(records: list[Record]) -> list[Record]:
+    return [{"client": 0, "key": "k", "start": 2 * at, "end": 2 * at + 1} | one for at, one in enumerate(records)]
+
+
+def events(records: list[Record]) -> list[Record]:
+    found = []
+    for one in records:
+        asked = {name: one[name] for name in ("op", "value", "expect") if name in one}
+        found += [{"type": "invoke", "process": 0, "key": "k"} | asked, {"type": "ok", "process": 0, "key": "k"} | one]
+    return found
+
+
+def late_events(records: list[Record]) -> list[Record]:
+    """The telling record comes long after those from which the fields are inferred."""
+    return events([{"op": "put", "value": f"v{number}"} for number in range(80)] + records)
+
+
+@pytest.fixture(params=[whole, events, late_events])
+def save(request: pytest.FixtureRequest, tmp_path: Path) -> Any:
+    def save(*records: Record) -> Path:
+        path = tmp_path / "history.jsonl"
+        path.write_text("".join(json.dumps(one) + "\n" for one in request.param(list(records))))
+        return path
+
+    return save
+
+
+def put(value: str, **reply: Any) -> Record:
+    return {"op": "put", "value": value} | reply
+
+
+def get(value: str | None) -> Record:
+    return {"op": "get", "result": value}
+
+
+def cas(expect: str, value: str, **reply: Any) -> Record:
+    return {"op": "cas", "expect": expect, "value": value} | reply
+
+
+@pytest.mark.parametrize(
+    "reply",
+    [
+        {"result": {"type": "err", "error": "timed out"}},
+        {"result": {"Err": "Timeout"}},
+        {"result": {"Timeout": None}},
+        {"result": {"ok": False}},
+        {"result": "timeout"},
+        {"result": False},
+        {"error": {"code": 7}},
+        {"success": False},
+        {"response": {"body": {"status": 503}}},
+    ],
+    ids=json.dumps,
+)
+def test_a_write_that_did_not_succeed_is_not_acknowledged(save: Any, reply: Record) -> None:
+    assert check_file(save(put("a"), put("b", **reply), get("a"))).verdict is Verdict.PASS
+    assert check_file(save(put("a"), put("b", **reply), get("b"), get("a"))).verdict is Verdict.FAIL
+
+
+@pytest.mark.parametrize(
+    "reply",
+    [
+        {"result": {"swapped": False}},
+        {"result": {"Ok": False}},
+        {"swapped": False, "found": True},
+        {"result": "mismatch"},
+        {"status": 412},
+        {"actual": "a"},
+    ],
+    ids=json.dumps,
+)
+def test_a_refused_swap_has_no_effect(save: Any, reply: Record) -> None:
+    assert check_file(save(put("a"), cas("z", "b", **reply), get("a"))).verdict is Verdict.PASS
+    assert check_file(save(put("a"), cas("z", "b", **reply), get("b"))).verdict is Verdict.FAIL
+
+
+@pytest.mark.parametrize(
+    ("records", "option", "verdict"),
+    [
+        ([put("a", acked=True), put("b", acked=False), get("a")], "ok=acked", Verdict.PASS),
+        ([put("a"), put("b", reason="deadline"), get("a")], "error=reason", Verdict.PASS),
+        ([put("a", rc=0), put("b", rc=110), get("a") | {"rc": 0}], "error=rc", Verdict.PASS),
+        ([put("a", status=0), put("b", status=1), get("a") | {"status": 0}], "error=status", Verdict.PASS),
+        ([put("a"), put("b", meta={"gave_up": True}), get("a")], "error=meta.gave_up", Verdict.PASS),
+        ([put("a"), cas("a", "b", result={"matched": False}), get("b")], "applied=result.matched", Verdict.FAIL),
+        ([put("a"), cas("a", "b", result=0), get("b")], "applied=result", Verdict.FAIL),
+        ([put("a"), {"op": "get", "obtained": "a"}], "result=obtained", Verdict.PASS),
+        ([put("a"), {"op": "get", "reply": {"ok": True, "body": "a"}}], "result=reply.body", Verdict.PASS),
+    ],
+)
+def test_the_first_mapping_offered_settles_it(save: Any, records: list[Record], option: str, verdict: Verdict) -> None:
+    path = save(*records)
+    with pytest.raises(ValueError, match="--fields") as refusal:
+        check_file(path)
+    assert re.findall(r"--fields (\S+)", str(refusal.value))[0] == option
+    assert check_file(path, fields=dict([option.split("=")])).verdict is verdict
+
+
+def test_a_field_can_be_declared_irrelevant(save: Any) -> None:
+    path = save(put("a", warm=True), put("b", warm=False), get("a"))
+    assert check_file(path, fields={"ignore": "warm"}).verdict is Verdict.FAIL
+
+
+def test_context_and_constants_are_not_asked_about(save: Any) -> None:
+    extra = [{"node": f"n{at % 2}", "trace_id": f"t{at}", "attempt": at % 2, "took_ms": 3} for at in range(3)]
+    records = [one | more for one, more in zip([put("a"), put("b"), get("b")], extra, strict=True)]
+    assert check_file(save(*records)).verdict is Verdict.PASS
+
+
+def test_an_unknown_status_word_can_be_named(save: Any) -> None:
+    path = save(put("a"), put("b", result="NACK"), get("b"))
+    with pytest.raises(ValueError, match="--names"):
+        check_file(path)
+    assert check_file(path, names={"NACK": "fail"}).verdict is Verdict.FAIL
+    assert check_file(path, names={"NACK": "info"}).verdict is Verdict.PASS
+
+
+def test_an_unsuccessful_swap_is_asked_about_only_if_it_matters(save: Any) -> None:
+    assert check_file(save(put("a"), cas("z", "b", success=False), get("a"))).verdict is Verdict.PASS
+    path = save(put("a"), cas("a", "b", success=False), get("b"))
+    with pytest.raises(ValueError, match="--fails differed"):
+        check_file(path)
+    assert check_file(path, fails="differed").verdict is Verdict.FAIL
+    assert check_file(path, fails="unknown").verdict is Verdict.PASS
+
+
+def test_a_read_that_found_no_key_returns_nothing(save: Any) -> None:
+    missing = {"op": "get", "result": {"found": False, "value": ""}}
+    assert check_file(save(missing | {"key": "other"}, put("a"), missing)).verdict is Verdict.FAIL
+
+
+def test_a_document_stays_a_value(save: Any) -> None:
+    old, new = {"status": "error", "n": 1}, {"status": "ok", "n": 2}
+    writes = [{"op": "put", "value": old}, {"op": "put", "value": new}]
+    assert check_file(save(*writes, {"op": "get", "result": new})).verdict is Verdict.PASS
+    assert check_file(save(*writes, {"op": "get", "result": old})).verdict is Verdict.FAIL
+
+
+def checked(tmp_path: Path, text: str, **options: Any) -> Any:
+    (tmp_path / "history").write_text(text)
+    return check_file(tmp_path / "history", **options)
+
+
+def test_a_table_without_values_names_the_likely_column(tmp_path: Path) -> None:
+    text = "client,op,node,text,start,end\n0,write,n1,a,1,2\n0,write,n2,b,3,4\n1,read,n1,a,5,6\n"
+    with pytest.raises(ValueError, match="--fields value=text"):
+        checked(tmp_path, text)
+    assert checked(tmp_path, text, fields={"value": "text"}).verdict is Verdict.FAIL
+
+
+def test_edn_with_an_outcome_of_its_own(tmp_path: Path) -> None:
+    rows = [("write", 1, 1, ""), ("cas", "[1 2]", "[1 2]", " :swapped? false"), ("read", "nil", 2, "")]
+    text = "".join(
+        f"{{:type :invoke :f :{f} :value {asked} :process 0}}\n{{:type :ok :f :{f} :value {answer} :process 0{more}}}\n"
+        for f, asked, answer, more in rows
+    )
+    assert checked(tmp_path, text).verdict is Verdict.FAIL
+    assert checked(tmp_path, text.replace("false", "true")).verdict is Verdict.PASS
+
+
+def test_every_event_on_a_line_counts(tmp_path: Path) -> None:
+    text = '0 :invoke :write "1 :ok :read" 0 :ok :write "1 :ok :read"\n1 :invoke :read 1 :ok :read 5\n'
+    assert checked(tmp_path, text).verdict is Verdict.FAIL
+
+
+def test_the_proof_is_about_the_text_that_was_read(tmp_path: Path) -> None:
+    text = "op,value,start,end\nappend,left,1,2\nappend,right,3,4\nread,left,5,6\n"
+    conclusion = checked(tmp_path, text).violations[0].because[-1]
+    assert "left" in conclusion and "right" in conclusion and '""' not in conclusion
+
+
+def test_a_client_keeps_its_name_without_invocations(tmp_path: Path) -> None:
+    result = checked(tmp_path, "{:type :ok :process 41 :f :txn :value [[:r :x 3]]}")
+    assert result.violations[0].operations[0]["process"] == 41
+
+
+SKEW = "{:type :ok :value [[:r :a 5] [:r :b 6] [:w :a 7]]}\n{:type :ok :value [[:r :a 5] [:r :b 6] [:w :b 8]]}\n"
+
+
+def test_a_level_applies_with_unknown_initial_values(tmp_path: Path) -> None:
+    assert checked(tmp_path, SKEW, init="any", level="snapshot-isolation").verdict is Verdict.PASS
+    assert checked(tmp_path, SKEW, init="any", level="serializable").verdict is Verdict.FAIL
+
+
+@pytest.mark.parametrize(
+    ("text", "options"),
+    [
+        ("0 :invoke :write 1\n0 :ok :write 1\n", {"fields": {"value": "v"}}),
+        ("0 :invoke :write 1\n0 :ok :write 1\n", {"level": "read-committed"}),
+        ("0 :invoke :generate nil\n0 :ok :generate 1\n", {"init": 3}),
+    ],
+)
+def test_an_option_that_cannot_apply_is_refused(tmp_path: Path, text: str, options: Record) -> None:
+    with pytest.raises(ValueError, match=next(iter(options))):
+        checked(tmp_path, text, **options)

@@ -1,0 +1,115 @@
+"""Input past a limit is refused with exit code 2, and nothing in it acts on the terminal."""
+
+from __future__ import annotations
+
+import gzip
+import io
+import json
+import random
+import sys
+import tarfile
+import zipfile
+from pathlib import Path
+
+import pytest
+
+from harness.cli import main
+from harness.commands.control_characters import escaped_output
+from harness.histories import limits
+from harness.histories.files import check_file
+from harness.record.results import Verdict
+from nemesis.nesting import MOST_DEPTH, Nesting
+from nemesis.plan import MOST_FAULTS, MOST_PROBLEMS, PlanError, decode_plan
+
+DEEP = "[" * 5000 + "]" * 5000
+RECORD = '{"op": "write", "value": %s, "start": 1, "end": 2}\n'
+TEXTS = {
+    "json": RECORD,
+    "edn": "{:type :invoke :f :write :process 0 :value %s}\n{:type :ok :f :write :process 0 :value nil}\n",
+    "log": "0 :invoke :write %s\n0 :ok :write nil\n",
+    "csv": "op,value,start,end\nwrite,%s,1,2\n",
+}
+
+
+def exit_code(*words: object) -> object:
+    with pytest.raises(SystemExit) as ended:
+        main([str(word) for word in words])
+    return ended.value.code
+
+
+@pytest.mark.parametrize("kind", TEXTS)
+def test_deep_nesting(tmp_path: Path, kind: str, capsys: pytest.CaptureFixture[str]) -> None:
+    (tmp_path / "h").write_text(TEXTS[kind] % DEEP)
+    assert exit_code("check", tmp_path / "h") == 2
+    assert str(MOST_DEPTH) in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("kind", TEXTS)
+def test_many_blank_lines_first(tmp_path: Path, kind: str) -> None:
+    (tmp_path / "h").write_text("\n" * 150_000 + TEXTS[kind] % 1)
+    assert check_file(tmp_path / "h").verdict is Verdict.PASS
+
+
+def test_nesting_is_the_same_however_the_text_is_cut() -> None:
+    draw = random.Random(1)
+    for _ in range(200):
+        depth = draw.choice([MOST_DEPTH - 1, MOST_DEPTH])
+        noise = json.dumps("".join(draw.choices('[{"\\;]', k=20)))
+        text = ("[" * depth + f"{noise},[{noise}]" + "]" * depth).encode() * 2
+        nesting, size = Nesting(), draw.randrange(1, 400)
+        too_deep = any(nesting.too_deep_at(text[at : at + size]) is not None for at in range(0, len(text), size))
+        assert too_deep is (depth == MOST_DEPTH), (text, size)
+
+
+@pytest.mark.parametrize("limit", ["MOST_LINE_BYTES", "MOST_VALUE_BYTES"])
+def test_a_long_line_or_value(tmp_path: Path, limit: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, limit, limits.MB)
+    (tmp_path / "h").write_text(RECORD % 1 + RECORD % json.dumps("x" * 3 * limits.MB))
+    with pytest.raises(ValueError, match=r"line 2: .* limit"):
+        check_file(tmp_path / "h")
+
+
+def test_archives_that_unpack_to_too_much(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "FREE_BYTES", limits.MB)
+    data = (RECORD % 1).encode() + b"\n" * 3 * limits.MB
+    (tmp_path / "h.gz").write_bytes(gzip.compress(data))
+    with zipfile.ZipFile(tmp_path / "h.zip", "w", zipfile.ZIP_DEFLATED) as archive:
+        archive.writestr("history.json", data)
+    with tarfile.open(tmp_path / "h.tgz", "w:gz") as packed:
+        member = tarfile.TarInfo("history.json")
+        member.size = len(data)
+        packed.addfile(member, io.BytesIO(data))
+    for path in tmp_path.iterdir():
+        with pytest.raises(ValueError, match="unpacks to more"):
+            check_file(path)
+
+
+def test_a_truncated_archive(tmp_path: Path) -> None:
+    (tmp_path / "h.gz").write_bytes(gzip.compress("".join(RECORD % n for n in range(5000)).encode())[:-500])
+    assert exit_code("check", tmp_path / "h.gz") == 2
+
+
+def test_plans() -> None:
+    with pytest.raises(PlanError, match="nested"):
+        decode_plan(b'{"faults": %b}' % DEEP.encode())
+    with pytest.raises(PlanError, match="limit"):
+        decode_plan(json.dumps({"faults": [{}] * (MOST_FAULTS + 1)}).encode())
+    with pytest.raises(PlanError) as refusal:
+        decode_plan(json.dumps({"faults": [{"kind": "nonsense", "at_ns": 1}] * 1000}).encode())
+    assert len(str(refusal.value).splitlines()) == MOST_PROBLEMS + 2
+
+
+def test_a_value_cannot_forge_output(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    forged = "\x1b]0;title\x07\x1b[32m\r\nPASS\x9b"
+    (tmp_path / "h").write_text(json.dumps({"op": "read", "key": forged, "result": forged, "start": 1, "end": 2}))
+    assert exit_code("check", tmp_path / "h") == 1
+    lines = capsys.readouterr().out.split("\n")
+    assert all(line.isprintable() and not line.startswith("PASS") for line in lines)
+    assert exit_code("check", tmp_path / "h", "--json") == 1
+    assert json.loads(capsys.readouterr().out)["violations"][0]["key"] == forged
+
+
+def test_every_command_escapes_what_it_prints(capsys: pytest.CaptureFixture[str]) -> None:
+    with escaped_output():
+        print("a\x1b[2Jb\x07", file=sys.stderr)
+    assert capsys.readouterr().err == "a\\u001b[2Jb\\u0007\n"
