@@ -34,6 +34,10 @@ class AgentView(msgspec.Struct, frozen=True):
     """Its process runs (perhaps stopped) and has reported in."""
     votes: bool = True
     """False for a replica that is no member of the cluster now."""
+    system_role: str = ""
+    """One of the ``roles`` of a black-box system."""
+    leads: bool = False
+    """A black-box system names it as its leader, or as one of several."""
 
 
 class LinkRule(msgspec.Struct, frozen=True):

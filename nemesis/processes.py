@@ -24,6 +24,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 import psutil
@@ -105,6 +106,12 @@ class Tree(Victim):
             for process in fresh:
                 self._send(process, send)
             reached.update(fresh)
+
+    def signal_children(self, send: Callable[[psutil.Process], None]) -> None:
+        """Only to the processes directly below ``pid``: the program itself, and what it has sent into the background."""
+        with suppress(psutil.NoSuchProcess):
+            for process in self.process.children():
+                self._send(process, send)
 
 
 def _state(process: psutil.Process) -> str:

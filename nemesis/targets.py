@@ -38,7 +38,7 @@ def majority_size(voting: int) -> int:
 
 def plays(agent: AgentView, role: str) -> bool:
     """Whether the agent plays that role; a replica plays all of them."""
-    return agent.role in (role, "replica")
+    return agent.system_role == role if agent.system_role else agent.role in (role, "replica")
 
 
 def resolve(
@@ -67,6 +67,11 @@ def resolve(
         return some(voters(views), majority_size(len(voters(views))))
     if target == "all":
         return [view.id for view in views]
+    leaders = [view for view in views if view.leads]
+    if target == "leaders":
+        return [view.id for view in leaders] or resolve("leader", agents, leader=leader, it=it, draw=draw)
+    if target == "leader" and len(leaders) > 1:
+        return some(leaders, 1)
     if target == "leader":
         return [leader] if leader is not None else some(_who_could_lead(views), 1)
     if target == "others":

@@ -10,12 +10,14 @@ from typing import Any, Self
 import msgspec
 
 from harness.backends.boxes.world import BoxedWorld, unsupported
+from harness.backends.leaders import Leaders
 from harness.backends.process_world import Note, WatchedEvent
 from harness.backends.with_load import Helper, WithLoad, reports_of
 from harness.clients.foreign_process import ask_nodes, carry_load, replace_node
 from harness.systems.resolve import system_of
 from harness.systems.system import Node, System, replaces_nodes
 from nemesis.plan import Plan, encode_plan
+from nemesis.port import AgentView
 
 REPLACE_S = 10.0
 """So long a system is asked again to replace a node."""
@@ -35,7 +37,7 @@ class ServedWorld(WithLoad, BoxedWorld):
         """Node -> ready, refuses, or why it is not ready."""
         self.offered: tuple[str, ...] = ()
         """Functions of the system's clients; none: nobody could connect yet."""
-        self._leader: str | None = None
+        self._leaders = Leaders(self.cluster)
         self._asker: Helper | None = None
 
     @classmethod
@@ -47,6 +49,12 @@ class ServedWorld(WithLoad, BoxedWorld):
     def _root_pid(self) -> int | None:
         supervisor = self._supervisor
         return None if supervisor is None else supervisor.process.pid
+
+    def _probe(self) -> None:
+        super()._probe()
+        for member in self._members:
+            if member.disk is not None:
+                member.disk.ping()
 
     def ask_nodes(self) -> None:
         """From now on ``nodes``, ``offered`` and ``leader()`` are kept up to date."""
@@ -65,20 +73,18 @@ class ServedWorld(WithLoad, BoxedWorld):
 
     def _on_report(self, report: dict[str, Any]) -> None:
         self.nodes, self.offered = report["nodes"], tuple(report["offered"])
-        if report["leader"] != self._leader:
-            self._leader = report["leader"]
-            leader = self.leader()
-            if leader is not None:
+        for leader in self._leaders.update(report["leaders"]):
+            if self._members[leader].up:
                 self.note("leader", (self.cluster.nodes[leader].name,), {"asked_ns": time.monotonic_ns()})
                 if "leader" in self._watched:
                     self.events.append(WatchedEvent(leader, "leader", 0, 0))
 
     def leader(self) -> int | None:
-        """As the system told it last, if that node is up."""
-        for member in self._members:
-            if member.name == self._leader and member.up:
-                return member.id
-        return None
+        """Of the leaders that are up, the one that has led longest."""
+        return next((number for number in self._leaders.numbers if self._members[number].up), None)
+
+    def agents(self) -> list[AgentView]:
+        return self._leaders.describe(super().agents())
 
     def _replace(self, node: Node) -> str:
         if not replaces_nodes(self.system):

@@ -6,16 +6,21 @@ localhost or ignores its folder. Each has a message that names it and says what 
 
 from __future__ import annotations
 
+import math
 import os
 import re
 import socket
 import struct
+import sys
+import time
 from pathlib import Path
 from typing import Any
 
 from harness.backends.contract import BlackBoxBackend
 from harness.backends.output import FIRST_BYTES
 from harness.errors import UserError
+from harness.record.log_lines import last_lines
+from harness.systems.hooks import SETUP_IS_WRONG, near_misses
 from harness.systems.system import System
 from nemesis.port import Evidence
 
@@ -24,6 +29,14 @@ LISTENS = "0A"
 ANYWHERE = ("0.0.0.0", "::")
 NOT_THERE = re.compile(r"not found|could not find", re.IGNORECASE)
 """How a shell, or Java, says that a program is missing."""
+FATAL = re.compile(r'\b(fatal|panic|critical)\b|"s":"F"', re.IGNORECASE)
+ERROR = re.compile(
+    FATAL.pattern + r'|(error|exception)\b|\b(err|failed|cannot|denied|invalid|not found)\b|"s":"E"', re.IGNORECASE
+)
+REFUSES_ROOT = re.compile(r'as (the )?(root|superuser)|"root" execution', re.IGNORECASE)
+ERROR_LINES = 200
+"""How far back in a log an error is looked for."""
+REPORT_S = 4.0
 
 
 class SetUp:
@@ -34,13 +47,15 @@ class SetUp:
         self.world = world
         self.logs = directory / "logs"
         self.name = system.name or type(system).__name__
+        self._report_s = time.monotonic() + REPORT_S
         self.ended: dict[str, Evidence] = {}
         """Node -> how its program ended before it was ready."""
         self.background: dict[str, Evidence] = {}
         """Node -> what was left when its program's first process ended."""
 
     def hear(self, kind: str, node: str, evidence: Evidence) -> None:
-        (self.ended if kind == "exit" else self.background)[node] = evidence
+        """A first process that fails has failed to start, also if it leaves others behind."""
+        (self.ended if kind == "exit" or evidence.get("code") else self.background).setdefault(node, evidence)
 
     def not_started(self, error: Exception) -> UserError:
         """A program that could not even be run, most likely since it is not there."""
@@ -50,33 +65,81 @@ class SetUp:
         """What to install, if that is what is wrong."""
         return f"; install it: {self.system.missing}" if self.system.missing and NOT_THERE.search(said) else ""
 
+    def all_listen(self) -> bool:
+        """Whether every node listens on a TCP port that others can reach, or one has ended."""
+        return bool(self.ended) or all(
+            any(address in (node.address, *ANYWHERE) for address, _ in self._listening(node.name))
+            for node in self.world.cluster.nodes
+        )
+
+    def _listening(self, name: str) -> list[tuple[str, int]]:
+        return next((places for pid in self.world.processes(name) if (places := listening(pid))), [])
+
     def settled(self) -> bool:
         """All nodes are there and somebody serves, or it is clear that they never will."""
-        return bool(self.ended) or self._ready()
+        self._report_errors()
+        wrong = any(state.startswith(SETUP_IS_WRONG) for state in self.world.nodes.values())
+        return bool(self.ended) or wrong or self._ready()
 
     def _ready(self) -> bool:
         states = set(self.world.nodes.values())
         return "ready" in states and states <= {"ready", "refuses"} and bool(self.world.offered)
 
+    def _report_errors(self) -> None:
+        """A program may log an error and keep running. Show that now, not only when the start has timed out."""
+        if time.monotonic() < self._report_s:
+            return
+        self._report_s = time.monotonic() + REPORT_S
+        waiting = [name for name, state in self.world.nodes.items() if state not in ("ready", "refuses")]
+        for name in waiting[:1]:
+            if error := self._last_error(name):
+                print(f"note: {name} is not ready yet; its last error: {error}", file=sys.stderr)
+                self._report_s = math.inf
+
+    def _last_error(self, node: str, process: str = "") -> str:
+        """The last line of its logs that looks like an error; empty if there is none."""
+        logs = sorted(self.logs.glob(f"{node}.{process}*.log"))
+        lines = [line for log in logs for line in last_lines(log, ERROR_LINES) if ERROR.search(line)]
+        fatal = [line for line in lines if FATAL.search(line)]
+        return _printable((fatal or lines)[-1].strip()) if lines else ""
+
     def must_be_ready(self) -> None:
         """Raises UserError with what is wrong, and what to do about it."""
+        if self.ended or not self._ready():
+            raise UserError("\n  ".join([f"{self.name}: {self._why_not_ready()}", *near_misses(self.system)]))
+
+    def _why_not_ready(self) -> str:
         for node, how in self.ended.items():
-            said = str(how.get("said") or "").strip()
-            last = f"; it said last:\n  {said.replace(chr(10), chr(10) + '  ')}" if said else " and printed nothing"
-            install = self._install(said).replace("; ", "\n  ")
-            raise UserError(
-                f"{self.name}: {node} exited with code {how.get('code')} before it was ready{last}{install}"
-            )
-        if self._ready():
-            return
+            return self._how_it_ended(node, how)
         waited = f"not ready within {self.system.start_timeout_s:g} s (start_timeout_s)"
         for node, state in self.world.nodes.items():
+            if state.startswith(SETUP_IS_WRONG):
+                return state
             if state not in ("ready", "refuses"):
                 more = self._look_at(node) if self.world.nodes_listen else f"; see {self.logs}"
-                raise UserError(f"{self.name}: {node} was {waited}: {state}{more}")
+                error = self._last_error(node)
+                last = f"\n  its last error: {error}{self._advice(error)}" if error else ""
+                return f"{node} was {waited}: {state}{more}{last}"
         if not self.world.nodes:
-            raise UserError(f"{self.name}: {waited}, and nobody could ask; see {self.logs}")
-        raise UserError(f"{self.name}: {waited}: every node refuses its clients; see {self.logs}")
+            return f"{waited}, and nobody could ask; see {self.logs}"
+        return f"{waited}: every node refuses its clients; see {self.logs}"
+
+    def _how_it_ended(self, source: str, how: Evidence) -> str:
+        node, process = source.partition(".")[0], str(how.get("process", ""))
+        lines = [_printable(line) for line in str(how.get("said") or "").strip().splitlines()]
+        last = "".join(f"\n  {line}" for line in lines)
+        last = f"; it said last:{last}" if lines else " and printed nothing"
+        if (error := self._last_error(node, process)) and error not in last:
+            last += f"\n  its last error: {error}"
+        who = f"process {process} of {node}" if process else node
+        return f"{who} exited with code {how.get('code')} before it was ready{last}{self._advice(last)}"
+
+    def _advice(self, said: str) -> str:
+        if REFUSES_ROOT.search(said) and not self.system.refuses_root:
+            return "\n  if it refuses to run as root, add refuses_root = True to the class"
+        if "read-only file system" in said.lower() and self.system.isolated:
+            return "\n  with isolated = True it can write only to node.folder, /tmp, /var, /run, /dev/shm and its home"
+        return self._install(said).replace("; ", "\n  ")
 
     def _look_at(self, name: str) -> str:
         """What the program of a node that cannot be used does instead."""
@@ -86,7 +149,7 @@ class SetUp:
                 f"\n  its program went into the background (its first process ended with code "
                 f"{self.background[name].get('code')}): start it in the foreground; see {self.logs}"
             )
-        places = [place for pid in self.world.processes(name) for place in listening(pid)]
+        places = self._listening(name)
         if not places:
             return (
                 f"\n  its program runs and listens on no TCP port; it is to listen on {node.address}; see {self.logs}"
@@ -115,6 +178,10 @@ class SetUp:
         """Nodes that printed more than is kept."""
         logs = {node.name: self.logs.glob(f"{node.name}.*.log") for node in self.world.cluster.nodes}
         return [name for name, paths in logs.items() if any(path.stat().st_size > FIRST_BYTES for path in paths)]
+
+
+def _printable(line: str) -> str:
+    return "".join(letter if letter.isprintable() else " " for letter in line[:500])
 
 
 def listening(pid: int) -> list[tuple[str, int]]:

@@ -22,6 +22,7 @@ from typing import Any, Literal
 from harness.clients.declining import Declining
 from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, TIMED_OUT, Operation, OperationType
 from harness.systems.awaiting import awaited
+from harness.systems.hooks import client_nodes
 from harness.systems.system import Cluster, Refused, System, serves_cluster
 from harness.workloads.workload import Request, Workload, ask
 from nemesis.draws import Draw, stream
@@ -87,7 +88,7 @@ class ForeignClients:
     ) -> None:
         self.plan = plan
         self.system = system
-        self.nodes = cluster.nodes
+        self.nodes = client_nodes(system, cluster)
         self.cluster = cluster
         self.workload = workload
         self.record = record
@@ -217,7 +218,7 @@ class ForeignClients:
                 request = self.workload.probe(node) if client.role == "reader" else self.workload.next(client.index)
             if request is not None and self.ask(client, request, intended_ns)[0] == "ok":
                 failing_s = 0.0
-                if (pause := self._pauses.get(node)) is not None:
+                if (pause := self._pauses.get(self.nodes[node].number)) is not None:
                     self.paused += 1
                     pause.wait()
             elif not client.relieved:
@@ -336,7 +337,7 @@ class ForeignClients:
                 applied, *found = value if isinstance(value, list) else [value]
                 applied, seen = bool(applied), found[0] if found else None
         key = "" if request.key is None else str(request.key)
-        node = -1 if serves_cluster(self.system) else client.turn % len(self.nodes)
+        node = -1 if serves_cluster(self.system) else self.nodes[client.turn % len(self.nodes)].number
         self.record(
             Operation(
                 type_,

@@ -25,7 +25,8 @@ from harness.clients.foreign import LOOK_S, ForeignClients, close, told
 from harness.clients.last_reads import LastReads
 from harness.record.rows import Operation, RowWriter
 from harness.systems.awaiting import awaited
-from harness.systems.find import load
+from harness.systems.find import describe_error, file_of, load
+from harness.systems.hooks import SETUP, SETUP_IS_WRONG, client_nodes, has_hook
 from harness.systems.system import Cluster, Node, System, asks_leader, functions_of
 from harness.workloads.catalogue import find_workload
 from nemesis.draws import stream
@@ -99,7 +100,7 @@ class _Asked:
 
     def __init__(self, system: System, node: Node, cluster: Cluster) -> None:
         self._state = "nobody has asked it yet"
-        self._file = sys.modules[type(system).__module__].__file__ or ""
+        self._file = file_of(system)
         self.enough = False
         """Set when the cluster serves, so that a node that refuses is not asked for ever."""
         self._since_s = time.monotonic()
@@ -138,28 +139,72 @@ class _Leader:
     """Keeps asking who leads, and sets ``changed`` when the answer changes."""
 
     def __init__(self, system: System, cluster: Cluster, changed: threading.Event) -> None:
-        self.name: str | None = None
+        self.names: list[str] = []
         threading.Thread(target=self._ask, args=(system, cluster, changed), daemon=True).start()
 
     def _ask(self, system: System, cluster: Cluster, changed: threading.Event) -> None:
         changed_s = 0.0
         while True:
-            asked_s, before = time.monotonic(), self.name
+            asked_s, before = time.monotonic(), self.names
             with suppress(Exception):
-                self.name = awaited(system.leader(cluster))
+                self.names = _names(awaited(system.leader(cluster)))
             now_s = time.monotonic()
-            if self.name != before:
+            if self.names != before:
                 changed_s = now_s
                 changed.set()
-            unsettled = self.name is None or now_s < changed_s + UNSETTLED_S
+            unsettled = not self.names or now_s < changed_s + UNSETTLED_S
             # An expensive question must not become a load of its own.
             time.sleep(min(max(NO_LEADER_S, now_s - asked_s), LEADER_S) if unsettled else LEADER_S)
+
+
+def _names(answer: Any) -> list[str]:
+    """What ``leader`` may return: nothing, a node or its name, several of them, or a map from shards to them."""
+    many = [answer] if answer is None or isinstance(answer, str | Node) else answer
+    many = many.values() if isinstance(many, dict) else many
+    return sorted({one.name if isinstance(one, Node) else str(one) for one in many if one is not None})
+
+
+class _SetUp:
+    """Calls the system's ``setup`` until it returns."""
+
+    def __init__(self, system: System, cluster: Cluster) -> None:
+        self.done = threading.Event()
+        self._failure = f"{SETUP} has not returned"
+        self._file = file_of(system)
+        self._since_s = time.monotonic()
+        self._thread = threading.Thread(target=self._call, args=(system, cluster), daemon=True)
+        self._thread.start()
+
+    def state(self) -> str:
+        waited_s = time.monotonic() - self._since_s
+        if waited_s < HANGS_S or not self._thread.is_alive():
+            return self._failure
+        return f"{SETUP} has not returned for {waited_s:.0f} s{_place(self._thread, self._file)}"
+
+    def _call(self, system: System, cluster: Cluster) -> None:
+        while not self.done.is_set():
+            self._since_s = time.monotonic()
+            try:
+                awaited(system.setup(cluster))
+                self.done.set()
+            except (NameError, ImportError) as error:
+                self._failure = f"{SETUP_IS_WRONG}: {describe_error(system, error)}"
+                return
+            except BaseException as error:
+                self._failure = f"{SETUP} raised at {describe_error(system, error)[:600]}"
+                time.sleep(ASK_S)
 
 
 def ask_nodes(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
     """Report which nodes are ready, what a client offers and who leads, until the harness is gone."""
     _, system = opened(plan_text)
-    nodes = {node.name: _Asked(system, node, cluster) for node in cluster.nodes}
+    asked = client_nodes(system, cluster)
+    if has_hook(system, "setup"):
+        set_up = _SetUp(system, cluster)
+        while not set_up.done.wait(ASK_S):
+            states = dict.fromkeys((node.name for node in asked), set_up.state())
+            line.put(_encode({"nodes": states, "offered": (), "leader": None, "leaders": []}))
+    nodes = {node.name: _Asked(system, node, cluster) for node in asked}
     changed = threading.Event()
     leader = _Leader(system, cluster, changed) if asks_leader(system) else None
     offered: tuple[str, ...] = ()
@@ -168,7 +213,8 @@ def ask_nodes(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
         states = {name: node.state() for name, node in nodes.items()}
         if not offered:
             offered = _offered(system, cluster, [name for name, state in states.items() if state == "ready"])
-        report: dict[str, Any] = {"nodes": states, "offered": offered, "leader": leader and leader.name}
+        leaders = leader.names if leader else []
+        report = {"nodes": states, "offered": offered, "leader": next(iter(leaders), None), "leaders": leaders}
         try:
             line.put(_encode(report))
         except EOFError:

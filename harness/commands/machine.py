@@ -205,6 +205,27 @@ def _boxes() -> str:
     return "namespaces: programs of others run in boxes of their own"
 
 
+def _box_files() -> str:
+    found = abilities()
+    if found.boxes or found.private:
+        raise Missing(f"no system can run, because it could overwrite your files: {found.private or 'no boxes'}")
+    return "/tmp, /var, /run and /dev/shm are private to each node"
+
+
+def _box_isolation() -> str:
+    found = abilities()
+    if found.boxes or found.isolation:
+        raise Missing(f"no system with isolated = True can run: {found.isolation or 'no boxes'}")
+    return "with isolated = True a node can change nothing on this machine"
+
+
+def _box_sync_calls() -> str:
+    found = abilities()
+    if found.boxes or found.sync_calls:
+        raise Missing(f"a power cut undoes what only sync or syncfs covered: {found.sync_calls or 'no boxes'}")
+    return "seccomp: sync and syncfs reach a node's disk"
+
+
 def _box_networks() -> str:
     found = abilities()
     if found.boxes or found.network:
@@ -232,8 +253,11 @@ _PROBES: tuple[tuple[str, bool, Callable[[], str]], ...] = (
     ("disk in memory", False, _memory_disk),
     ("affinity", False, _affinity),
     ("boxes", False, _boxes),
+    ("private directories", False, _box_files),
+    ("full isolation", False, _box_isolation),
     ("networks of boxes", False, _box_networks),
     ("disks of boxes", False, _box_disks),
+    ("syncfs in boxes", False, _box_sync_calls),
     ("drawing", False, _drawing),
     ("browser", False, _browser),
     ("etcd", False, _etcd),

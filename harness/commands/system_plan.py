@@ -43,7 +43,11 @@ def system_plan(options: dict[str, Any]) -> Plan:
 def note_unsupported(plan: Plan) -> None:
     """Say which faults of the plan this machine cannot inject, why, and what would help."""
     from harness.backends.boxes.world import unsupported
+    from harness.systems.hooks import near_misses
+    from harness.systems.resolve import system_of
 
+    for remark in near_misses(system_of(plan)):
+        click.echo(f"note: {remark}", err=True)
     why: dict[str, list[str]] = {}
     for kind, reason in unsupported().items():
         if any(fault.kind == kind for fault in plan.faults):

@@ -14,6 +14,8 @@ from harness.systems.system import System
 
 
 class MyStore(System):
+    isolated = True  # a node can change nothing on your machine
+
     def command(self, node, cluster):
         # How to start one node. It stays in the foreground, listens on node.address and keeps its files in node.folder.
         addresses = [one.address for one in cluster.nodes]

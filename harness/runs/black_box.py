@@ -17,12 +17,14 @@ from harness.moved import keep_old_names
 from harness.runs.digests import note_digests
 from harness.runs.run import Run
 from harness.systems import declared
+from harness.systems.hooks import has_hook
 from harness.systems.resolve import system_of, system_used
 from harness.workloads.catalogue import choose_workload, find_workload
 from nemesis.plan import SECOND, Plan
 from nemesis.port import Evidence
 
 CLIENTS_START_NS = 30 * SECOND
+LISTEN_NS = 10 * SECOND
 SILENCE = 2
 """A system that serves nobody for this many times its recovery time is considered dead. On a busy machine, faults keep even a
 healthy one silent for longer than it needs without them."""
@@ -72,6 +74,8 @@ class BlackBoxProcedure:
             self._backend.start()
         except BackendError as error:
             raise self._set_up.not_started(error) from error
+        if has_hook(self._system, "setup") and self._backend.nodes_listen:  # so that its first call is likely to work
+            self._run.until(self._set_up.all_listen, LISTEN_NS)
         self._backend.ask_nodes()
         self._run.until(self._set_up.settled, int(self._system.start_timeout_s * SECOND))
         self._set_up.must_be_ready()

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from harness.errors import UserError
 from harness.systems.find import load, must_have_packages, named, parse_settings
+from harness.systems.hooks import default_nodes, node_roles
 from harness.workloads.catalogue import find_workload, with_options
 from nemesis.checks import is_name
 from nemesis.plan import SECOND, Cluster, Plan, SystemUsed, Workload, validate
@@ -61,7 +62,8 @@ def base_plan(asked: Asked) -> Plan:
             find_workload(named_workload)
         used = replace(used, workload=named_workload)
     workload = Workload(clients=asked.clients or Workload().clients, rate=RATE if asked.rate is None else asked.rate)
-    nodes = asked.nodes or system.nodes
+    nodes = asked.nodes or default_nodes(system)
+    node_roles(system, nodes)
     return Plan(
         name=asked.name or run_name(used.name),
         cluster=Cluster("system", nodes),

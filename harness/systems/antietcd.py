@@ -23,6 +23,7 @@ fs.rename = async (from, to) => {
 class Antietcd(System):
     name = "antietcd"
     about = "replicated key-value store in JavaScript (TinyRaft)"
+    isolated = True
     missing = "npm install --global antietcd"
     recovery_s = 40.0
     bug_line = "Error: BUG: "

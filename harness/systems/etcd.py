@@ -17,6 +17,7 @@ PEERS, CLIENTS = 2380, 2379
 class Etcd(System):
     name = "etcd"
     about = "replicated key-value store in Go (Raft)"
+    isolated = True
     missing = "apt install etcd-server"
     recovery_s = 12.0
     log_events: ClassVar[dict[str, str]] = {"elected": r"became leader at term"}

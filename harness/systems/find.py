@@ -17,7 +17,9 @@ import linecache
 import shlex
 import sys
 import traceback
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from itertools import chain
 from pathlib import Path
 from types import ModuleType
 
@@ -25,6 +27,7 @@ import msgspec
 
 from harness.errors import UserError
 from harness.systems.declared import mistakes
+from harness.systems.hooks import has_hook, malformed
 from harness.systems.system import MAY_SAY, MUST_SAY, System
 from nemesis.plan import SystemUsed
 from nemesis.suggest import did_you_mean
@@ -41,6 +44,7 @@ OURS = "multi-paxos"
 
 INSTALLED_AS = {"paho": "paho-mqtt", "psycopg": "'psycopg[binary]'"}
 """Packages that have another name where they are installed from."""
+_NAMED_AS = "__named_as__"
 NEARLY = 0.85
 """How near a name must be to one of ours to count as misspelt."""
 
@@ -101,9 +105,31 @@ def load(used: SystemUsed) -> System:
     for name, value in used.settings.items():
         _must_be_setting(used.name, class_.settings, name, value)
     system.chosen = dict(used.settings)
-    if mistake := next(mistakes(system), ""):
+    if mistake := next(chain(mistakes(system), malformed(system)), ""):
         raise SystemMistake(f"{file}: {class_.__name__}.{mistake}")
     return system
+
+
+@contextmanager
+def blamed(system: System) -> Iterator[None]:
+    """Around calls of a system's hooks: an exception becomes a SystemMistake that names the line of its file."""
+    try:
+        yield
+    except UserError:
+        raise
+    except Exception as error:
+        raise SystemMistake(describe_error(system, error)) from error
+
+
+def describe_error(system: System, error: BaseException) -> str:
+    """An exception from one of its hooks, with the line of its file."""
+    return f"{_where(error, Path(file_of(system)))}: {_said(error)}"
+
+
+def file_of(system: System) -> str:
+    """Its file, as tracebacks name it."""
+    names = vars(sys.modules[type(system).__module__])
+    return str(names.get(_NAMED_AS) or names.get("__file__"))
 
 
 def _must_be_setting(system: str, settings: dict[str, tuple[str, ...]], name: str, value: str) -> None:
@@ -150,7 +176,8 @@ def _module(file: Path, text: str | None) -> ModuleType:
     if name in sys.modules:
         return sys.modules[name]
     module = ModuleType(name)
-    module.__file__ = str(file)
+    module.__file__ = str(file.absolute())  # a node, which runs in its own folder, may be told to run this file
+    vars(module)[_NAMED_AS] = str(file)
     sys.modules[name] = module  # where pickle and inspect look for its classes
     linecache.cache[str(file)] = (len(text), None, text.splitlines(keepends=True), str(file))
     beside = str(file.resolve().parent)
@@ -220,14 +247,15 @@ def _must_be_complete(class_: type[System], file: Path) -> None:
     known = (*MUST_SAY, *MAY_SAY)
     own = {name: value for one in class_.__mro__ if one not in System.__mro__ for name, value in vars(one).items()}
     for name, value in own.items():
-        if name in known or name.startswith("_"):
+        if name in vars(System) or name.startswith("_"):
             continue
         near = difflib.get_close_matches(name, known, n=1, cutoff=NEARLY)
         if near and near[0] not in own:
             place = f"{file}, line {value.__code__.co_firstlineno}" if inspect.isfunction(value) else str(file)
             raise SystemMistake(f"{place}: {class_.__name__}.{name} means nothing here; did you mean {near[0]}?")
+    replaced = {"command": has_hook(class_, "processes"), "connect": "connect_cluster" in own}
     for name in MUST_SAY:
-        if getattr(class_, name) is getattr(System, name) and (name != "connect" or "connect_cluster" not in own):
+        if getattr(class_, name) is getattr(System, name) and not replaced[name]:
             what = {"command": "how a node starts", "connect": "how a client asks it"}[name]
             raise SystemMistake(
                 f"{file}: {class_.__name__} does not say {what}; add the method {name}(self, node, cluster)"

@@ -16,6 +16,7 @@ CAN_DO, GRAB_JOB, NO_JOB, JOB_ASSIGN, WORK_COMPLETE, SUBMIT_JOB_BG, JOB_CREATED 
 class Gearmand(System):
     name = "gearmand"
     about = "job server in C (by itself it keeps jobs in memory only)"
+    isolated = True
     missing = "apt install gearman-job-server"
     nodes = 1
     version_command = ("gearmand", "--version")

@@ -23,6 +23,7 @@ INSERT IGNORE INTO torture.counters VALUES ('counter', 0);
 class MariaDB(System):
     name = "mariadb"
     about = "relational database in C++, one server"
+    isolated = True
     missing = "apt install mariadb-server"
     packages = ("pymysql",)
     nodes = 1

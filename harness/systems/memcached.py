@@ -12,6 +12,7 @@ PORT = 11211
 class Memcached(System):
     name = "memcached"
     about = "cache in C, one server, in memory only"
+    isolated = True
     missing = "apt install memcached"
     nodes = 1
     version_command = ("memcached", "--version")

@@ -14,6 +14,7 @@ PATIENCE_S = 3.0
 class Mosquitto(System):
     name = "mosquitto"
     about = "MQTT broker in C, retained messages of quality 1"
+    isolated = True
     missing = "apt install mosquitto"
     packages = ("paho",)
     nodes = 1

@@ -22,6 +22,7 @@ NOT_FOUND = 10037
 class Nats(System):
     name = "nats"
     about = "messaging server in Go, a replicated stream of JetStream (Raft)"
+    isolated = True
     missing = "apt install nats-server"
     version_command = ("nats-server", "--version")
     start_timeout_s = 60.0

@@ -127,6 +127,7 @@ else:
     class PaxosPackage(System):
         name = "paxos_package"
         about = "the PyPI package paxos 0.1: single decrees, in memory"
+        isolated = True
         missing = "pip install paxos==0.1"
         packages = ("paxos",)
         operation_timeout_s = 4.0

@@ -31,6 +31,7 @@ def _program(name: str) -> str:
 class PostgreSQL(System):
     name = "postgresql"
     about = "relational database in C, a primary with hot standbys"
+    isolated = True
     missing = "apt install postgresql"
     packages = ("psycopg",)
     nodes = 2

@@ -13,6 +13,7 @@ PORT = 5010
 class Pyraft(System):
     name = "pyraft"
     about = "Raft in Python with a part of the protocol of Redis"
+    isolated = True
     missing = "pip install pyraft"
     packages = ("pyraft",)
 

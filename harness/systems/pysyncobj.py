@@ -73,6 +73,7 @@ else:
     class PySyncObj(System):
         name = "pysyncobj"
         about = "Raft in Python as a library, with a small server around it"
+        isolated = True
         missing = "pip install pysyncobj"
         packages = ("pysyncobj",)
 

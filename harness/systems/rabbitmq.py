@@ -19,6 +19,7 @@ for _ in $(seq 600); do [ -s "$config" ] && sync "$config" && break; sleep 0.1; 
 class RabbitMQ(System):
     name = "rabbitmq"
     about = "message broker in Erlang, a quorum queue (Raft)"
+    isolated = True
     missing = "apt install rabbitmq-server"
     packages = ("pika",)
     start_timeout_s = 120.0

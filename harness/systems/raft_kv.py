@@ -17,6 +17,7 @@ SERVER, PORT = Path(__file__).parents[1] / "examples" / "raft_kv.py", 7000
 class RaftKv(System):
     name = "raft_kv"
     about = "a small Raft key-value server in Python, with planted bugs (--bug NAME)"
+    isolated = True
     log_events: ClassVar[dict[str, str]] = {"elected": r"became leader"}
     agreement: ClassVar[dict[str, str]] = {
         "entry": r"applied (?P<key>\d+): (?P<value>.*)\n",

@@ -27,6 +27,7 @@ REPEATS_SINCE = 6
 class Redis(System):
     name = "redis"
     about = "one master with replicas, failover by Sentinel (replication is asynchronous: it may lose writes)"
+    isolated = True
     missing = "apt install redis-server redis-sentinel"
     log_events: ClassVar[dict[str, str]] = {"failover": r"\+switch-master"}
     version_command = ("redis-server", "--version")

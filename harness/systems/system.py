@@ -21,7 +21,7 @@ Every other method has a default. ``docs/your-system.md`` is the manual.
 from __future__ import annotations
 
 import typing
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import ClassVar
 
@@ -30,8 +30,8 @@ import msgspec
 from harness.systems.awaiting import awaited
 
 
-class Node(msgspec.Struct, frozen=True):
-    """One of the machines that the system runs on."""
+class Node(msgspec.Struct, frozen=True, eq=False):
+    """One of the machines that the system runs on. It is equal to itself in every incarnation."""
 
     name: str
     """n1, n2, …"""
@@ -43,12 +43,32 @@ class Node(msgspec.Struct, frozen=True):
     """Its disk: a folder, empty at the first start, that the faults of disk and power reach."""
     replaces: bool = False
     """It takes the place of a node that has lost its disk (fault ``wipe``), in a cluster that served before."""
+    role: str = ""
+    """One of the system's ``roles``."""
+    incarnation: int = 1
+    """1 at the first start, 2 after the first restart, … Set in the hooks that start a node, not in those of clients."""
+    upgrades: int = 0
+    """How often the fault ``upgrade`` has stopped it: ``command`` chooses the version by it. Set like ``incarnation``."""
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Node) and (self.name, self.address) == (other.name, other.address)
+
+    def __hash__(self) -> int:
+        return hash((self.name, self.address))
 
 
 class Cluster(msgspec.Struct, frozen=True):
     """All nodes of a run."""
 
     nodes: tuple[Node, ...]
+
+    def with_role(self, role: str) -> tuple[Node, ...]:
+        """The nodes of that role. Raises ValueError if there is none."""
+        found = tuple(node for node in self.nodes if node.role == role)
+        if not found:
+            roles = ", ".join(dict.fromkeys(node.role for node in self.nodes))
+            raise ValueError(f"no node has the role {role!r}; the roles are: {roles or 'none'}")
+        return found
 
 
 class Refused(Exception):
@@ -64,6 +84,15 @@ class System:
     """One line for ``torture list systems``."""
     nodes: ClassVar[int] = 3
     """Nodes of a run unless ``--nodes`` says otherwise."""
+    roles: ClassVar[dict[str, int]] = {}
+    """Kinds of node and how many there are of each, such as ``{"store": 3, "proxy": 2}``; ``node.role`` says which a node is.
+    It replaces ``nodes``; ``--nodes`` changes the count of the first role."""
+    client_roles: ClassVar[tuple[str, ...]] = ()
+    """The roles that clients connect to; by default all."""
+    isolated: ClassVar[bool] = False
+    """Full isolation: a node can change nothing on the host. Otherwise only /tmp, /var, /run and /dev/shm are private."""
+    refuses_root: ClassVar[bool] = False
+    """Run the program as an ordinary user even if the harness runs as root."""
     start_timeout_s: ClassVar[float] = 30.0
     """Within which every node must be ready."""
     operation_timeout_s: ClassVar[float] = 2.0
@@ -117,6 +146,20 @@ class System:
         """The program of this node and its arguments. It stays in the foreground. ``self.arguments`` are put behind it."""
         raise NotImplementedError
 
+    def processes(self, node: Node, cluster: Cluster) -> dict[str, list[str]]:
+        """Instead of ``command``, for a node with several processes: name -> command. Each has its own log and can be the
+        target of a fault. ``self.arguments`` are put behind the first."""
+        raise NotImplementedError
+
+    def prepare(self, node: Node, cluster: Cluster) -> list[list[str]]:
+        """Commands that initialise an empty disk. They run on the node, one after the other, before its first process."""
+        return []
+
+    def setup(self, cluster: Cluster) -> object:
+        """Runs once after the first start, where the clients run: initiate a replica set, create tables. It is called again
+        while it raises, because the nodes may not listen yet. ``ready`` is asked after it has returned."""
+        return None
+
     def connect(self, node: Node, cluster: Cluster) -> object:
         """A client of this node. It may fail as long as the node is not there."""
         return self.connect_cluster(cluster)
@@ -158,8 +201,9 @@ class System:
         return equal values within ``recovery_s``. Return None for a node that holds no copy."""
         return None
 
-    def leader(self, cluster: Cluster) -> str | None:
-        """Name of the node that leads, if that can be asked. Faults aimed at the leader then hit it."""
+    def leader(self, cluster: Cluster) -> str | Collection[str] | None:
+        """Name of the node that leads, if that can be asked; or several names, one for each shard. A fault aimed at the leader
+        then hits one of them."""
         return None
 
 

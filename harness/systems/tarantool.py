@@ -12,6 +12,7 @@ PORT = 3301
 class Tarantool(System):
     name = "tarantool"
     about = "database in C and Lua, every node a master (replication is asynchronous)"
+    isolated = True
     missing = "apt install tarantool"
     packages = ("tarantool",)
     nodes = 2

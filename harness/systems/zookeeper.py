@@ -13,6 +13,7 @@ JARS = ":".join(f"/usr/share/java/{name}.jar" for name in ("zookeeper", "slf4j-l
 class ZooKeeper(System):
     name = "zookeeper"
     about = "replicated tree of small values in Java (Zab)"
+    isolated = True
     missing = "apt install zookeeper"
     packages = ("kazoo",)
     start_timeout_s = 60.0

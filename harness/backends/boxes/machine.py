@@ -17,9 +17,11 @@ from pathlib import Path
 
 import msgspec
 
-from harness.backends.boxes.namespaces import leave_the_machine, mount, unmount
+from harness.backends.boxes.namespaces import Space, leave_the_machine, mount, unmount, unshare
 from harness.backends.boxes.network import make_box, make_hub, node_address
 from harness.backends.boxes.node import mount_processes
+from harness.backends.boxes.private_files import boot_id, make_private, mount_scratch
+from harness.backends.boxes.sync_calls import intercept_syncs
 from harness.backends.same_code import python
 
 PROBE_S = 20.0
@@ -38,6 +40,12 @@ class Abilities(msgspec.Struct, frozen=True):
     """TUN: without it links cannot be faulted."""
     disks: str = ""
     """FUSE: without it disks cannot be faulted, and power cannot be cut."""
+    private: str = ""
+    """Overlays: without them a node would write to the host's /tmp, /var, /run and /dev/shm, so no run starts."""
+    isolation: str = ""
+    """Read-only mounts: without them no system with ``isolated = True`` starts."""
+    sync_calls: str = ""
+    """Seccomp notifications: without them sync(2) and syncfs(2) do not reach a node's disk."""
 
 
 @cache
@@ -74,7 +82,8 @@ def _try() -> Abilities:
     answer, far_end = os.pipe()
     if os.fork() == 0:  # the first process of the new process namespace, as in a run
         mount_processes()
-        os.write(far_end, msgspec.json.encode(Abilities(network=_try_network(), disks=_try_disks())))
+        found = Abilities("", _try_network(), _try_disks(), _try_files(False), _try_files(True), _try_sync_calls())
+        os.write(far_end, msgspec.json.encode(found))
         os._exit(0)
     os.close(far_end)
     with os.fdopen(answer, "rb") as file:
@@ -111,6 +120,37 @@ def _try_disks() -> str:
     return ""
 
 
+def _try_files(isolated: bool) -> str:
+    """Build a node's file system as a run does, in a child."""
+    with tempfile.TemporaryDirectory(prefix="torture-probe-") as name:
+        scratch = Path(name).resolve()
+        answer, far_end = os.pipe()
+        child = os.fork()
+        if child == 0:
+            try:
+                unshare(Space.MOUNTS)
+                mount_scratch(scratch)
+                make_private(scratch / "probe", [], boot_id(0, "probe", 0), isolated)
+            except OSError as error:
+                needed = "Linux 5.12 or newer with overlayfs (sudo modprobe overlay)"
+                os.write(far_end, f"{error.strerror or error}; boxes need {needed}".encode(errors="replace"))
+            finally:
+                os._exit(0)
+        os.close(far_end)
+        with os.fdopen(answer, "rb") as file:
+            failure = file.read().decode()
+        os.waitpid(child, 0)
+    return failure
+
+
+def _try_sync_calls() -> str:
+    try:
+        intercept_syncs()
+    except OSError as error:
+        return str(error.strerror)
+    return ""
+
+
 def _in_container() -> bool:
     return Path("/.dockerenv").exists() or Path("/run/.containerenv").exists()
 
@@ -132,12 +172,12 @@ def _advice(error: OSError) -> str:
 
 
 def _device_advice(device: str, module: str) -> str:
+    if Path(device).exists() and not os.access(device, os.R_OK | os.W_OK):
+        return f"{device} is closed to this user: sudo chmod 666 {device}"
     if _in_container():
         return f"start the container with --device {device}"
     if not Path(device).exists():
         return f"{device} is not there: sudo modprobe {module}"
-    if not os.access(device, os.R_OK | os.W_OK):
-        return f"{device} is closed to this user: sudo chmod 666 {device}"
     return f"the kernel does not let this user use {device}"
 
 

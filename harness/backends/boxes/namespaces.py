@@ -8,13 +8,19 @@ from __future__ import annotations
 import ctypes
 import os
 import signal
+import struct
 from enum import IntFlag
 from pathlib import Path
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _PR_SET_PDEATHSIG = 1
 _PR_SET_NAME = 15
+_PR_DROP_CAPABILITY = 24
+_PR_SET_CHILD_SUBREAPER = 36
 _DETACH = 2
+_MOUNT_SETATTR, _HERE, _RECURSIVE, _READ_ONLY = 442, -100, 0x8000, 1
+_HOST_CAPABILITIES = (2, 16, 17, 21, 22, 25, 27)
+"""DAC_READ_SEARCH, SYS_MODULE, SYS_RAWIO, SYS_ADMIN, SYS_BOOT, SYS_TIME, MKNOD"""
 
 
 class Space(IntFlag):
@@ -51,7 +57,7 @@ def enter(fd: int, space: Space) -> None:
 
 def mount(source: str, target: Path, kind: str = "", flags: int = 0, options: str = "") -> None:
     """Raises OSError."""
-    result = _libc.mount(source.encode(), os.fsencode(target), kind.encode(), flags, options.encode() or None)
+    result = _libc.mount(os.fsencode(source), os.fsencode(target), kind.encode(), flags, options.encode() or None)
     _check(result, f"mount {kind or source} on {target}")
 
 
@@ -60,9 +66,28 @@ def unmount(target: Path) -> None:
     _check(_libc.umount2(os.fsencode(target), _DETACH), f"unmount {target}")
 
 
+def set_read_only(target: Path, on: bool, recursive: bool = False) -> None:
+    """Of the mount at ``target``, in this mount namespace only. Needs Linux 5.12. Raises OSError."""
+    change = struct.pack("=4Q", _READ_ONLY if on else 0, 0 if on else _READ_ONLY, 0, 0)
+    flags = _RECURSIVE if recursive else 0
+    result = _libc.syscall(_MOUNT_SETATTR, _HERE, os.fsencode(target), flags, change, ctypes.c_size_t(len(change)))
+    _check(result, f"make {target} {'read-only' if on else 'writable'}")
+
+
+def drop_host_capabilities() -> None:
+    """Programs that this process runs cannot undo its mounts or reach the host's devices and clock. Raises OSError."""
+    for capability in _HOST_CAPABILITIES:
+        _check(_libc.prctl(_PR_DROP_CAPABILITY, ctypes.c_ulong(capability)), "drop a capability")
+
+
+def adopt_orphans() -> None:
+    """Descendants whose parents die become children of this process. Raises OSError."""
+    _check(_libc.prctl(_PR_SET_CHILD_SUBREAPER, ctypes.c_ulong(1)), "become a subreaper")
+
+
 def die_with_parent() -> None:
     """Be killed when the thread that started this process ends. A parent that is gone already is for the caller to see."""
-    _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
+    _check(_libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL), "set the parent-death signal")
 
 
 def name_this_process(name: str) -> None:

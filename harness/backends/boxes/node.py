@@ -1,58 +1,137 @@
-"""The first process of a node: the parent of its program, process 1 of its process namespace.
+"""A node's init: process 1 of its process namespace, and the parent of its program.
 
-It exists so that a program and all that it ever started die as one, also what it sent into the background, and so that
-orphans are reaped. The program itself is an ordinary process: as process 1 it would ignore signals.
+It exists so that a program and all that it ever started die together, and so that orphans are reaped. The program itself is an
+ordinary process: as process 1 it would ignore signals. If a node has named programs, each gets its own parent that does the
+same for it, so that it can be killed and started again alone.
+
+The scheduler waits for a node's start, so nothing here may touch another node's disk: the scheduler may be holding that disk.
 """
 
 from __future__ import annotations
 
 import errno
 import os
-import re
 import resource
+import select
 import signal
 import socket
-from collections.abc import Callable, Collection
+import sys
+import traceback
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from harness.backends.boxes.namespaces import Mount, Space, become_user, enter, mount, unshare
-from harness.backends.boxes.orders import Ended, Failed, Notice, Setup, Start, Started
+from harness.backends.boxes import orders
+from harness.backends.boxes.namespaces import (
+    Mount,
+    Space,
+    adopt_orphans,
+    become_user,
+    drop_host_capabilities,
+    enter,
+    mount,
+    unmount,
+    unshare,
+)
+from harness.backends.boxes.orders import Ended, Exited, Failed, Notice, Program, Revive, Setup, Start, Started
+from harness.backends.boxes.private_files import make_private
+from harness.backends.boxes.sync_calls import forward_syncs
 
 CANNOT_RUN = 127
 """Exit code of a program that could not be run, as in a shell."""
-SCRATCH_PLACES = (Path("/tmp"), Path("/dev/shm"), Path("/var"), Path("/run"))
-PROXIES = ("http_proxy", "https_proxy", "ftp_proxy", "all_proxy", "no_proxy")
+
+Tell = Callable[[Notice], None]
 
 
-def run_node(setup: Setup, order: Start, network: int, output: int, tell: Callable[[Notice], None]) -> int:
-    """In a child of the supervisor that begins a process namespace: run the program until nothing of it is left."""
-    place = setup.nodes[order.node]
+def run_node(
+    setup: Setup, order: Start, network: int, outputs: Sequence[int], channel: socket.socket, tell: Tell
+) -> int:
+    """In a child of the supervisor that begins a process namespace: run the node until nothing of it is left.
+
+    ``outputs``: where each program prints. ``channel``: to the supervisor, about named programs. ``tell``: to the harness."""
     try:
-        unshare(Space.MOUNTS | Space.HOST_NAME | Space.IPC)
-        enter(network, Space.NETWORK)
-        socket.sethostname(place.name)
-        mount_processes()
-        have_own_scratch(Path(place.scratch), Path(place.folder))
-        write_files(Path(place.folder), order.files)
+        _make_machine(setup, order, network)
     except OSError as error:
-        tell(Failed(f"the box of {place.name} cannot be made: {error}", order.node, order.incarnation))
+        name = setup.nodes[order.node].name
+        tell(Failed(f"the box of {name} cannot be made: {error}", order.node, order.incarnation))
         return CANNOT_RUN
-    listen, say = os.pipe()
-    program = os.fork()
-    if program == 0:
-        number = _become(setup, order, place.folder, output)
-        os.write(say, number.to_bytes(4, "little"))
-        os._exit(CANNOT_RUN)
-    os.close(say)
-    os.close(output)
-    error_number = int.from_bytes(os.read(listen, 4), "little")
-    os.close(listen)
-    if error_number:
-        tell(Failed(_why_not(order.command[0], error_number), order.node, order.incarnation))
-        return CANNOT_RUN
-    tell(Started("node", order.node, order.incarnation))
-    return _wait_for_all(program, lambda code, left: tell(Ended(order.node, order.incarnation, code, left)))
+    if order.programs[0].name:
+        return _NamedPrograms(order, channel, tell).run(outputs)
+    pid = _spawn(order, order.programs[0], outputs[0], tell)
+    return CANNOT_RUN if pid is None else _wait_for_all(order, "", pid, tell)
+
+
+def _make_machine(setup: Setup, order: Start, network: int) -> None:
+    place = setup.nodes[order.node]
+    folder = Path(place.folder)
+    unshare(Space.MOUNTS | Space.HOST_NAME | Space.IPC)
+    enter(network, Space.NETWORK)
+    socket.sethostname(place.name)
+    mount_processes()
+    shared = [folder, *map(Path, setup.shared)]
+    for other in (Path(one.folder) for one in setup.nodes if one is not place):
+        if not order.isolated:
+            shared.append(other)
+        elif setup.disks:
+            unmount(other)
+    make_private(Path(place.scratch), shared, order.boot_id, order.isolated)
+    write_files(folder, order.files)
+    os.chdir(folder)
+    if setup.disks and setup.sync_calls:
+        forward_syncs(folder)
+
+
+class _NamedPrograms:
+    """The init of a node with named programs. It lives until it is killed, because the harness may start any of them again."""
+
+    def __init__(self, order: Start, channel: socket.socket, tell: Tell) -> None:
+        self._order = order
+        self._channel = channel
+        self._tell = tell
+        self._parents: dict[int, str] = {}
+        self._wake, wake_far = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
+        signal.signal(signal.SIGCHLD, lambda *_: None)
+        signal.set_wakeup_fd(wake_far, warn_on_full_buffer=False)
+
+    def run(self, outputs: Sequence[int]) -> int:
+        for program, output in zip(self._order.programs, outputs, strict=True):
+            self._start(program, output)
+        self._tell(Started("node", self._order.node, self._order.incarnation))
+        while True:
+            if self._wake in select.select([self._wake, self._channel.fileno()], [], [])[0]:
+                os.read(self._wake, 4096)
+                self._reap()
+                continue
+            order, fds = orders.receive_order(self._channel)
+            if not isinstance(order, Revive):
+                return 0
+            self._start(order.program, fds[0])
+
+    def _start(self, program: Program, output: int) -> None:
+        parent = os.fork()
+        if parent == 0:
+            code = CANNOT_RUN
+            try:
+                signal.set_wakeup_fd(-1)
+                signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+                adopt_orphans()
+                if (pid := _spawn(self._order, program, output, self._tell)) is not None:
+                    code = _wait_for_all(self._order, program.name, pid, self._tell)
+            except BaseException:
+                traceback.print_exc()
+                sys.stderr.flush()
+            finally:
+                os._exit(code)
+        os.close(output)
+        self._parents[parent] = program.name
+
+    def _reap(self) -> None:
+        with suppress(ChildProcessError):
+            while (ended := os.waitpid(-1, os.WNOHANG))[0]:
+                if name := self._parents.pop(ended[0], ""):
+                    code = os.waitstatus_to_exitcode(ended[1])
+                    notice = Exited("process", self._order.node, self._order.incarnation, code, name)
+                    self._channel.send(orders.encode(notice))
 
 
 def mount_processes() -> None:
@@ -64,42 +143,6 @@ def mount_processes() -> None:
             raise
 
 
-def have_own_scratch(scratch: Path, folder: Path) -> None:
-    """What other machines do not share either: what the node writes into these places only it sees, until the run ends. What
-    was there before can be read. Where the kernel forbids that, the places stay common to all nodes. ``folder``: the node's
-    disk, which stays what it is, also if it is a plain folder in one of these places."""
-    for place in SCRATCH_PLACES:
-        written, work = scratch / place.name / "written", scratch / place.name / "work"
-        work.mkdir(parents=True, exist_ok=True)
-        written.mkdir(exist_ok=True)
-        written.chmod(place.stat().st_mode & 0o7777)
-        keep = _mounts_in(place)
-        if place in folder.parents and not any(path == folder or path in folder.parents for path in keep):
-            keep.append(folder)
-        mounts = {path: os.open(path, os.O_PATH) for path in keep}
-        with suppress(OSError):
-            options = f"lowerdir={place},upperdir={written},workdir={work},userxattr"
-            mount("scratch", place, "overlay", Mount.NO_SUID | Mount.NO_DEVICES, options)
-            for path, there in mounts.items():
-                mount(f"/proc/self/fd/{there}", path, flags=Mount.BIND | Mount.RECURSIVE)
-        for there in mounts.values():
-            os.close(there)
-
-
-def _mounts_in(place: Path) -> list[Path]:
-    """Where file systems are mounted below that place, without those within others of them: the disks of the nodes, perhaps."""
-    found: list[Path] = []
-    for line in Path("/proc/self/mountinfo").read_text().splitlines():
-        path = Path(re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), line.split()[4]))
-        if (
-            place in path.parents
-            and path.exists()
-            and not any(other == path or other in path.parents for other in found)
-        ):
-            found.append(path)
-    return found
-
-
 def close_all_but(keep: Collection[int]) -> None:
     """Close every descriptor that a fork brought along, or others would wait for their end in vain."""
     for name in os.listdir("/proc/self/fd"):  # noqa: PTH208 (names, not paths)
@@ -107,13 +150,13 @@ def close_all_but(keep: Collection[int]) -> None:
         if fd > 2 and fd not in keep:
             try:
                 os.close(fd)
-            except OSError:
-                continue  # the one that listed the folder
+            except OSError as error:
+                if error.errno != errno.EBADF:  # the one that listed the folder
+                    raise
 
 
 def write_files(folder: Path, files: dict[str, str]) -> None:
     """A system's own files: name -> text. Synced, so that a power cut cannot take them."""
-    folder.mkdir(parents=True, exist_ok=True)
     for name, text in files.items():
         path = folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -129,33 +172,53 @@ def write_files(folder: Path, files: dict[str, str]) -> None:
                 break
 
 
-def _become(setup: Setup, order: Start, folder: str, output: int) -> int:
-    """In the program's process: become the program; returns the number of the error if that fails."""
+def _spawn(order: Start, program: Program, output: int, tell: Tell) -> int | None:
+    """Start the program and tell the harness; returns its pid, or None if it could not be run."""
+    listen, say = os.pipe()
+    pid = os.fork()
+    if pid == 0:
+        try:
+            os.write(say, _become(order, program, output).encode(errors="replace"))
+        finally:
+            os._exit(CANNOT_RUN)
+    os.close(say)
+    os.close(output)
+    with os.fdopen(listen, "rb") as pipe:
+        failure = pipe.read().decode()
+    if failure:
+        tell(Failed(failure, order.node, order.incarnation))
+        return None
+    tell(Started("process" if program.name else "node", order.node, order.incarnation, program.name))
+    return pid
+
+
+def _become(order: Start, program: Program, output: int) -> str:
+    """In the program's process: become the program. Returns why that failed."""
     try:
         os.setsid()
-        nothing = os.open(os.devnull, os.O_RDONLY)
-        os.dup2(nothing, 0)
+        os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
         os.dup2(output, 1)
         os.dup2(output, 2)
-        os.chdir(folder)
         for number in (signal.SIGINT, signal.SIGPIPE, signal.SIGCHLD):
             signal.signal(number, signal.SIG_DFL)
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-        if setup.user:
-            become_user(setup.user, setup.group)
-        os.execvpe(order.command[0], order.command, order.environment)
+        if order.isolated:
+            drop_host_capabilities()
+        if order.user:
+            become_user(order.user, order.group)
     except OSError as error:
-        return error.errno or 1
+        return f"its process cannot be set up as user {order.user}: {error}"
+    name = program.command[0]
+    try:
+        os.execvpe(name, program.command, program.environment)
+    except FileNotFoundError:
+        return f"the program {name!r} was not found"
+    except (OSError, ValueError) as error:
+        return f"the program {name!r} cannot be run: {getattr(error, 'strerror', error)}"
 
 
-def _why_not(program: str, error_number: int) -> str:
-    if error_number == errno.ENOENT:
-        return f"the program {program!r} was not found"
-    return f"the program {program!r} cannot be run: {os.strerror(error_number)}"
-
-
-def _wait_for_all(program: int, ended: Callable[[int, int], None]) -> int:
-    """Reap until no process is left; returns the exit code of the program's first process."""
+def _wait_for_all(order: Start, name: str, program: int, tell: Tell) -> int:
+    """Reap until no descendant is left; returns the exit code of the program's first process, as a shell would."""
     code = 0
     while True:
         try:
@@ -164,9 +227,14 @@ def _wait_for_all(program: int, ended: Callable[[int, int], None]) -> int:
             return code if code >= 0 else 128 - code
         if pid == program:
             code = os.waitstatus_to_exitcode(status)
-            ended(code, _others())
+            tell(Ended(order.node, order.incarnation, code, _children(), name))
 
 
-def _others() -> int:
-    """Processes of this namespace beside this one."""
-    return sum(name.isdigit() for name in os.listdir("/proc")) - 1  # noqa: PTH208
+def _children() -> int:
+    """How many are left; 1 if there are some and /proc does not list them."""
+    try:
+        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+    except ChildProcessError:
+        return 0
+    listed = Path("/proc/thread-self/children")
+    return max(1, len(listed.read_text().split())) if listed.exists() else 1

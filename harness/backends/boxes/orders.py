@@ -5,6 +5,9 @@ Every notice comes with the pid of its sender, as the harness sees it: processes
 
 from __future__ import annotations
 
+import os
+import socket
+from collections.abc import Sequence
 from typing import Literal
 
 import msgspec
@@ -12,8 +15,10 @@ import msgspec
 MESSAGE_BYTES_MAX = 1 << 16
 """Longer orders come in a file of their own, as the last descriptor, behind the message LONG."""
 LONG = b"long"
+FDS_MAX = 250
+"""Descriptors that one message can bring (the kernel's limit is 253)."""
 
-Role = Literal["node", "helper", "switch", "disk"]
+Role = Literal["node", "process", "helper", "switch", "disk"]
 
 
 class Place(msgspec.Struct, frozen=True):
@@ -46,8 +51,21 @@ class Setup(msgspec.Struct, frozen=True, tag=True):
     """As in Began."""
     paths: tuple[str, ...]
     """Where the harness finds its modules."""
-    user: int
-    group: int
+    sync_calls: bool = False
+    """sync(2) and syncfs(2) can be passed on to the disks."""
+    shared: tuple[str, ...] = ()
+    """Directories that all nodes may really write to."""
+
+
+class Program(msgspec.Struct, frozen=True):
+    """One of a node's commands."""
+
+    name: str
+    """Empty if it is the node's only one."""
+    command: tuple[str, ...]
+    environment: dict[str, str]
+    log: str
+    """Name of its file below logs/."""
 
 
 class Start(msgspec.Struct, frozen=True, tag=True):
@@ -55,10 +73,21 @@ class Start(msgspec.Struct, frozen=True, tag=True):
 
     node: int
     incarnation: int
-    command: tuple[str, ...]
-    environment: dict[str, str]
+    programs: tuple[Program, ...]
     files: dict[str, str]
     """Written into its folder before: name -> text."""
+    user: int
+    group: int
+    boot_id: str
+    isolated: bool
+
+
+class Revive(msgspec.Struct, frozen=True, tag=True):
+    """Start a named program again on a node that is up. Answered like Start, with the role ``process``."""
+
+    node: int
+    incarnation: int
+    program: Program
 
 
 class Began(msgspec.Struct, frozen=True, tag=True):
@@ -86,11 +115,12 @@ class Ready(msgspec.Struct, frozen=True, tag=True):
 
 
 class Started(msgspec.Struct, frozen=True, tag=True):
-    """Sent by the process itself: a helper, or the init above a node's program."""
+    """Sent by the process itself: a helper, a node's init, or the parent of one of its named programs."""
 
     role: Role
     number: int
     incarnation: int
+    process: str = ""
 
 
 class Ended(msgspec.Struct, frozen=True, tag=True):
@@ -100,6 +130,7 @@ class Ended(msgspec.Struct, frozen=True, tag=True):
     incarnation: int
     code: int
     left: int
+    process: str = ""
 
 
 class Exited(msgspec.Struct, frozen=True, tag=True):
@@ -109,6 +140,7 @@ class Exited(msgspec.Struct, frozen=True, tag=True):
     number: int
     incarnation: int
     code: int
+    process: str = ""
 
 
 class Said(msgspec.Struct, frozen=True, tag=True):
@@ -127,8 +159,34 @@ class Failed(msgspec.Struct, frozen=True, tag=True):
     incarnation: int = 0
 
 
-Order = Setup | Start | Began | Renew | Help
+Order = Setup | Start | Revive | Began | Renew | Help
 Notice = Ready | Started | Ended | Exited | Said | Failed
 encode = msgspec.msgpack.Encoder().encode
 decode_order = msgspec.msgpack.Decoder(Order).decode
 decode_notice = msgspec.msgpack.Decoder(Notice).decode
+
+
+def send_order(channel: socket.socket, order: Order, fds: Sequence[int] = ()) -> None:
+    """Raises BrokenPipeError or ConnectionResetError if the other end is closed."""
+    data = encode(order)
+    if len(data) <= MESSAGE_BYTES_MAX:
+        socket.send_fds(channel, [data], fds)
+        return
+    with os.fdopen(os.memfd_create("order"), "w+b") as file:
+        file.write(data)
+        file.seek(0)
+        socket.send_fds(channel, [LONG], (*fds, file.fileno()))
+
+
+def receive_order(channel: socket.socket) -> tuple[Order | None, list[int]]:
+    """None when the other end is closed. (If it left messages unread, the socket reports that as a reset.)"""
+    try:
+        data, fds, _, _ = socket.recv_fds(channel, MESSAGE_BYTES_MAX, FDS_MAX)
+    except ConnectionResetError:
+        return None, []
+    for fd in fds:
+        os.set_inheritable(fd, False)
+    if data == LONG:
+        with os.fdopen(fds.pop(), "rb") as file:
+            data = file.read()
+    return (decode_order(data) if data else None), fds

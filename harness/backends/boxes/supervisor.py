@@ -50,7 +50,6 @@ from harness.backends.boxes.network import (
 )
 from harness.backends.boxes.node import close_all_but, mount_processes, run_node
 from harness.backends.boxes.orders import (
-    LONG,
     MESSAGE_BYTES_MAX,
     Began,
     Exited,
@@ -58,25 +57,26 @@ from harness.backends.boxes.orders import (
     Help,
     Notice,
     Order,
+    Program,
     Ready,
     Renew,
+    Revive,
     Role,
     Said,
     Setup,
     Start,
     Started,
 )
+from harness.backends.boxes.private_files import mount_scratch
 from harness.backends.output import NodeOutput
 from harness.backends.same_code import python
 from harness.errors import HarnessFault
 from paxos_impl.process.mailbox import SeqQueue
 
 CLIENTS = "clients"
-FDS_MAX = 250
-"""Descriptors that one message can bring (the kernel's limit is 253)."""
 EXIT_CRASHED = 70
-SCRATCH = "mode=755,size=25%"
-"""Of this machine's memory at most."""
+CLOSE_S = 1.0
+"""How long the supervisor may take to end before it is killed."""
 OUTPUT_BYTES = 1 << 20
 """So much may a program print before it waits for us."""
 
@@ -90,7 +90,16 @@ class _Child(msgspec.Struct, frozen=True):
 class _Output(msgspec.Struct, frozen=True):
     node: int
     incarnation: int
+    process: str
     kept: NodeOutput
+
+
+class _Channel(msgspec.Struct, frozen=True):
+    """To the init of a node."""
+
+    node: int
+    incarnation: int
+    end: socket.socket
 
 
 class _Server:
@@ -106,6 +115,7 @@ class _Server:
         self.wake, wake_far = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         self.outputs: dict[int, _Output] = {}
         """What nodes print, by descriptor."""
+        self.channels: dict[int, _Channel] = {}
         self.poll = select.poll()
         signal.signal(signal.SIGCHLD, lambda *_: None)
         signal.set_wakeup_fd(wake_far, warn_on_full_buffer=False)
@@ -121,22 +131,13 @@ class _Server:
                 elif fd == self.wake:
                     os.read(self.wake, 4096)
                     self._reap()
+                elif fd in self.channels:
+                    self._listen_to_init(fd)
                 elif fd == self.control.fileno():
-                    data, fds = self._next_order()
-                    if not data:
+                    order, fds = orders.receive_order(self.control)
+                    if order is None:
                         return
-                    self._obey(orders.decode_order(data), fds)
-
-    def _next_order(self) -> tuple[bytes, list[int]]:
-        """Empty when the harness is gone. (Notices that it did not read make the socket say so by an error first.)"""
-        try:
-            data, fds, _, _ = socket.recv_fds(self.control, MESSAGE_BYTES_MAX, FDS_MAX)
-        except ConnectionResetError:
-            return b"", []
-        if data == LONG:
-            with os.fdopen(fds.pop(), "rb") as file:
-                return file.read(), fds
-        return data, fds
+                    self._obey(order, fds)
 
     def _obey(self, order: Order, fds: list[int]) -> None:
         try:
@@ -145,6 +146,8 @@ class _Server:
                 self._tell(Ready())
             elif isinstance(order, Start):
                 self._start(order)
+            elif isinstance(order, Revive):
+                self._revive(order)
             elif isinstance(order, Renew):
                 self._close_box(self._setup.nodes[order.node].address)
             elif isinstance(order, Began):
@@ -154,8 +157,7 @@ class _Server:
             else:
                 self._help(order, fds[0])
         except OSError as error:
-            number = order.node if isinstance(order, Start | Renew) else -1
-            self._tell(Failed(f"{type(order).__name__}: {error}", number))
+            self._tell(Failed(f"the supervisor failed at {type(order).__name__}: {error}"))
         finally:
             for fd in fds:
                 os.close(fd)
@@ -178,10 +180,13 @@ class _Server:
         sys.path[:] = setup.paths
         mount_processes()
         self._write_hosts(setup)
-        mount("scratch", Path(setup.scratch), "tmpfs", Mount.NO_SUID | Mount.NO_DEVICES, SCRATCH)
+        mount_scratch(Path(setup.scratch))
         if setup.disks:
             for number, control in enumerate(fds[1:]):
                 self._start_disk(number, control)
+        else:
+            for place in setup.nodes:
+                mount(place.backing, Path(place.folder), flags=Mount.BIND)
         if setup.network:
             detour = make_hub()
             self._fork("switch", 0, 1, {fds[0], detour}, lambda: self._be_switch(fds[0], detour))
@@ -237,29 +242,62 @@ class _Server:
         setup = self._setup
         place = setup.nodes[order.node]
         network = self._box(place.address)
-        output = self._open_output(order)
+        outputs = [self._open_output(order, program) for program in order.programs]
+        near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        near.setblocking(False)
+        self.channels[near.fileno()] = _Channel(order.node, order.incarnation, near)
+        self.poll.register(near, select.POLLIN)
         unshare(Space.PROCESSES)
         try:
             self._fork(
                 "node",
                 order.node,
                 order.incarnation,
-                {network, output, self.control.fileno()},
-                lambda: run_node(setup, order, network, output, self._tell),
+                {network, *outputs, far.fileno(), self.control.fileno()},
+                lambda: run_node(setup, order, network, outputs, far, self._tell),
             )
         finally:
             enter(self.processes, Space.PROCESSES)
-            os.close(output)
+            far.close()
+            for output in outputs:
+                os.close(output)
 
-    def _open_output(self, order: Start) -> int:
-        """The end of a pipe that the node's program prints into."""
+    def _revive(self, order: Revive) -> None:
+        """If the node has died meanwhile, the notice of that is the answer."""
+        for channel in self.channels.values():
+            if (channel.node, channel.incarnation) == (order.node, order.incarnation):
+                output = self._open_output(order, order.program)
+                with suppress(BrokenPipeError, ConnectionResetError):
+                    orders.send_order(channel.end, order, [output])
+                os.close(output)
+
+    def _listen_to_init(self, fd: int) -> None:
+        """It reports the end of a named program, which is passed on when its last output is in the log."""
+        channel = self.channels[fd]
+        try:
+            data = channel.end.recv(MESSAGE_BYTES_MAX)
+        except BlockingIOError:
+            return
+        except ConnectionResetError:
+            data = b""
+        if data:
+            notice = orders.decode_notice(data)
+            assert isinstance(notice, Exited)
+            self._hear_out(channel.node, notice.process)
+            self._tell(notice)
+            return
+        self.poll.unregister(fd)
+        self.channels.pop(fd).end.close()
+
+    def _open_output(self, order: Start | Revive, program: Program) -> int:
+        """The end of a pipe that the program prints into."""
         setup = self._setup
         near, far = os.pipe2(os.O_CLOEXEC)
-        with suppress(OSError):  # its user has too many large ones already
+        with suppress(PermissionError):  # its user has too many large pipes already; a small one is only slower
             fcntl.fcntl(near, fcntl.F_SETPIPE_SZ, OUTPUT_BYTES)
-        path = Path(setup.directory) / "logs" / f"{setup.nodes[order.node].name}.{order.incarnation}.log"
+        path = Path(setup.directory) / "logs" / program.log
         kept = NodeOutput(near, path, setup.log_events, setup.started_ns)
-        self.outputs[near] = _Output(order.node, order.incarnation, kept)
+        self.outputs[near] = _Output(order.node, order.incarnation, program.name, kept)
         self.poll.register(near, select.POLLIN)
         return far
 
@@ -274,9 +312,9 @@ class _Server:
             output.kept.close()
         return events is not None
 
-    def _hear_out(self, node: int) -> None:
+    def _hear_out(self, node: int, process: str | None = None) -> None:
         """Its program is gone: its last words are kept before anybody is told so."""
-        for output in [one for one in self.outputs.values() if one.node == node]:
+        for output in [one for one in self.outputs.values() if one.node == node and process in (None, one.process)]:
             while select.select([output.kept], [], [], 0)[0] and self._listen_to(output):
                 pass
 
@@ -365,15 +403,10 @@ class Supervisor:
 
     def tell(self, order: Order, fds: tuple[int, ...] = ()) -> None:
         """Raises SupervisorError if it is gone."""
-        data = orders.encode(order)
+        while not select.select([self.control], [self.control], [])[1]:
+            self.listen()  # it may be waiting to be heard before it reads again
         try:
-            if len(data) <= MESSAGE_BYTES_MAX:
-                socket.send_fds(self.control, [data], fds)
-                return
-            with os.fdopen(os.memfd_create("order"), "w+b") as file:
-                file.write(data)
-                file.seek(0)
-                socket.send_fds(self.control, [LONG], (*fds, file.fileno()))
+            orders.send_order(self.control, order, fds)
         except (BrokenPipeError, ConnectionResetError):
             raise SupervisorError(self._gone()) from None
 
@@ -393,7 +426,7 @@ class Supervisor:
         """Have everything killed, and wait until it is gone."""
         self.control.close()
         try:
-            self.process.wait(timeout=10)
+            self.process.wait(timeout=CLOSE_S)
         except subprocess.TimeoutExpired:
             self.process.kill()
             self.process.wait()

@@ -5,6 +5,8 @@ Rules
 * Kill: the program dies with all that it started; its machine stays, so its connections are closed and new ones refused.
 * Power cut: the machine is gone at once, nothing is sent any more; then the disk loses what was not synced; the next program
   gets a new box with the same address, and the same disk.
+* No wait depends on a disk that is held for a trigger: a starting node touches no other node's disk, and every wait for a node
+  releases its own (``_disks_released``). As a last resort a hold expires (``disk/server.py``).
 * Evidence is what was seen: states from /proc, counts from the switch and from the disks.
 * What this machine cannot do is in ``unsupported`` and raises NotSupported when it is asked for; all the rest works.
 """
@@ -18,17 +20,20 @@ import select
 import socket
 import sys
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
 import msgspec
 import psutil
 
-from harness.backends.boxes.disk.control import MOMENTS, DiskControl
+from harness.backends.boxes.disk.control import CLOSE_S, MOMENTS, DiskControl
+from harness.backends.boxes.disk.plain_folder import STORE
+from harness.backends.boxes.folders import Folders
 from harness.backends.boxes.machine import abilities
 from harness.backends.boxes.network import NODES_MAX, node_address
-from harness.backends.boxes.node import PROXIES, write_files
+from harness.backends.boxes.node import write_files
 from harness.backends.boxes.orders import (
     Began,
     Ended,
@@ -37,13 +42,16 @@ from harness.backends.boxes.orders import (
     Help,
     Order,
     Place,
+    Program,
     Ready,
     Renew,
+    Revive,
     Said,
     Setup,
     Start,
     Started,
 )
+from harness.backends.boxes.private_files import boot_id
 from harness.backends.boxes.supervisor import Supervisor
 from harness.backends.output import last_lines
 from harness.backends.process_world import (
@@ -58,7 +66,10 @@ from harness.backends.process_world import (
 )
 from harness.backends.switchboard import Line
 from harness.backends.with_load import Helper
-from harness.systems.system import Cluster, Node, System
+from harness.errors import UserError
+from harness.record import assertions
+from harness.systems.incarnation import Process, incarnation, make_cluster, source_name
+from harness.systems.system import Node, System
 from nemesis.faults import KINDS, Parameter
 from nemesis.plan import Plan, members
 from nemesis.port import Evidence, LinkRule, NotSupported
@@ -69,6 +80,8 @@ NO_CLOCKS = "the clock of a program that is not ours cannot be changed; leave cl
 _COUNTERS = {"disk_full": "appends_refused", "sync_error": "syncs_failed", "slow_sync": "syncs_slowed"}
 START_S = 60.0
 DEATH_S = ProcessWorld.death_s
+STOP_S = 2.0
+"""How long programs get to shut down at the end of a run, when everything has been checked."""
 GONE_S = 30.0
 """Longest wait for a killed program and all that it started to be gone: on a full machine that takes seconds."""
 SAID_LINES = 5
@@ -77,12 +90,23 @@ BUG_LINES = 100
 """Among so many the system's ``bug_line`` is looked for: a stack trace may follow it."""
 
 
+class _Process(Member):
+    """A named process of a node. ``incarnation`` counts its starts over all of the node's incarnations."""
+
+    def __init__(self, node: int, name: str) -> None:
+        super().__init__(node, name, "process")
+        self.kept_down = False
+        """A fault has stopped it, and has not ended."""
+
+
 class _Member(Member):
     """``node``: where it runs."""
 
     def __init__(self, id_: int, role: str, node: Node) -> None:
         super().__init__(id_, node.name, role)
         self.node = node
+        self.processes: dict[str, _Process] = {}
+        """Empty if the system has a single ``command``."""
         self.failure = ""
         """Why its program could not be started."""
         self.disk: DiskControl | None = None
@@ -90,6 +114,12 @@ class _Member(Member):
         """Fault -> its kind and delay."""
         self.wiped = False
         """Its disk is empty: the system's files are written again before the next start."""
+        self.boots = 0
+        """How often its machine was restarted."""
+
+    def part(self, process: str) -> Member:
+        """That named process, or the whole node."""
+        return self.processes[process] if process else self
 
 
 class BoxedWorld(ProcessWorld[_Member]):
@@ -107,14 +137,10 @@ class BoxedWorld(ProcessWorld[_Member]):
         names = members(plan.cluster)
         if len(names) > NODES_MAX:
             raise WorldError(f"{len(names)} nodes: at most {NODES_MAX} fit into the network of the boxes")
-        self.cluster = Cluster(
-            nodes=tuple(
-                Node(name, number, node_address(number), self.data / name) for number, (name, _) in enumerate(names)
-            ),
-        )
+        self._folders = Folders(self.data, own_disks=not abilities().disks)
+        self.cluster = make_cluster(system, [name for name, _ in names], node_address, self._folders.seen)
         nodes = [_Member(number, role, self.cluster.nodes[number]) for number, (_, role) in enumerate(names)]
         super().__init__(directory.resolve(), nodes, note)
-        self._scratch = self.data / ".scratch"
         self._helpers: list[Helper] = []
         self._watched: frozenset[str] = frozenset()
         self._ready = False
@@ -134,21 +160,22 @@ class BoxedWorld(ProcessWorld[_Member]):
 
     def start(self) -> None:
         """Make boxes and disks, and start every node's program. Raises WorldError."""
-        if missing := abilities().boxes:
-            raise WorldError(f"this machine has no boxes: {missing}")
+        must_protect_host(self.system)
         logs = self.directory / "logs"
         logs.mkdir(parents=True, exist_ok=True)
-        self._scratch.mkdir(parents=True, exist_ok=True)
+        (self.directory / assertions.FOLDER).mkdir(exist_ok=True)
+        self._folders.make([member.name for member in self._members])
+        for member in self._members:
+            first = incarnation(self.system, member.node, self.cluster, empty_disk=True)
+            write_files(self._folders.backing(member.name), first.files)
         ends = [SeqQueue.pair()]
         self._line = Line(ends[0][0])
         far_ends: list[SeqQueue | socket.socket] = [ends[0][1]]
         for member in self._members:
-            member.node.folder.mkdir(parents=True, exist_ok=True)
             if not abilities().disks:
                 near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
                 member.disk = DiskControl(near)
                 far_ends.append(far)
-            write_files(self._kept(member), self.system.files(member.node, self.cluster))
         self._supervisor = Supervisor(logs / "supervisor.log")
         self._supervisor.tell(self._setup(), tuple(end.fileno() for end in far_ends))
         for end in far_ends:
@@ -169,66 +196,60 @@ class BoxedWorld(ProcessWorld[_Member]):
                     member.name,
                     member.node.address,
                     folder=str(member.node.folder),
-                    backing=str(self._kept(member)),
-                    scratch=str(self._scratch / member.name),
+                    backing=str(self._folders.backing(member.name)),
+                    scratch=str(self._folders.scratch / member.name),
                 )
                 for member in self._members
             ),
-            scratch=str(self._scratch),
+            scratch=str(self._folders.scratch),
             network=not abilities().network,
             disks=not abilities().disks,
             log_events=dict(self.system.log_events),
             started_ns=self.started_ns,
             paths=tuple(path or os.getcwd() for path in sys.path),  # noqa: PTH109
-            user=os.getuid(),
-            group=os.getgid(),
+            shared=(str(self.directory / assertions.FOLDER),),
+            sync_calls=not abilities().sync_calls,
         )
 
-    def _kept(self, member: _Member) -> Path:
-        """Where the bytes of its disk are: beside the folder that its program sees, or there."""
-        return self.data / f".{member.name}" if member.disk is not None else member.node.folder
-
     def close(self) -> None:
-        """Kill what is left and wait until everything is gone; the disks become plain folders. Idempotent."""
-        self._faults.heal()
-        self._close_disks()
-        if self._line is not None:
-            self._line.queue.close()
-            self._line = None
-        for helper in self._helpers:
-            helper.queue.close()
-        if self._supervisor is not None:
-            self._supervisor.close()
-            self._supervisor = None
-            self._scratch.rmdir()
-        for member in self._members:
-            kept = self._kept(member)
-            if member.disk is not None and kept.exists():
-                member.node.folder.rmdir()
-                kept.rename(member.node.folder)
-                member.disk = None
+        """Kill what is left and turn the disks into plain folders. Idempotent, and quick whatever is stuck or gone."""
+        supervisor, self._supervisor = self._supervisor, None
+        try:
+            for member in self._members:
+                member.expected_to_die = True
+                if member.victim is not None:
+                    member.victim.kill()
+            self._close_disks()
+        finally:
+            if self._line is not None:
+                self._line.queue.close()
+                self._line = None
+            for helper in self._helpers:
+                helper.queue.close()
+            if supervisor is not None:
+                supervisor.close()
+            self._faults.heal()
+            self._folders.finish()
 
     def _close_disks(self) -> None:
-        if self._supervisor is None:
-            return
+        """A closed disk fails all requests that wait for it, so killed programs can die."""
+        until = time.monotonic() + CLOSE_S
         for member in self._members:
-            if member.victim is not None:
-                member.victim.kill()
-            if member.disk is not None:
-                member.disk.let_go()
-        for member in self._members:
-            if member.disk is not None:
-                member.disk.close()
+            disk, member.disk = member.disk, None
+            if disk is not None and not disk.close(max(CLOSE_S / 10, until - time.monotonic())):
+                self.note("disk_not_closed", (member.name,), {"files_by_number_in": f"data/{member.name}/{STORE}"})
 
     def listen(self, timeout_s: float = 0.0) -> None:
         """Take in all that is reported, waiting up to ``timeout_s`` for the first report. Raises WorldError."""
         if self._supervisor is None:
             return
         disks = {member.disk.fileno(): member for member in self._members if member.disk is not None}
-        ready, _, _ = select.select([self._supervisor.control.fileno(), *disks], [], [], timeout_s)
-        for fd in ready:
-            if fd in disks:
-                self._on_disk(disks[fd])
+        waiting = [fd for fd, member in disks.items() if self._disk(member).has_events()]
+        patience_s = 0.0 if waiting or self._supervisor.heard else timeout_s
+        ready, _, _ = select.select([self._supervisor.control.fileno(), *disks], [], [], patience_s)
+        for fd, member in disks.items():
+            if fd in ready or fd in waiting:
+                self._on_disk(member)
         self._supervisor.listen()
         while self._supervisor.heard:
             pid, notice = self._supervisor.heard.popleft()
@@ -257,51 +278,65 @@ class BoxedWorld(ProcessWorld[_Member]):
         member = self._members[notice.number]
         if notice.incarnation == member.incarnation:
             try:
-                member.victim = Tree(member.name, pid)
+                member.part(notice.process).victim = Tree(member.name, pid)
             except psutil.NoSuchProcess:
                 return  # it died at once; the notice of that follows
-            if "started" in self._watched:
+            if "started" in self._watched and not notice.process:
                 self.events.append(WatchedEvent(member.id, "started", 0, member.incarnation))
 
     def _on_ended(self, notice: Ended) -> None:
         member = self._members[notice.number]
-        if notice.incarnation == member.incarnation:
-            member.exit_code = notice.code
-            if notice.left:
-                self.note("background", (member.name,), {"code": notice.code, "processes_left": notice.left})
+        if notice.incarnation != member.incarnation:
+            return
+        part = member.part(notice.process)
+        part.exit_code = notice.code
+        if notice.left and not part.expected_to_die and not member.expected_to_die:
+            seen = {"code": notice.code, "processes_left": notice.left}
+            self.note("background", (member.name,), self._how_it_ended(member, notice.process) | seen)
+        elif notice.left and part.victim is not None:
+            part.victim.signal(psutil.Process.terminate)
 
     def _on_exited(self, notice: Exited) -> None:
         if notice.role == "helper":
             self._helpers[notice.number].exit_code = notice.code
             return
-        if notice.role != "node":
+        if notice.role not in ("node", "process"):
             raise WorldError(f"the {notice.role} died with code {notice.code}; see {self.directory / 'logs'}")
         member = self._members[notice.number]
-        if notice.incarnation != member.incarnation:
+        if notice.incarnation != member.incarnation or not member.alive:
             return
-        member.alive, member.victim = False, None
-        member.exit_code = notice.code if member.exit_code is None else member.exit_code
-        if not member.expected_to_die and not member.failure:
-            self.note("exit", (member.name,), self._how_it_ended(member))
+        part = member.part(notice.process)
+        for gone in (part,) if notice.process else (member, *member.processes.values()):
+            gone.alive, gone.victim = False, None
+        part.exit_code = notice.code if part.exit_code is None else part.exit_code
+        if not part.expected_to_die and not member.expected_to_die and not member.failure:
+            self.note("exit", (source_name(member.name, notice.process),), self._how_it_ended(member, notice.process))
+        self._end_if_empty(member)
 
-    def _how_it_ended(self, member: _Member) -> Evidence:
-        lines = self.last_lines(member.name, BUG_LINES)
-        seen: Evidence = {"code": member.exit_code, "said": "\n".join(lines[-SAID_LINES:])}
+    def _end_if_empty(self, member: _Member) -> None:
+        """A node whose named processes have all ended is down, unless a fault is going to start one again."""
+        processes = member.processes.values()
+        if processes and member.victim is not None and not any(one.alive or one.kept_down for one in processes):
+            member.expected_to_die = True
+            member.victim.kill()
+
+    def _how_it_ended(self, member: _Member, process: str) -> Evidence:
+        lines = self.last_lines(member.name, BUG_LINES, process)
+        seen: Evidence = {"code": member.part(process).exit_code, "said": "\n".join(lines[-SAID_LINES:])}
         admitted = [line for line in lines if self.system.bug_line and re.search(self.system.bug_line, line)]
-        return seen | {"bug": admitted[-1]} if admitted else seen
+        return seen | ({"bug": admitted[-1]} if admitted else {}) | ({"process": process} if process else {})
 
     def _on_failed(self, notice: Failed) -> None:
         if notice.number < 0:
             raise WorldError(notice.text)
-        member = self._members[notice.number]
-        member.failure = notice.text
-        if not notice.incarnation:
-            member.alive = False
+        self._members[notice.number].failure = notice.text
 
-    def last_lines(self, name: str, count: int = SAID_LINES) -> list[str]:
-        """What the node's program said last."""
+    def last_lines(self, name: str, count: int = SAID_LINES, process: str = "") -> list[str]:
+        """What the node's program printed last; by default its first process."""
         member = next(member for member in self._members if member.name == name)
-        return last_lines(self.directory / "logs" / f"{name}.{member.incarnation}.log", count)
+        process = process or next(iter(member.processes), "")
+        log = f"{source_name(name, process)}.{member.part(process).incarnation}.log"
+        return last_lines(self.directory / "logs" / log, count)
 
     # -- clients ------------------------------------------------------------------------------------------------------
 
@@ -333,17 +368,13 @@ class BoxedWorld(ProcessWorld[_Member]):
         """Let the disk answer the operation that it holds; nothing for events at which nobody waits."""
         disk = self._members[event.agent].disk
         if event.kind in MOMENTS and disk is not None:
-            disk.go_on()
+            disk.go_on(event.kind, event.number)
 
     def stop_agents(self) -> None:
         """Ask all programs to end (SIGTERM), and kill those that do not."""
-        victims = self._victims(range(len(self._members)))
-        for member in self._members:
-            member.expected_to_die = True
-        for victim in victims:
-            victim.signal(psutil.Process.terminate)
-        if not self._wait(lambda: not any(member.alive for member in self._members), DEATH_S, for_system=True):
-            self.kill([member.id for member in self._members])
+        everyone = list(range(len(self._members)))
+        self.terminate(everyone)
+        self.await_exit(everyone, int(STOP_S * 1e9))
 
     def network(self) -> Evidence:
         """What the switch counted so far."""
@@ -363,45 +394,51 @@ class BoxedWorld(ProcessWorld[_Member]):
         victims = [member.victim for member in mortal if member.victim is not None]
         for victim in victims:
             victim.kill()
-        for member in mortal:
-            if member.disk is not None:
-                member.disk.watch(())  # who waits for a disk dies only when it is answered, now and until it is gone
-                member.disk.let_go()
-        evidence = self._faults.kill(victims)
-        if not self._wait(lambda: not any(member.alive for member in mortal), GONE_S):
+        with self._disks_released(mortal):
+            evidence = self._faults.kill(victims)
+            gone = self._wait(lambda: not any(member.alive for member in mortal), GONE_S)
+        if not gone:
             left = [
                 f"{one.name} ({one.victim.state() if one.victim else 'never seen to run'})"
                 for one in mortal
                 if one.alive
             ]
             raise WorldError(f"killed, but not gone within {GONE_S:g} s: {', '.join(left)}")
-        for member in mortal:
-            if member.disk is not None:
-                member.disk.watch(self._watched)
         return evidence
 
-    def _let_die(self, members: list[_Member]) -> None:
-        for member in members:
-            if member.disk is not None:
-                member.disk.let_go()
+    @contextmanager
+    def _disks_released(self, members: list[_Member]) -> Iterator[None]:
+        """Around every wait for something that needs these nodes' disks: meanwhile they hold nothing for a trigger. Even a
+        killed process dies only when its disk has answered."""
+        disks = [member.disk for member in members if member.disk is not None]
+        for disk in disks:
+            disk.watch(())
+            disk.let_go()
+        yield
+        for disk in disks:
+            disk.watch(self._watched)
 
     def restart(self, agents: list[int]) -> Evidence:
-        """Returns when the programs run; not when they are ready for clients."""
-        down = [self._members[one] for one in agents if not self._members[one].alive]
+        """Returns when the programs run; not when they are ready for clients. On a node that is up, starts the named processes
+        that have ended by themselves."""
+        asked = [self._members[one] for one in agents]
+        self.kill([member.id for member in asked if member.alive and member.expected_to_die])
+        down = [member for member in asked if not member.alive]
+        evidence = {member.name: seen for member in asked if member.alive and (seen := self._revive(member))}
         began = time.monotonic()
         failures = self._replace_lost(down)
+        with self._disks_released([member for member in down if member.wiped]):  # the system's files are written
+            for member in down:
+                self._tell(self._next_incarnation(member))
+            self._wait(lambda: not any(member.alive and member.victim is None for member in down), START_S)
         for member in down:
-            member.incarnation += 1
-            member.alive, member.expected_to_die, member.exit_code, member.failure = True, False, None, ""
-            if member.wiped and member.disk is not None:
-                member.disk.watch(())  # nobody would answer while the system's files are written
-            self._tell(self._start_order(member))
-        self._wait(lambda: not any(member.alive and member.victim is None for member in down), START_S)
-        for member in down:
-            if member.wiped and member.disk is not None:
-                member.disk.watch(self._watched)
-            member.wiped = False
-        return {member.name: self._how_it_started(member, began) | failures.get(member.name, {}) for member in down}
+            evidence[member.name] = self._how_it_started(member, began) | failures.get(member.name, {})
+            self._end_if_empty(member)
+        return evidence
+
+    def _down(self) -> list[int]:
+        incomplete = [one.id for one in self._members if not all(part.alive for part in one.processes.values())]
+        return sorted({*super()._down(), *incomplete})
 
     def _replace_lost(self, members: list[_Member]) -> dict[str, Evidence]:
         """Those whose disk is empty become new nodes of the cluster, if there still is one."""
@@ -411,30 +448,51 @@ class BoxedWorld(ProcessWorld[_Member]):
             member.node = msgspec.structs.replace(member.node, replaces=anybody_left)
         if not lost or not anybody_left:
             return {}
-        for member in self._members:
-            if member.disk is not None:
-                member.disk.watch(())  # the others must be able to write meanwhile
-                member.disk.let_go()
-        evidence: dict[str, Evidence] = {}
-        for member in lost:
-            if failure := self._replace(member.node):
-                evidence[member.name] = {"not_replaced": failure}
-        for member in self._members:
-            if member.disk is not None:
-                member.disk.watch(self._watched)
-        return evidence
+        with self._disks_released(self._members):  # the others must be able to write meanwhile
+            failures = {member.name: self._replace(member.node) for member in lost}
+        return {name: {"not_replaced": failure} for name, failure in failures.items() if failure}
 
     def _replace(self, node: Node) -> str:
         """Have the cluster take it in; returns why not. Only the system can, from the clients' box."""
         return ""
 
-    def _start_order(self, member: _Member) -> Start:
-        node, cluster, system = member.node, self.cluster, self.system
-        environment = {name: value for name, value in os.environ.items() if name.lower() not in PROXIES}
-        environment |= {"PYTHONUNBUFFERED": "1", **system.environment(node, cluster)}
-        files = system.files(node, cluster) if member.wiped else {}
-        command = (*system.command(node, cluster), *system.arguments)
-        return Start(member.id, member.incarnation, command, environment, files)
+    def _next_incarnation(self, member: _Member) -> Start:
+        node = msgspec.structs.replace(member.node, incarnation=member.incarnation + 1)
+        described = incarnation(self.system, node, self.cluster, empty_disk=member.wiped or not member.incarnation)
+        files = described.files
+        if not member.incarnation:
+            files = {}  # they are there already, and count as no writes of the program
+        member.node, member.wiped, member.failure = node, False, ""
+        _begin(member)
+        named = [process.name for process in described.processes if process.name]
+        member.processes = {name: member.processes.get(name) or _Process(member.id, name) for name in named}
+        programs = tuple(self._program(member, process) for process in described.processes)
+        boot = boot_id(self.plan.seed, member.name, member.boots)
+        return Start(
+            member.id, node.incarnation, programs, files, described.user, described.group, boot, described.isolated
+        )
+
+    def _program(self, member: _Member, process: Process) -> Program:
+        if process.name:
+            _begin(member.processes[process.name])
+            member.processes[process.name].kept_down = False
+        source, start = source_name(member.name, process.name), member.part(process.name).incarnation
+        environment = process.environment | assertions.environment(self.directory, source, start)
+        return Program(process.name, process.command, environment, f"{source}.{start}.log")
+
+    def _revive(self, member: _Member) -> Evidence:
+        """Start the node's named processes that are down, except those that a fault keeps down."""
+        down = [one for one in member.processes.values() if not one.alive and not one.kept_down]
+        if not down:
+            return {}
+        described = incarnation(self.system, member.node, self.cluster, empty_disk=False)
+        member.failure = ""
+        with self._disks_released([member]):
+            for process in described.processes:
+                if member.processes.get(process.name) in down:
+                    self._tell(Revive(member.id, member.incarnation, self._program(member, process)))
+            self._wait(lambda: not any(one.alive and one.victim is None for one in down), START_S)
+        return {"started": [one.name for one in down]} | ({"error": member.failure} if member.failure else {})
 
     def _how_it_started(self, member: _Member, began: float) -> Evidence:
         seen: Evidence = {"incarnation": member.incarnation, "ms": round((time.monotonic() - began) * 1000, 1)}
@@ -452,20 +510,92 @@ class BoxedWorld(ProcessWorld[_Member]):
         if not abilities().network:
             self._call("cut_cables", [member.node.address for member in members])
         for member in members:
+            member.expected_to_die = True
             if member.victim is not None:
+                member.victim.signal(psutil.Process.kill)  # each by itself, so that none lives to see its disk fail
                 member.victim.kill()
+        for member in members:
             self._disk(member).power_off()
         killed = self.kill(agents)
         evidence: Evidence = {}
         for member in members:
             lost = self._disk(member).power_cut(unsynced, f"{seed}/{member.name}")
             evidence[member.name] = {**killed.get(member.name, {"state": "gone"}), **lost}
+            member.boots += 1
             self._tell(Renew(member.id))
         return evidence
 
     def _disk(self, member: _Member) -> DiskControl:
         assert member.disk is not None, "no disk: unsupported says so"
         return member.disk
+
+    # -- graceful stops, and faults of one named process ---------------------------------------------------------------
+
+    def terminate(self, agents: list[int], process: str = "", upgrade: bool = False) -> Evidence:
+        self.listen()
+        evidence: Evidence = {}
+        for member, part in self._parts(agents, process):
+            member.node = msgspec.structs.replace(member.node, upgrades=member.node.upgrades + upgrade)
+            if isinstance(part, _Process):
+                part.kept_down = True
+            if part.victim is None:
+                continue
+            part.expected_to_die = True
+            self._faults.resume([part.victim])
+            for parent in (part,) if process or not member.processes else member.processes.values():
+                if isinstance(parent.victim, Tree):
+                    parent.victim.signal_children(psutil.Process.terminate)
+            evidence[member.name] = {"signal": "SIGTERM"}
+        return evidence
+
+    def await_exit(self, agents: list[int], within_ns: int, process: str = "") -> Evidence:
+        self.listen()
+        parts = [(member, part) for member, part in self._parts(agents, process) if part.expected_to_die]
+        with self._disks_released([member for member, part in parts if part.alive]):
+            self._wait(lambda: not any(part.alive for _, part in parts), within_ns / 1e9, for_system=True)
+        late = [member.id for member, part in parts if part.alive]
+        evidence = {
+            member.name: {"killed_after_grace": True} if part.alive else {"exit_code": _exit_code(member, process)}
+            for member, part in parts
+        }
+        if process:
+            self.kill_process(late, process)
+        else:
+            self.kill(late)
+        return evidence
+
+    def kill_process(self, agents: list[int], process: str) -> Evidence:
+        self.listen()
+        for member, _ in self._parts(agents, process):
+            member.processes[process].kept_down = member.processes[process].expected_to_die = True
+        mortal = [(member, part, part.victim) for member, part in self._parts(agents, process) if part.victim]
+        for _, _, victim in mortal:
+            victim.signal(psutil.Process.kill)
+            with suppress(psutil.NoSuchProcess):
+                victim.process.resume()  # their parent must reap them, also on a paused node
+        with self._disks_released([member for member, _, _ in mortal]):
+            if not self._wait(lambda: not any(part.alive for _, part, _ in mortal), GONE_S):
+                raise WorldError(f"process {process} was killed, but is not gone within {GONE_S:g} s")
+        return {member.name: {"state": victim.state(), "process": process} for member, _, victim in mortal}
+
+    def restart_process(self, agents: list[int], process: str) -> Evidence:
+        self.listen()
+        evidence: Evidence = {}
+        for member, _ in self._parts(agents, process):
+            member.processes[process].kept_down = False
+            if member.up and not member.expected_to_die and (seen := self._revive(member)):
+                evidence[member.name] = seen
+        return evidence
+
+    def pause_process(self, agents: list[int], process: str, on: bool) -> Evidence:
+        self.listen()
+        victims = [part.victim for _, part in self._parts(agents, process) if part.victim is not None]
+        return self._faults.pause(victims) if on else self._faults.resume(victims)
+
+    def _parts(self, agents: list[int], process: str) -> list[tuple[_Member, Member]]:
+        """Of those nodes that have a process of that name."""
+        members = [self._members[one] for one in agents]
+        return [(member, member.part(process)) for member in members if not process or process in member.processes]
 
     # -- links --------------------------------------------------------------------------------------------------------
 
@@ -497,6 +627,7 @@ class BoxedWorld(ProcessWorld[_Member]):
             elif kind == "wipe":
                 evidence[member.name] = disk.wipe()
                 member.wiped = True
+                member.boots += 1
             else:
                 evidence[member.name] = {"armed": kind, "so_far": disk.counts()[_COUNTERS[kind]]}
                 member.disk_faults[fault] = (kind, int(params.get("delay_ns", 0)))
@@ -540,6 +671,27 @@ class BoxedWorld(ProcessWorld[_Member]):
         for member in self._members:
             for fault, (kind, _) in list(member.disk_faults.items()):
                 step(f"disk of {member.name}", partial(self.heal_disk, fault, kind, [member.id]))
+
+
+def _begin(part: Member) -> None:
+    part.incarnation += 1
+    part.alive, part.expected_to_die, part.exit_code = True, False, None
+
+
+def _exit_code(member: _Member, process: str) -> int | None:
+    """Of a node with named processes: that of its first."""
+    return member.part(process or next(iter(member.processes), "")).exit_code
+
+
+def must_protect_host(system: System) -> None:
+    """Raises UserError if this machine cannot keep the system's nodes away from its own files."""
+    found = abilities()
+    if found.boxes:
+        raise WorldError(f"this machine has no boxes: {found.boxes}")
+    if found.private:
+        raise UserError(f"nothing was started, because the nodes could overwrite this machine's files: {found.private}")
+    if system.isolated is True and found.isolation:
+        raise UserError(f"nothing was started, because this machine cannot give full isolation: {found.isolation}")
 
 
 def unsupported() -> dict[str, str]:

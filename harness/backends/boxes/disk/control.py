@@ -3,7 +3,7 @@
 Order of things (a process that waits for the disk dies only when it is answered):
 
     kill          SIGKILL to the whole program, ``let_go()``, wait for its death
-    power cut     SIGKILL to each process (or it would see EIO), ``power_off()``, wait for its death, ``power_cut(…)``, start it anew
+    power cut     SIGKILL to each process (or it sees EIO), ``power_off()``, wait for its death, ``power_cut(…)``
     wipe, damage  the same with ``wipe()`` or ``corrupt(…)``; the mount stays
 """
 
@@ -96,6 +96,10 @@ class DiskControl:
     def watch(self, kinds: Iterable[str]) -> None:
         """Report these moments from now on, and no others; words that are no moments of a disk are passed over."""
         self._ask("watch", [kind for kind in MOMENTS if kind in frozenset(kinds)])
+
+    def ping(self) -> None:
+        """Returns when the server has answered."""
+        self._ask("ping")
 
     def go_on(self, kind: str = "", number: int = 0) -> None:
         """Release the request that is held at this event, or at any if none is named. No effect if it is not held any more."""

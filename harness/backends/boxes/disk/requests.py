@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable
 
 from harness.backends.boxes.disk import protocol
+from harness.backends.boxes.disk.handles import Handles
 from harness.backends.boxes.disk.protocol import ROOT_NODE, Ability, Operation, Valid
 from harness.backends.boxes.disk.volume import NAME_BYTES_MAX, Inode, Volume
 
@@ -37,11 +38,8 @@ class Requests:
         self.last_node = ROOT_NODE
         self.listings: dict[int, list[tuple[bytes, Inode | None]]] = {}
         """Of opened folders, by handle."""
-        self.last_handle = 0
-        self.handles: dict[Inode, set[int]] = {}
-        """Open file descriptions of each file."""
-        self.owed_errors: set[int] = set()
-        """Handles whose next sync reports a writeback error, as fsync(2) promises to all that were open."""
+        self.last_listing = 0
+        self.handles = Handles()
         self.answers: dict[int, Callable[[Inode, memoryview], Reply]] = {
             Operation.LOOKUP: self.look_up,
             Operation.GETATTR: self.get_attributes,
@@ -80,8 +78,7 @@ class Requests:
     def forget_all(self) -> None:
         """The kernel is told to forget all it knows but the top folder."""
         self.listings.clear()
-        self.handles.clear()
-        self.owed_errors.clear()
+        self.handles.close_all()
         for node, inode in list(self.nodes.items()):
             if node != ROOT_NODE:
                 del self.nodes[node]
@@ -178,9 +175,9 @@ class Requests:
     # -- folders ------------------------------------------------------------------------------------------------------
 
     def open_folder(self, folder: Inode, body: memoryview) -> Reply:
-        self.last_handle += 1
-        self.listings[self.last_handle] = []
-        return protocol.OPENED.pack(self.last_handle, 0, 0)
+        self.last_listing += 1
+        self.listings[self.last_listing] = []
+        return protocol.OPENED.pack(self.last_listing, 0, 0)
 
     def close_folder(self, folder: Inode, body: memoryview) -> Reply:
         self.listings.pop(protocol.OPENED.unpack_from(body)[0], None)
@@ -257,16 +254,7 @@ class Requests:
         return protocol.SOUGHT.pack(self.volume.seek(inode, offset, whence))
 
     def open(self, inode: Inode, body: memoryview) -> bytes:
-        self.last_handle += 1
-        self.handles.setdefault(inode, set()).add(self.last_handle)
-        return protocol.OPENED.pack(self.last_handle, protocol.KEEP_CACHE, 0)
-
-    def close(self, inode: Inode, handle: int) -> bool:
-        """Returns whether it was the file's last handle."""
-        self.owed_errors.discard(handle)
-        handles = self.handles.get(inode, set())
-        handles.discard(handle)
-        return not handles and self.handles.pop(inode, None) is not None
+        return protocol.OPENED.pack(self.handles.open(inode), protocol.KEEP_CACHE, 0)
 
     # -- the whole disk -----------------------------------------------------------------------------------------------
 

@@ -216,8 +216,7 @@ class Server:
             self.volume.all_synced()
         else:
             self.volume.sync(sync.inode, sync.data_only)
-        if sync.handle in self.requests.owed_errors:
-            self.requests.owed_errors.remove(sync.handle)
+        if not sync.inode.is_folder and self.requests.handles.take_error(sync.handle):
             raise OSError(errno.EIO, "writeback failed since this descriptor was last synced")
         self.counts["syncs"] += 1
         reply = protocol.IOCTL_DONE if sync.whole_disk else b""
@@ -229,8 +228,9 @@ class Server:
         files = [one for one in self.volume.files() if one.unsynced] if sync.whole_disk else [sync.inode]
         for inode in files:
             self.volume.fail_sync(inode)
-            self.requests.owed_errors |= self.requests.handles.get(inode, set())
-        self.requests.owed_errors.discard(sync.handle)
+            self.requests.handles.writeback_failed(inode)
+        if not sync.inode.is_folder:
+            self.requests.handles.take_error(sync.handle)
         self._tell_kernel([protocol.invalidate_inode(inode.node) for inode in files if inode.lookups])
 
     def _end_slow_sync(self) -> None:
@@ -245,7 +245,7 @@ class Server:
             self.reply(sync.unique, reply)
 
     def release(self, inode: Inode, body: memoryview) -> Reply:
-        if self.requests.close(inode, protocol.OPENED.unpack_from(body)[0]) and self.volume.evict(inode):
+        if self.requests.handles.close(inode, protocol.OPENED.unpack_from(body)[0]) and self.volume.evict(inode):
             self._tell_kernel([protocol.invalidate_inode(inode.node)])
         return b""
 
@@ -387,6 +387,7 @@ class Server:
         self.ended = self.close_asked = True
 
     _orders: dict[str, Callable[..., Any]] = {  # noqa: RUF012
+        "ping": lambda self: None,
         "watch": watch,
         "go_on": go_on,
         "let_go": let_go,

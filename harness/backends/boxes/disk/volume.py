@@ -23,6 +23,7 @@ import os
 import stat
 import time
 from collections import deque
+from collections.abc import Callable
 from pathlib import Path
 
 from harness.backends.boxes.disk import unsynced
@@ -79,14 +80,14 @@ class Inode:
         "unsynced",
     )
 
-    def __init__(self, number: int, mode: int, uid: int, gid: int) -> None:
+    def __init__(self, number: int, mode: int, uid: int, gid: int, now_ns: int) -> None:
         self.number = number
         self.mode = mode
         self.uid = uid
         self.gid = gid
         self.device = 0
         self.size = 0
-        self.atime_ns = self.mtime_ns = self.ctime_ns = time.time_ns()
+        self.atime_ns = self.mtime_ns = self.ctime_ns = now_ns
         self.entries: dict[bytes, Inode] = {}
         """Of a folder."""
         self.target = b""
@@ -133,10 +134,11 @@ class NameChange:
 class Volume:
     """One disk. Methods raise OSError as the system calls do."""
 
-    def __init__(self, store: Path, uid: int, gid: int) -> None:
-        """``store``: an empty folder for the bytes of files."""
+    def __init__(self, store: Path, uid: int, gid: int, now_ns: Callable[[], int] | None = None) -> None:
+        """``store``: an empty folder for the bytes of files. ``now_ns``: the wall clock, by default the real one."""
+        self.now_ns = now_ns or (lambda: time.time_ns())
         self.store = store
-        self.top = Inode(TOP, stat.S_IFDIR | 0o755, uid, gid)
+        self.top = Inode(TOP, stat.S_IFDIR | 0o755, uid, gid, self.now_ns())
         self.top.links = 1
         self.full = False
         self.refused = 0
@@ -176,7 +178,7 @@ class Volume:
             if stat.S_ISDIR(mode):
                 mode |= stat.S_ISGID
         self._numbers += 1
-        return Inode(self._numbers, mode, uid, gid)
+        return Inode(self._numbers, mode, uid, gid, self.now_ns())
 
     def link(self, inode: Inode, folder: Inode, name: bytes) -> None:
         self._need_free(folder, name)
@@ -211,7 +213,7 @@ class Volume:
         """(folder, name, what it shall name), all of them or none, remembered until a sync."""
         self._names_changed += 1
         before = [(folder, name, folder.entries.get(name)) for folder, name, _ in changes]
-        now = time.time_ns()
+        now = self.now_ns()
         for folder, name, inode in changes:
             self._set_name(folder, name, inode)
             folder.changed = folder.reshaped = self._names_changed
@@ -293,7 +295,7 @@ class Volume:
             inode.reshaped = self._names_changed
         old = os.pread(fd, min(end, size) - offset, offset) if offset < size else b""
         written = os.pwrite(fd, data, offset)
-        now = time.time_ns()
+        now = self.now_ns()
         last = inode.unsynced[-1] if inode.unsynced and offset == size else None
         if last is not None and last.length and not last.old and now - last.time_ns < JOIN_NS:
             last.last = offset
@@ -309,7 +311,7 @@ class Volume:
     def resize(self, inode: Inode, size: int) -> None:
         if size <= inode.size:
             inode.reserved = [(start, min(end, size)) for start, end in inode.reserved if start < size]
-        fd, now = self._open_bytes(inode), time.time_ns()
+        fd, now = self._open_bytes(inode), self.now_ns()
         if inode.size - size > OLD_BYTES_MAX:
             self._forget_changes(inode)
             self.written_back += 1
@@ -387,7 +389,7 @@ class Volume:
         os.ftruncate(fd, inode.size)
         self._drop_last_changes(inode, len(failed))
         if failed[0].size < inode.size:
-            inode.lost_tail = Change(inode.size, 0, b"", failed[0].size, time.time_ns())
+            inode.lost_tail = Change(inode.size, 0, b"", failed[0].size, self.now_ns())
             self._remember(inode, inode.lost_tail)
 
     def evict(self, inode: Inode) -> bool:
@@ -433,7 +435,7 @@ class Volume:
 
     def _expire(self) -> None:
         """What the kernel has written by itself by now."""
-        until_ns = time.time_ns() - EXPIRE_NS
+        until_ns = self.now_ns() - EXPIRE_NS
         while self._names and self._names[0].time_ns < until_ns:
             self._sync_names(self._names[0].number)
         for inode in list(self._unsynced):

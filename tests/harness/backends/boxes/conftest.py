@@ -60,10 +60,10 @@ def start(tmp_path: Path, notes: list[Any]) -> Iterator[Callable[..., Running]]:
     """Start a world of so many nodes that run the system, and see to its end."""
     worlds: list[BoxedWorld] = []
 
-    def run(nodes: int = 1, system: System | None = None, **plan: Any) -> Running:
+    def run(nodes: int = 1, system: System | None = None, data: Path | None = None, **plan: Any) -> Running:
         plan_ = Plan(cluster=PlannedCluster(deployment="system", nodes=nodes), **plan)
         worlds.append(
-            BoxedWorld(plan_, system or Echo(), tmp_path, tmp_path / "data", lambda *note: notes.append(note))
+            BoxedWorld(plan_, system or Echo(), tmp_path, data or tmp_path / "data", lambda *note: notes.append(note))
         )
         worlds[-1].start()
         return Running(worlds[-1])

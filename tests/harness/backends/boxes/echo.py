@@ -61,6 +61,8 @@ def answer(text: str) -> str:
         MAPPED.append(mapped)
         os.fork()  # both have it
         return mapped[: len(rest)].decode()
+    if word == "sh":
+        return " ".join(os.popen(rest).read().split())
     if word == "say":
         print(rest, flush=True)
     return text

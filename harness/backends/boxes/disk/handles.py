@@ -1,0 +1,41 @@
+"""The open file descriptions of one disk, and the writeback errors that each has still to report.
+
+As fsync(2) promises, every description that was open when writeback failed gets the error once.
+"""
+
+from __future__ import annotations
+
+from harness.backends.boxes.disk.volume import Inode
+
+
+class Handles:
+    def __init__(self) -> None:
+        self._last = 0
+        self._open: dict[Inode, set[int]] = {}
+        self._owe_error: set[int] = set()
+
+    def open(self, inode: Inode) -> int:
+        """A number that is never used again."""
+        self._last += 1
+        self._open.setdefault(inode, set()).add(self._last)
+        return self._last
+
+    def close(self, inode: Inode, handle: int) -> bool:
+        """Returns whether it was the file's last one; then call ``Volume.evict``."""
+        self._owe_error.discard(handle)
+        handles = self._open.get(inode, set())
+        handles.discard(handle)
+        return not handles and self._open.pop(inode, None) is not None
+
+    def close_all(self) -> None:
+        self._open.clear()
+        self._owe_error.clear()
+
+    def writeback_failed(self, inode: Inode) -> None:
+        self._owe_error |= self._open.get(inode, set())
+
+    def take_error(self, handle: int) -> bool:
+        """Whether a sync of this description must fail."""
+        owed = handle in self._owe_error
+        self._owe_error.discard(handle)
+        return owed

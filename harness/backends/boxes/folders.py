@@ -1,0 +1,48 @@
+"""Where the nodes' data folders are during a run, and where their files are afterwards."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import tempfile
+from pathlib import Path
+
+PLAIN_PATH = re.compile(r"[A-Za-z0-9_./+-]*")
+
+
+class Folders:
+    """After the run each node's files are in ``data/NAME``.
+
+    System files put ``node.folder`` into configuration files and shell commands without quoting it. So if the path of ``data``
+    has spaces or other special characters, the nodes see their folders in a temporary directory instead."""
+
+    def __init__(self, data: Path, own_disks: bool) -> None:
+        """``own_disks``: each folder is the mount point of a disk of ours."""
+        self.data = data
+        self._own_disks = own_disks
+        self._names: list[str] = []
+        self.seen = (
+            data if PLAIN_PATH.fullmatch(str(data)) else Path(tempfile.mkdtemp(prefix="torture-", dir="/tmp")).resolve()
+        )
+        """The parent of every ``node.folder``."""
+        self.scratch = data / ".scratch"
+        """A mount point for what the nodes write to private directories."""
+
+    def backing(self, name: str) -> Path:
+        """Where the bytes of a node's folder are kept during the run."""
+        return self.data / (f".{name}" if self._own_disks else name)
+
+    def make(self, names: list[str]) -> None:
+        self._names = names
+        for folder in (self.scratch, *(self.seen / name for name in names), *map(self.backing, names)):
+            folder.mkdir(parents=True, exist_ok=True)
+
+    def finish(self) -> None:
+        """Call it when nothing runs any more. Idempotent."""
+        names, self._names = self._names, []
+        if names:
+            self.scratch.rmdir()
+        for name in names if self._own_disks else ():
+            self.backing(name).rename(self.data / name)  # replaces the empty mount point
+        if self.seen != self.data and self.seen.exists():
+            shutil.rmtree(self.seen)

@@ -1,0 +1,257 @@
+"""The file system that one node sees. It needs a user and a mount namespace, and nothing else.
+
+    mount_scratch(scratch)                                  once for each run
+    make_private(scratch / "n1", [folder], boot_id, True)   at each start, in a new mount namespace
+
+* ``PRIVATE`` directories show the host's content, but what the node writes there stays in its scratch directory.
+* What it wrote to the ``VOLATILE`` ones is gone when ``boot_id`` changes.
+* With full isolation its home directory is private too, everything else is read-only, and ``/dev`` has no disks.
+
+Each directory gets an overlay. The kernel refuses an overlay over a directory with inherited mounts below it, so such a
+directory is rebuilt entry by entry. What cannot be overlaid at all (a network mount, for example) becomes read-only. No
+failure ever leaves a host directory writable.
+"""
+
+from __future__ import annotations
+
+import errno
+import hashlib
+import os
+import re
+import shutil
+import stat
+import uuid
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+
+from harness.backends.boxes.namespaces import Mount, mount, set_read_only
+
+PRIVATE = ("/tmp", "/var", "/var/tmp", "/run", "/dev/shm")
+"""/var/tmp has its own overlay because an ordinary user cannot copy up a directory that belongs to root."""
+VOLATILE = ("/run", "/dev/shm")
+BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
+DEVICES = ("null", "zero", "full", "random", "urandom", "tty")
+DEVICE_LINKS = {"fd": "/proc/self/fd", "ptmx": "pts/ptmx"} | {
+    name: f"/proc/self/fd/{fd}" for fd, name in enumerate(("stdin", "stdout", "stderr"))
+}
+KERNEL_SETTINGS = ("/proc/sys", "/proc/sysrq-trigger", "/proc/irq", "/proc/bus", "/proc/fs", "/proc/acpi")
+NEVER_EXAMINED = ("fuse", "nfs", "cifs", "smb", "ceph", "9p", "autofs", "nsfs", "proc", "sysfs", "cgroup", "rpc_pipefs")
+"""Prefixes of file system types on which even a stat may block, or which cannot be overlaid."""
+COPY_BYTES_MAX = 256 << 10
+"""Larger files in a rebuilt directory are read-only."""
+ENTRIES_MAX = 300
+"""A larger subdirectory with mounts below it, such as Docker's layers, is read-only: rebuilding it would slow each start."""
+
+
+def mount_scratch(directory: Path) -> None:
+    """Mount the memory file system that holds what the nodes of one run write to private directories. Raises OSError."""
+    mount("scratch", directory, "tmpfs", Mount.NO_SUID | Mount.NO_DEVICES, "mode=755,size=25%")
+
+
+def boot_id(seed: int, node: str, boot: int) -> str:
+    """The same for the same arguments, in the kernel's format."""
+    return str(uuid.UUID(bytes=hashlib.sha256(f"{seed}/{node}/{boot}".encode()).digest()[:16], version=4))
+
+
+def make_private(scratch: Path, shared: Sequence[Path], boot: str, isolated: bool) -> None:
+    """Build a node's file system in the caller's mount namespace, which must be its own. Raises OSError.
+
+    ``scratch``: the node's directory, directly below the one given to ``mount_scratch``; the same at each start. ``shared``:
+    resolved directories that stay real and writable, such as its data folder. They are never examined, so they may be on a disk
+    that does not answer. ``boot``: its boot id. Mount ``/proc`` before this call, and change directory after it.
+    """
+    volatile = scratch / f"boot-{boot}"
+    for earlier in set(scratch.glob("boot-*")) - {volatile}:
+        shutil.rmtree(earlier)
+    volatile.mkdir(parents=True, exist_ok=True)
+    mounts = {path: kind for path, kind in _mounts().items() if not _within(path, [scratch.parent, *shared])}
+    with ExitStack() as stack:
+
+        def pin(path: Path) -> Path:
+            return stack.enter_context(_pinned(path))
+
+        places = {path: pin(path) for path in _places(isolated)}
+        sources = {path: pin(path) for path in shared}
+        lasting, until_reboot = pin(scratch), pin(volatile)
+        if isolated:
+            _protect_host(scratch, lasting / "dev")
+        for path, source in places.items():
+            in_memory = any(path == Path(name).resolve() for name in VOLATILE)
+            cover = _Cover(until_reboot if in_memory else lasting, mounts, [scratch.parent, *shared])
+            cover.directory(path, source, required=path != _home())
+        for path, source in sources.items():
+            _bind(source, path)
+            if isolated:
+                set_read_only(path, False)
+        if BOOT_ID.exists():
+            (until_reboot / "boot_id").write_text(boot + "\n")
+            _bind(until_reboot / "boot_id", BOOT_ID)
+
+
+def _home() -> Path | None:
+    home = Path(os.environ.get("HOME") or "/").resolve()
+    return None if str(home) in ("/", *PRIVATE) else home
+
+
+def _places(isolated: bool) -> list[Path]:
+    """Outer directories first."""
+    places = {Path(name).resolve() for name in PRIVATE}
+    if isolated and (home := _home()) is not None and not _within(home, list(places)):
+        places.add(home)
+    return sorted(path for path in places if os.path.isdir(path))  # noqa: PTH112 (Path.is_dir raises without permission)
+
+
+def _protect_host(scratch: Path, devices: Path) -> None:
+    """Make everything read-only except the scratch file system and the processes in /proc."""
+    set_read_only(Path("/"), True, recursive=True)
+    set_read_only(scratch.parent, False)
+    set_read_only(Path("/proc"), False)
+    for path in map(Path, KERNEL_SETTINGS):
+        if path.exists():
+            _bind_read_only(path, path)
+    if not devices.exists():
+        for name in ("shm", "pts"):
+            (devices / name).mkdir(parents=True)
+        for name, target in DEVICE_LINKS.items():
+            (devices / name).symlink_to(target)
+    for name in DEVICES:
+        if Path("/dev", name).exists():
+            (devices / name).touch()
+            _bind(Path("/dev", name), devices / name)
+    mount("devpts", devices / "pts", "devpts", options="newinstance,ptmxmode=666")
+    _bind(devices, Path("/dev"))
+
+
+class _Cover:
+    """Hides host directories behind private ones. A ``source`` is a pinned path of the host's, a ``path`` is the node's."""
+
+    def __init__(self, scratch: Path, mounts: dict[Path, str], left_out: list[Path]) -> None:
+        self._scratch = scratch
+        self._mounts = mounts
+        self._left_out = left_out
+
+    def directory(self, path: Path, source: Path, required: bool = False) -> None:
+        """``required``: raise OSError instead of making it read-only."""
+        below = [other for other in self._mounts if path in other.parents]
+        own = self._scratch / hashlib.sha256(os.fsencode(path)).hexdigest()[:16]
+        try:
+            _overlay(path, source, own)
+        except OSError as error:
+            entries = _entries(source) if below else None
+            if entries is not None and (required or len(entries) <= ENTRIES_MAX):
+                self._rebuild(path, source, own / "rebuilt", entries)
+            elif required:
+                raise OSError(error.errno, f"{path} cannot be made private: {error.strerror}") from error
+            else:
+                _bind_read_only(source, path)
+            return
+        for other in below:
+            if not any(outer in other.parents for outer in below):
+                self._entry(other, source / other.relative_to(path))
+
+    def _entry(self, path: Path, host_path: Path) -> None:
+        with ExitStack() as stack:
+            try:
+                source = stack.enter_context(_pinned(host_path))
+            except (FileNotFoundError, PermissionError):
+                return  # removed meanwhile, or as unreachable for the node as it is for us
+            with suppress(FileNotFoundError):  # the same, a moment later: the node then sees an empty entry of its own
+                if self._mounts.get(path, "").startswith(NEVER_EXAMINED) or not source.is_dir():
+                    _bind_read_only(source, path)
+                else:
+                    self.directory(path, source)
+
+    def _rebuild(self, path: Path, source: Path, rebuilt: Path, entries: list[os.DirEntry[str]]) -> None:
+        """Put a directory of ours in its place, with a copy or a mount for each entry. Sockets and pipes are left out."""
+        first_time = _make_like(rebuilt, source)
+        _bind(rebuilt, path)
+        for entry in entries:
+            target = path / entry.name
+            if entry.is_dir(follow_symlinks=False):
+                if first_time:
+                    target.mkdir()
+                if target.is_dir() and not target.is_symlink() and target not in self._left_out:
+                    self._entry(target, source / entry.name)
+            elif entry.is_symlink() or entry.is_file():
+                with suppress(FileNotFoundError):  # removed meanwhile
+                    self._file(target, source / entry.name, first_time)
+
+    def _file(self, target: Path, source: Path, first_time: bool) -> None:
+        if target not in self._mounts and (source.is_symlink() or _can_be_copied(source)):
+            if first_time:
+                shutil.copy(source, target, follow_symlinks=False)
+            return
+        if first_time:
+            target.touch()
+        if target.is_file() and not target.is_symlink():
+            self._entry(target, source)
+
+
+def _overlay(path: Path, source: Path, own: Path) -> None:
+    """Paths in the options are pinned ones, so commas and colons in the real ones do no harm."""
+    _make_like(own / "written", source)
+    (own / "work").mkdir(exist_ok=True)
+    options = f"lowerdir={source},upperdir={own / 'written'},workdir={own / 'work'},userxattr"
+    mount("scratch", path, "overlay", Mount.NO_SUID | Mount.NO_DEVICES, options)
+
+
+def _make_like(directory: Path, model: Path) -> bool:
+    """Make it with the model's mode and owner, unless it exists. Returns whether it is new."""
+    if directory.exists():
+        return False
+    seen = model.stat()
+    directory.mkdir(parents=True)
+    directory.chmod(stat.S_IMODE(seen.st_mode))
+    try:
+        os.chown(directory, seen.st_uid, seen.st_gid)
+    except OSError as error:
+        if error.errno != errno.EINVAL:  # an ordinary user's namespace has no other users
+            raise
+    return True
+
+
+def _entries(directory: Path) -> list[os.DirEntry[str]] | None:
+    """None if we may not list it."""
+    try:
+        with os.scandir(directory) as entries:
+            return sorted(entries, key=lambda entry: entry.name)
+    except PermissionError:
+        return None
+
+
+def _can_be_copied(file: Path) -> bool:
+    return file.stat().st_size <= COPY_BYTES_MAX and os.access(file, os.R_OK)
+
+
+def _bind(source: Path, target: Path) -> None:
+    mount(str(source), target, flags=Mount.BIND | Mount.RECURSIVE)
+
+
+def _bind_read_only(source: Path, target: Path) -> None:
+    _bind(source, target)
+    set_read_only(target, True, recursive=True)
+
+
+@contextmanager
+def _pinned(path: Path) -> Iterator[Path]:
+    """A path that leads to the same place whatever is mounted over it later. Asks nothing of the file system there."""
+    fd = os.open(path, os.O_PATH | os.O_NOFOLLOW)
+    try:
+        yield Path(f"/proc/self/fd/{fd}")
+    finally:
+        os.close(fd)
+
+
+def _mounts() -> dict[Path, str]:
+    """Mount point -> type of the file system that was mounted there last."""
+    found = {}
+    for line in Path("/proc/self/mountinfo").read_bytes().split(b"\n")[:-1]:
+        words = line.split(b" ")
+        point = re.sub(rb"\\([0-7]{3})", lambda code: bytes([int(code[1], 8)]), words[4])
+        found[Path(os.fsdecode(point))] = words[words.index(b"-", 6) + 1].decode()
+    return found
+
+
+def _within(path: Path, directories: Sequence[Path]) -> bool:
+    return any(path.is_relative_to(directory) for directory in directories)

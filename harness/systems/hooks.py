@@ -1,0 +1,134 @@
+"""Which hooks a system's class defines, and which of its names look like misspelt hooks.
+
+A file may be older than a hook and use its name for something else, such as a helper ``setup(node)`` that ``ready`` calls. Such
+a file keeps its meaning: a name that the class itself uses is its own, unless it has the hook's form.
+"""
+
+from __future__ import annotations
+
+import difflib
+import inspect
+from collections.abc import Iterator
+from types import CodeType
+from typing import Any
+
+from harness.errors import UserError
+from harness.systems.system import Cluster, Node, System
+
+CALLED_ONCE = ("setup", "prepare")
+"""If the class calls one of these itself, the harness does not."""
+PARAMETERS = {"setup": ("cluster",), "prepare": ("node", "cluster"), "processes": ("node", "cluster")}
+SYNONYMS = {
+    "setup": ("init", "initialize", "initialise", "initiate", "bootstrap", "setup_cluster", "on_start"),
+    "environment": ("env", "environ"),
+    "ready": ("is_ready", "wait_ready", "healthy"),
+    "leader": ("leaders", "get_leader", "find_leader", "primary", "primaries"),
+    "nodes": ("node_count", "num_nodes"),
+    "isolated": ("isolation", "isolate"),
+    "refuses_root": ("non_root", "not_root", "no_root", "run_as", "user"),
+}
+NEARLY = 0.75
+SETUP = "setup()"
+"""How the state of a node begins while ``setup`` has not returned."""
+SETUP_IS_WRONG = f"{SETUP} cannot work"
+"""The same, if calling it again would not help."""
+
+
+def has_hook(system: System | type[System], name: str) -> bool:
+    """Whether the class defines that one of the hooks in ``PARAMETERS``."""
+    class_ = system if isinstance(system, type) else type(system)
+    if name not in _own(class_) or (name in CALLED_ONCE and name in _used(class_)):
+        return False
+    if name == "processes" and "command" in _own(class_) and name in _used(class_):
+        return False
+    return _takes(class_, name)
+
+
+def roles_of(system: System) -> dict[str, int]:
+    """Empty if it has none."""
+    roles: Any = system.roles
+    return roles if isinstance(roles, dict) and all(type(n) is int and n > 0 for n in roles.values()) else {}
+
+
+def default_nodes(system: System) -> int:
+    return sum(roles_of(system).values()) or system.nodes
+
+
+def node_roles(system: System, nodes: int) -> list[str]:
+    """The role of each of so many nodes; the first role takes up the difference. Raises UserError."""
+    roles = roles_of(system)
+    if not roles:
+        return [""] * nodes
+    first, *others = roles
+    rest = [role for role in others for _ in range(roles[role])]
+    if nodes <= len(rest):
+        raise UserError(f"{nodes} nodes leave none for the role {first!r}: this system needs at least {len(rest) + 1}")
+    return [first] * (nodes - len(rest)) + rest
+
+
+def client_nodes(system: System, cluster: Cluster) -> tuple[Node, ...]:
+    """The nodes that clients connect to."""
+    return tuple(node for node in cluster.nodes if node.role in system.client_roles) or cluster.nodes
+
+
+def malformed(system: System) -> Iterator[str]:
+    """What is wrong with the hooks that the class clearly means to define."""
+    class_ = type(system)
+    unused = _own(class_).keys() - _used(class_)
+    for name, parameters in PARAMETERS.items():
+        if name in unused and callable(getattr(class_, name)) and not _takes(class_, name):
+            yield f"{name} must be a method {name}(self, {', '.join(parameters)})"
+    if "roles" in unused and system.roles and not roles_of(system):
+        yield 'roles must give a number of nodes for each role, such as {"store": 3, "proxy": 2}'
+    wanted = (system.client_roles,) if isinstance(system.client_roles, str) else system.client_roles
+    for role in wanted:
+        if role not in roles_of(system):
+            yield f"client_roles names {role!r}, but the roles are: {', '.join(roles_of(system)) or 'none'}"
+
+
+def near_misses(system: System) -> Iterator[str]:
+    """A remark for each name that nothing uses and that resembles a hook."""
+    class_ = type(system)
+    own = _own(class_)
+    known = [name for name in vars(System) if not name.startswith("_")]
+    for name in sorted(own.keys() - _used(class_) - set(known)):
+        near = [hook for hook, synonyms in SYNONYMS.items() if name in synonyms]
+        near += difflib.get_close_matches(name.lower(), known, n=1, cutoff=NEARLY)
+        if near and near[0] not in own and not name.startswith("_"):
+            yield f"{class_.__name__}.{name} is never used; did you mean {near[0]}?"
+
+
+def _own(class_: type[System]) -> dict[str, Any]:
+    bases = [base for base in reversed(class_.__mro__) if base not in System.__mro__]
+    return {name: value for base in bases for name, value in vars(base).items()}
+
+
+def _used(class_: type[System]) -> set[str]:
+    """Attribute names that its methods mention, except for each method's own (a call of ``super()``)."""
+    functions = {
+        name: getattr(value, "__func__", getattr(value, "fget", value)) for name, value in _own(class_).items()
+    }
+    return {
+        used
+        for name, function in functions.items()
+        if inspect.isfunction(function)
+        for used in _names(function.__code__)
+        if used != name
+    }
+
+
+def _names(code: CodeType) -> Iterator[str]:
+    yield from code.co_names
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from _names(constant)
+
+
+def _takes(class_: type[System], name: str) -> bool:
+    """Whether it can be called with the hook's arguments."""
+    own_self = ("self",) if inspect.isfunction(inspect.getattr_static(class_, name)) else ()
+    try:
+        inspect.signature(getattr(class_, name)).bind(*own_self, *PARAMETERS[name])
+    except (TypeError, ValueError):
+        return False
+    return True

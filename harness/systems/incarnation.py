@@ -1,0 +1,105 @@
+"""What a node runs in one incarnation, as its system describes it. Every backend starts its nodes from this."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from harness.systems.find import SystemMistake, blamed
+from harness.systems.hooks import has_hook, node_roles
+from harness.systems.programs import search_path
+from harness.systems.system import Cluster, Node, System
+from nemesis.checks import is_name
+
+PROXIES = ("http_proxy", "https_proxy", "ftp_proxy", "all_proxy", "no_proxy")
+NOBODY = 65534
+
+
+class Process(msgspec.Struct, frozen=True):
+    """A command with everything that it starts. It runs in the node's folder."""
+
+    name: str
+    """Empty for the only process of a system that has ``command``."""
+    command: tuple[str, ...]
+    environment: dict[str, str]
+    """Complete."""
+
+
+class Incarnation(msgspec.Struct, frozen=True):
+    processes: tuple[Process, ...]
+    """Started together."""
+    files: dict[str, str]
+    """To be written and synced below the node's folder before: name -> text."""
+    user: int
+    group: int
+    """Who the processes appear to be. The node's files appear to be theirs."""
+    isolated: bool
+    """The node may change nothing on the host."""
+
+
+def make_cluster(system: System, names: Sequence[str], address: Callable[[int], str], data: Path) -> Cluster:
+    """The nodes of a run, with their folders below ``data``. ``address``: of the node with that number."""
+    roles = node_roles(system, len(names))
+    return Cluster(
+        tuple(Node(name, number, address(number), data / name, role=roles[number]) for number, name in enumerate(names))
+    )
+
+
+def incarnation(system: System, node: Node, cluster: Cluster, *, empty_disk: bool) -> Incarnation:
+    """Set ``node.incarnation`` and ``node.upgrades`` first. ``empty_disk``: at the first start, and after a wipe. Raises
+    SystemMistake."""
+    with blamed(system):
+        commands = _commands(system, node, cluster)
+        own = {name: str(value) for name, value in system.environment(node, cluster).items()}
+        files = dict(system.files(node, cluster)) if empty_disk else {}
+        before = system.prepare(node, cluster) if empty_disk and has_hook(system, "prepare") else []
+    first = next(iter(commands))
+    commands[first] += system.arguments
+    if before:
+        script = "".join(f"{shlex.join(_words(system, 'each command of prepare()', one))} && " for one in before)
+        commands[first] = ("sh", "-c", script + 'exec "$@"', "prepare", *commands[first])
+    inherited = {name: value for name, value in os.environ.items() if name.lower() not in PROXIES}
+    environment = inherited | {"PYTHONUNBUFFERED": "1", "PATH": search_path()} | own
+    user, group = (NOBODY, NOBODY) if system.refuses_root and os.getuid() == 0 else (os.getuid(), os.getgid())
+    processes = tuple(Process(name, command, environment) for name, command in commands.items())
+    return Incarnation(processes, files, user, group, system.isolated is True)
+
+
+def source_name(node: str, process: str) -> str:
+    """What logs and notes call a process: ``n1.etcd``, or ``n1`` if it has no name."""
+    return f"{node}.{process}" if process else node
+
+
+def _commands(system: System, node: Node, cluster: Cluster) -> dict[str, tuple[str, ...]]:
+    if not has_hook(system, "processes"):
+        return {"": _words(system, "command()", system.command(node, cluster))}
+    named = system.processes(node, cluster)
+    if not isinstance(named, Mapping) or not named or not all(_is_process_name(name) for name in named):
+        raise SystemMistake(
+            f"{_name(system)}: processes() must return names (letters, digits, - and _) with their commands, such as "
+            f'{{"store": ["my-store", "--port=7000"]}}, not {named!r:.200}'
+        )
+    return {name: _words(system, f"the command of process {name!r}", command) for name, command in named.items()}
+
+
+def _is_process_name(name: object) -> bool:
+    return isinstance(name, str) and is_name(name) and "." not in name and not name.isdigit()
+
+
+def _words(system: System, what: str, command: Any) -> tuple[str, ...]:
+    """Numbers and paths are accepted as words."""
+    words = () if isinstance(command, str | bytes) or not hasattr(command, "__iter__") else tuple(command)
+    if not words or not all(isinstance(word, str | int | float | os.PathLike) for word in words):
+        raise SystemMistake(
+            f'{_name(system)}: {what} must be a list of words, such as ["my-store", "--port=7000"], not {command!r:.200}'
+        )
+    return tuple(str(word) for word in words)
+
+
+def _name(system: System) -> str:
+    return system.name or type(system).__name__

@@ -1,0 +1,28 @@
+"""Finding a system's programs: on ``PATH`` first, then where distributions put servers."""
+
+from __future__ import annotations
+
+import glob
+import os
+import re
+import shutil
+
+SERVER_FOLDERS = ("/usr/local/sbin", "/usr/sbin", "/sbin")
+"""Debian keeps these off an ordinary user's PATH."""
+
+
+def search_path() -> str:
+    """The PATH of a node. Relative entries are made absolute, because a node runs in its own folder."""
+    folders = [os.path.abspath(folder) for folder in os.get_exec_path()]  # noqa: PTH100 (links must stay links)
+    return os.pathsep.join(dict.fromkeys([*folders, *SERVER_FOLDERS]))
+
+
+def find_program(name: str, *folders: str) -> str:
+    """The path of a program on ``PATH`` or else in one of ``folders``, which may have wildcards; the highest version wins.
+    Returns ``name`` if there is none, so that the run reports it as missing."""
+    found = [one for pattern in folders for one in sorted(glob.glob(pattern), key=_version, reverse=True)]  # noqa: PTH207
+    return shutil.which(name, path=os.pathsep.join([search_path(), *found])) or name
+
+
+def _version(path: str) -> list[int]:
+    return [int(number) for number in re.findall(r"\d+", path)]

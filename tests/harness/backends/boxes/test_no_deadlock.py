@@ -1,0 +1,72 @@
+"""No wait of the scheduler depends on a disk that it holds, and closing is possible in every state."""
+
+from __future__ import annotations
+
+import os
+import signal
+from collections.abc import Callable
+
+import psutil
+
+from tests.harness.backends.boxes.conftest import Running
+from tests.harness.backends.boxes.test_moments import next_event
+
+Start = Callable[..., Running]
+
+
+def hold_a_write(run: Running, name: str) -> None:
+    run.ask(name, "hello")
+    run.world.watch(["appended"])
+    assert run.ask(name, "jot held", timeout_s=0.05) == "TimeoutError"
+
+
+def processes_of(run: Running) -> list[psutil.Process]:
+    supervisor = psutil.Process(run.world._supervisor.process.pid)
+    return [supervisor, *supervisor.children(recursive=True)]
+
+
+def test_a_node_restarts_while_the_disk_of_another_does_not_answer(start: Start) -> None:
+    run = start(nodes=2)
+    run.ask("n1", "jot so that its attributes are not cached")
+    run.world.kill([1])
+    (server,) = (one for one in processes_of(run) if one.name() == "disk-1")
+    server.suspend()
+    try:
+        assert "pid" in run.world.restart([1])["n2"]
+        assert run.ask("n2", "keep this") == "done"
+    finally:
+        server.resume()
+
+
+def test_an_event_that_arrives_before_an_answer_is_delivered(start: Start) -> None:
+    run = start(nodes=2)
+    hold_a_write(run, "n1")
+    disk = run.world._members[0].disk
+    assert disk.wait(30)
+    disk.counts()  # takes the event off the socket
+    run.world.listen()
+    assert [event.kind for event in run.world.events] == ["appended"]
+
+
+def test_a_stale_event_does_not_release_a_later_hold(start: Start) -> None:
+    run = start(nodes=2)
+    hold_a_write(run, "n1")
+    stale = next_event(run)
+    run.world.go_on(stale)
+    assert run.ask("n1", "keep more", timeout_s=0.05) == "TimeoutError"
+    next_event(run)
+    run.world.go_on(stale)
+    counts = run.world._members[0].disk.counts()
+    assert counts["syncs"] == 0 or counts["holds_expired"]
+
+
+def test_close_ends_everything_also_if_a_disk_server_is_frozen(start: Start, notes: list) -> None:
+    run = start(nodes=2)
+    run.ask("n2", "keep this")
+    hold_a_write(run, "n1")
+    processes = processes_of(run)
+    os.kill(next(one.pid for one in processes if one.name() == "disk-1"), signal.SIGSTOP)
+    run.world.close()
+    assert psutil.wait_procs(processes, timeout=10)[1] == []
+    assert [names for kind, names, _ in notes if kind == "disk_not_closed"] == [("n1",)]
+    assert (run.world.data / "n2" / "kept").read_text() == "this"
