@@ -10,9 +10,10 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
+from nemesis.aliases import bound, in_order
 from nemesis.faults import ALL_CLIENTS, KINDS, TARGETS, Fault, Parameter, ParameterSpec
 from nemesis.suggest import did_you_mean
-from nemesis.triggers import ROLES, SAID, SEEN_FROM_OUTSIDE, WATCHABLE, TriggerError, parse_trigger
+from nemesis.triggers import FAILOVER, ROLES, SAID, SEEN_FROM_OUTSIDE, SERVED, WATCHABLE, TriggerError, parse_trigger
 
 if TYPE_CHECKING:
     from nemesis.plan import Plan
@@ -114,11 +115,51 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
     elif plan.system is not None and plan.mutant is not None:
         yield "mutant: planted bugs belong to our Paxos, and this plan names another system"
     yield from _members(plan)
+    yield from _storm(plan)
     for index, fault in enumerate(plan.faults):
-        yield from _fault(f"faults[{index}]", fault, plan.duration_ns, members)
+        yield from _chained(f"faults[{index}]", fault, plan, members)
+        yield from _fault(f"faults[{index}]", _without_aliases(fault, members), plan.duration_ns, members)
         yield from _seen_there(f"faults[{index}].trigger", fault.trigger, plan.system is not None)
         if fault.params.get("peer") == ALL_CLIENTS and not plan.client_links_faulty:
             yield f"faults[{index}].params.peer: no fault touches the links of clients; set client_links_faulty to true"
+
+
+def _storm(plan: Plan) -> Iterator[str]:
+    if plan.storm is None:
+        return
+    if plan.cluster.deployment != "system":
+        yield "storm: the strategy storm is for a system that --system names; choose another strategy"
+    for kind in plan.storm.kinds:
+        if kind not in KINDS:
+            yield f"storm.kinds: unknown fault {kind!r}{did_you_mean(kind, KINDS)}; allowed: {_list(KINDS)}"
+
+
+def _without_aliases(fault: Fault, members: list[tuple[str, str]]) -> Fault:
+    """Any assignment will do for checking."""
+    return fault if fault.from_ns is None or not members else bound(fault, in_order([name for name, _ in members]))
+
+
+def _chained(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]]) -> Iterator[str]:
+    """The fields of ``chained_conductor``."""
+    if plan.system is None and (fault.until is not None or fault.from_ns is not None):
+        yield f"{where}: until and from_ns need a plan with a system; the built-in Paxos has triggers for each of its steps"
+    for name in ("from_ns", "within_ns", "linger_ns"):
+        if (getattr(fault, name) or 0) < 0:
+            yield f"{where}.{name}: must not be negative: {getattr(fault, name)}"
+    if fault.from_ns is None and "@" in f"{fault.target}{fault.trigger}{fault.until}{fault.params.get('peer')}":
+        yield f"{where}: a name such as @leader needs from_ns, the time at which it gets its meaning"
+    if fault.within_ns and (fault.from_ns is None or fault.trigger is None):
+        yield f"{where}.within_ns: limits the wait for a trigger; give trigger and from_ns too"
+    if (fault.trigger or "").split()[-1:] == [SERVED]:
+        yield f"{where}.trigger: {SERVED!r} can only end a fault; use it as until"
+    if fault.until is None:
+        if fault.linger_ns:
+            yield f"{where}.linger_ns: counts from until, and this fault has none"
+        return
+    if not fault.duration_ns:
+        yield f"{where}.duration_ns: a fault with until needs a limit, or -1 (until the final heal)"
+    yield from _trigger(f"{where}.until", _without_aliases(fault, members).until or "", members)
+    yield from _seen_there(f"{where}.until", fault.until, plan.system is not None)
 
 
 def _members(plan: Plan) -> Iterator[str]:
@@ -263,6 +304,8 @@ def _seen_there(where: str, text: str | None, foreign: bool) -> Iterator[str]:
     if foreign and kind in WATCHABLE and kind not in SEEN_FROM_OUTSIDE:
         seen = _list([*sorted(SEEN_FROM_OUTSIDE), "said:NAME"])
         yield f"{where}: nobody sees {kind!r} in a program that is not ours; what can be seen: {seen}"
+    elif not foreign and kind == FAILOVER:
+        yield f"{where}: {kind!r} needs a plan with a system; for the built-in Paxos, use '2nd leader'"
     elif not foreign and kind.startswith(SAID):
         yield f"{where}: {kind!r} waits for a line that another program prints, and this plan runs our Paxos"
 

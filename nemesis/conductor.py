@@ -23,7 +23,7 @@ from collections.abc import Callable
 from typing import Literal
 
 from nemesis.draws import Draw, stream
-from nemesis.faults import KINDS, fault_params, ignores_target
+from nemesis.faults import KINDS, Fault, fault_params, ignores_target
 from nemesis.faults.steps import Active as Active
 from nemesis.faults.steps import Nodes
 from nemesis.plan import Plan, fault_key
@@ -152,9 +152,13 @@ class Conductor:
 
     # Begin and end of one fault.
 
+    def _fault(self, index: int) -> Fault:
+        """The fault as it is to be carried out."""
+        return self.plan.faults[index]
+
     def _targets(self, index: int, it: int | None) -> tuple[list[int], Draw]:
         """Whom the fault would hit if it began now, and its random stream behind that choice."""
-        fault = self.plan.faults[index]
+        fault = self._fault(index)
         draw = stream(f"{self.plan.seed}/fault/{fault_key(self.plan, index)}")
         if ignores_target(fault):
             return [], draw
@@ -164,7 +168,7 @@ class Conductor:
         return [one for one in targets if one in named], draw
 
     def _begin(self, index: int, now_ns: int, it: int | None) -> None:
-        fault = self.plan.faults[index]
+        fault = self._fault(index)
         targets, draw = self._targets(index, it)
         named = {view.id: view.name for view in self.world.agents()}
         names = tuple(named[one] for one in targets)

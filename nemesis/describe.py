@@ -36,12 +36,18 @@ def describe(fault: Fault, index: int, targets: Sequence[str] = ()) -> str:
     when = f"at {human_ns(fault.at_ns)}" if fault.at_ns is not None else f"when {fault.trigger}"
     if fault.after_ns:
         when = f"{human_ns(fault.after_ns)} after {fault.trigger}"
+    if fault.trigger is not None and fault.from_ns:
+        when += f" (counted from {human_ns(fault.from_ns)})"
     whom = "" if ignores_target(fault) else ", ".join(targets) or _in_words(fault.target)
     shown = {
         name: human_ns(int(value)) if name.endswith("_ns") else value for name, value in fault_params(fault).items()
     }
     parts = [kind.sentence.format(targets=whom, **shown).strip()]
-    if fault.duration_ns > 0:
+    if fault.until is not None:
+        linger = f"{human_ns(fault.linger_ns)} after " if fault.linger_ns else ""
+        limit = f", at most {human_ns(fault.duration_ns)}" if fault.duration_ns > 0 else ""
+        parts.append(f"until {linger}{fault.until}{limit}")
+    elif fault.duration_ns > 0:
         parts.append(f"for {human_ns(fault.duration_ns)}")
     else:
         parts.append("until the end" if fault.duration_ns < 0 else "(undone at once)")

@@ -94,6 +94,8 @@ def _parameters(plan: Plan, specs: dict[str, ParameterSpec]) -> dict[str, st.Sea
 def _parameter(spec: ParameterSpec) -> st.SearchStrategy[Parameter]:
     if spec.choices:
         return st.sampled_from(spec.choices)
+    if isinstance(spec.default, str):
+        return st.just(spec.default)
     assert spec.lowest is not None and spec.highest is not None
     if isinstance(spec.default, int):
         return st.integers(int(spec.lowest), int(spec.highest))

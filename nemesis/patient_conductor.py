@@ -23,7 +23,8 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from nemesis.conductor import BEGIN, END, Active, Conductor, Record
+from nemesis.chained_conductor import ChainedConductor
+from nemesis.conductor import BEGIN, END, Active, Record
 from nemesis.evidence import BEGUN_AGAIN, landed
 from nemesis.faults import KINDS, Fault, fault_params
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
@@ -44,7 +45,7 @@ STAND_INS = ("pause", "kill", "drop")
 """What replaces a kind that this machine cannot inject: the first of these that the plan has."""
 
 
-class PatientConductor(Conductor):
+class PatientConductor(ChainedConductor):
     """``served``: whether an operation has succeeded while a fault was on, as far as the host knows. Nobody waits for that if
     there is one agent only."""
 

@@ -203,6 +203,15 @@ class Costs(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Added to a sync for each 1000 bytes that were written since the last one."""
 
 
+class Storm(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Faults that are generated during the run, at the pace of the system. The stored plan has the faults instead."""
+
+    kinds: tuple[str, ...] = ()
+    """Only these kinds, and each of them at least once. Empty: all that the backend offers, except `corrupt` and `wipe`."""
+    scenarios: int = 1
+    """The run is extended until this many scenarios are over."""
+
+
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """What a run does. All fields have defaults."""
 
@@ -241,6 +250,8 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Simulator: what size costs; none: messages, work and bytes take no time."""
     system: SystemUsed | None = None
     """The program that is tortured, with ``cluster.deployment`` "system" or "maelstrom"; none: this project's Paxos."""
+    storm: Storm | None = None
+    """With `system`: generate faults during the run."""
 
 
 def members(cluster: Cluster) -> list[tuple[str, str]]:
@@ -285,6 +296,8 @@ def fault_key(plan: Plan, index: int) -> str:
 def _key(fault: Fault) -> str:
     if fault.trigger is None:
         return f"{fault.kind}@{fault.at_ns}"
+    if fault.from_ns is not None:
+        return f"{fault.kind}@{fault.from_ns}:{fault.trigger}+{fault.after_ns}"
     return f"{fault.kind}@{fault.trigger}+{fault.after_ns}" if fault.after_ns else f"{fault.kind}@{fault.trigger}"
 
 
@@ -401,9 +414,9 @@ def _type_problem(text: str) -> str:
 def _fields_at(path: str) -> tuple[str, ...]:
     record: Any = Plan
     for name in re.findall(r"[a-z_]+", path):
-        record = {"faults": Fault, "mutant": Plant, "system": SystemUsed, "costs": Costs}.get(name) or type(
-            getattr(Plan(), name)
-        )
+        record = {"faults": Fault, "mutant": Plant, "system": SystemUsed, "costs": Costs, "storm": Storm}.get(
+            name
+        ) or type(getattr(Plan(), name))
     return tuple(record.__struct_fields__)
 
 
@@ -478,6 +491,9 @@ def _slower(fault: Fault, factor: float) -> Fault:
         fault,
         at_ns=None if fault.at_ns is None else round(fault.at_ns * factor),
         after_ns=round(fault.after_ns * factor),
+        from_ns=None if fault.from_ns is None else round(fault.from_ns * factor),
+        within_ns=round(fault.within_ns * factor),
+        linger_ns=round(fault.linger_ns * factor),
         duration_ns=fault.duration_ns if fault.duration_ns < 0 else round(fault.duration_ns * factor),
         params=params,
     )
@@ -487,7 +503,7 @@ def encode_plan(plan: Plan) -> bytes:
     """The plan as JSON text for ``decode_plan``, complete with defaults, so that it means the same when they change. A plan
     for our Paxos names no system, one without costs no costs, and so on: releases that do not know of these can read it."""
     told = msgspec.to_builtins(plan)
-    for name in ("system", "costs"):
+    for name in ("system", "costs", "storm"):
         if told[name] is None:
             del told[name]
     if plan.cluster.reads == "log":

@@ -79,6 +79,8 @@ time they never happen; the record says so for each fault that waited for one.""
 
 SAID = "said:"
 """``said:NAME``: a node of a program that we did not write printed a line that its system calls NAME."""
+FAILOVER, SERVED = "failover", "served"
+"""Derived by the scheduler: another node than before leads; a change has succeeded (only as ``until``)."""
 SEEN_FROM_OUTSIDE = frozenset({"started", "leader", "appended", "synced"})
 """Of the kinds above, those that come from such a program too. There ``appended`` is a write to the disk, ``synced`` a sync."""
 
@@ -117,7 +119,7 @@ def parse_trigger(text: str) -> Trigger:
     if not words:
         raise TriggerError(f"trigger {text!r}: names no event; allowed: {', '.join(WATCHABLE)}")
     kind = words.pop()
-    if kind not in WATCHABLE and not kind.startswith(SAID):
+    if kind not in (*WATCHABLE, FAILOVER, SERVED) and not kind.startswith(SAID):
         raise TriggerError(
             f"trigger {text!r}: unknown event {kind!r}{did_you_mean(kind, WATCHABLE)}; allowed: {', '.join(WATCHABLE)}"
         )
@@ -158,12 +160,17 @@ class Triggers:
         """How many fitting events are still missing, by fault index."""
         self._lives: dict[int, Counter[int]] = {}
         """Agent -> how many events of its present life fitted, by index of the faults that count so."""
-        for fault, text in triggers.items():
-            trigger = parse_trigger(text)
-            self._waiting.setdefault(trigger.kind, {})[fault] = trigger
-            self._left[fault] = trigger.nth
-        self.watched_kinds = frozenset(self._waiting)
+        self.watched_kinds: frozenset[str] = frozenset()
         """Kinds of event that some trigger still waits for."""
+        for fault, text in triggers.items():
+            self.add(fault, text)
+
+    def add(self, fault: int, text: str) -> None:
+        """Count events for this trigger from now on."""
+        trigger = parse_trigger(text)
+        self._waiting.setdefault(trigger.kind, {})[fault] = trigger
+        self._left[fault] = trigger.nth
+        self.watched_kinds |= {trigger.kind}
 
     def observe(self, agent: int, role: str, kind: str, slot: int) -> list[int]:
         """Count the event. Returns the indexes of the faults that begin now, in the order of the plan."""

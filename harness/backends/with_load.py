@@ -74,6 +74,10 @@ class WithLoad:
             return None
         return {name: count for name, count in self._told.items() if isinstance(count, int)}
 
+    def client_report(self) -> dict[str, Any]:
+        """The latest report of the load, even if it predates the last order."""
+        return self._told
+
     def last_reads(self) -> dict[str, str]:
         """Node -> answered, answers (some), refuses, asked, or why its last reader was not answered; nothing until it has
         reported since the last order."""

@@ -17,6 +17,7 @@ from harness.checkers.blackbox import (
     assertions,
     consistency,
     crashes,
+    failovers,
     log_agreement,
     lost_writes,
     protocol,
@@ -41,7 +42,7 @@ EVERY_SYSTEM: tuple[ModuleType, ...] = (
     availability,
 )  # fmt: skip
 """Checkers of every run: users' systems, bundled systems and the built-in Paxos."""
-BLACK_BOX = (whole, set_up, lost_writes, consistency, log_agreement, assertions, crashes, recovery)
+BLACK_BOX = (whole, set_up, lost_writes, consistency, log_agreement, assertions, crashes, recovery, failovers)
 """Checkers of every system but the built-in Paxos. The record check is first because it notes what the others would miss."""
 _PAXOS = "harness.paxos.checkers.registry"
 

@@ -13,6 +13,7 @@ from typing import Any
 
 import msgspec
 
+from harness.checkers.blackbox import failovers
 from harness.checkers.case import Call, Case
 from harness.checkers.recorded import evidence
 from harness.checkers.recorded.availability import availability_of
@@ -132,7 +133,8 @@ def sentence(
     worst_checks = [check for check in checks if check.verdict is verdict]
     if verdict is Verdict.PASS:
         ok = sum(call.type == "ok" for call in calls)
-        return f"All {len(checks)} checks hold: {ok:,} operations succeeded through {_counted(len(faults), 'fault')}."
+        through = _counted(sum(fault.begin_ns is not None for fault in faults), "fault") + failovers.mention(checks)
+        return f"All {len(checks)} checks hold: {ok:,} operations succeeded through {through}."
     if not worst_checks:
         return "The run was interrupted; what was recorded shows no violation."
     named = next((one for check in worst_checks for one in check.violations[:1] if one.anomaly), None)

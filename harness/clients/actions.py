@@ -7,8 +7,7 @@ import threading
 from harness.clients.foreign import told
 from harness.systems.awaiting import awaited
 from harness.systems.system import Cluster, Node, System
-
-RUNNING, DONE = "running", "done"
+from nemesis.faults.clients import DONE, RUNNING
 
 
 class Operator:

@@ -116,6 +116,8 @@ class ForeignClients:
         self._timeout_ns = plan.timing.operation_timeout_ns
         self._latency_ns = 0.0
         self._clients: list[Client] = []
+        self._answers = [0] * len(self.nodes) if self._pinned and workload.stateless_clients else []
+        """By node: operations that it has served or declined. Only pinned clients make sure that every node is asked."""
         self._declining = Declining()
         self._pauses: dict[int, threading.Event] = {}
         """Node -> the end of the pause of its clients."""
@@ -180,6 +182,7 @@ class ForeignClients:
             "progressed": sum(now > before for now, before in zip(self.ok_counts, self.marked, strict=True)),
             "lost": self.lost,
             "paused": self.paused,
+            **{f"answers {node}": count for node, count in enumerate(self._answers)},
         }
 
     def mark(self) -> None:
@@ -314,6 +317,8 @@ class ForeignClients:
             self.workload.answered(client.index, request, answer)
         elif client.index != NOBODY and type_ == "fail":
             self.workload.refused(client.index, request)
+        if self._answers and (type_ == "ok" or (client.declined and error != TIMED_OUT)):
+            self._answers[client.turn % len(self.nodes)] += 1
         self._tell(client, type_, now_ns, answer, error=error)
         if type_ == "info":
             client.process = self._new_process()

@@ -73,7 +73,8 @@ def carry_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str
         "act": lambda key, action, node: operator.begin(key, action, cluster.nodes[int(node)]),
     }
     last_reads: LastReads | None = None
-    obeyed, reported = 0, {}
+    obeyed = 0
+    reported: dict[str, Any] = {}
     while True:
         with suppress(queue.Empty):
             order, obeyed = msgspec.msgpack.decode(line.get(timeout=LOOK_S))
@@ -231,7 +232,7 @@ def replace_node(line: SeqQueue, plan_text: bytes, cluster: Cluster, node: Node,
     until_s = time.monotonic() + within_s
     while True:
         try:
-            awaited(system.replace(node, cluster))
+            awaited(system.replace(node, cluster))  # type: ignore[func-returns-value]
             line.put(_encode(""))
             return
         except Exception as error:

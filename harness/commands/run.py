@@ -273,6 +273,7 @@ class _Watch:
         self._next_s = 0.0
         self._told = False
         faults = "1 fault" if len(plan.faults) == 1 else f"{len(plan.faults)} faults"
+        faults = "faults generated as it runs" if plan.storm else faults
         what = plan.cluster.deployment if plan.system is None else " ".join((plan.system.name, *plan.system.arguments))
         who = f"{what}, {faults}, {plan.duration_ns / 1e9:g} s, seed {plan.seed}"
         self._console.print(f"torture: {who}" + (f", planted bug {plan.mutant.id}" if plan.mutant else ""))

@@ -16,7 +16,7 @@ OURS = ("deployment", "reads", "mutant", "value_bytes", "disk")
 
 def system_plan(options: dict[str, Any]) -> Plan:
     """What the options ask for. Raises UserError if the system cannot be used."""
-    from harness.runs.system_plan import Asked, plan_for
+    from harness.runs.system_plan import DEFAULT_STRATEGY, Asked, plan_for
 
     if ignored := asked_for(*OURS):
         raise UserError(f"{', '.join(ignored)}: only for our own Paxos, not with --system")
@@ -26,7 +26,7 @@ def system_plan(options: dict[str, Any]) -> Plan:
                 options["system"],
                 options["settings"],
                 options["workload"],
-                options["strategy"] if asked_for("strategy") else "outside",
+                options["strategy"] if asked_for("strategy") else DEFAULT_STRATEGY,
                 options["seed"],
                 options["nodes"],
                 options["duration"] if asked_for("duration") else None,
@@ -50,7 +50,7 @@ def note_unsupported(plan: Plan) -> None:
         click.echo(f"note: {remark}", err=True)
     why: dict[str, list[str]] = {}
     for kind, reason in unsupported().items():
-        if any(fault.kind == kind for fault in plan.faults):
+        if kind in {*(fault.kind for fault in plan.faults), *((plan.storm.kinds or ["power"]) if plan.storm else ())}:
             why.setdefault(reason, []).append(kind)
     for reason, kinds in why.items():
         click.echo(f"note: no {', '.join(kinds)} here: {reason}", err=True)

@@ -33,6 +33,9 @@ class PaxosProcedure:
     def gives_up(self) -> bool:
         return False
 
+    def under_load(self) -> None:
+        """Nothing: the power is cut after the replicas have converged."""
+
     def converged(self) -> bool:
         return len(set(self._backend.applied().values())) == 1
 

@@ -14,7 +14,6 @@ from harness.backends.contract import BackendError, BlackBoxBackend
 from harness.backends.output import FIRST_BYTES
 from harness.backends.set_up import SetUp
 from harness.moved import keep_old_names
-from harness.runs.digests import note_digests
 from harness.runs.run import Run
 from harness.systems import declared
 from harness.systems.hooks import has_hook
@@ -57,6 +56,7 @@ class BlackBoxProcedure:
         self._system = self._backend.system
         self._set_up = SetUp(self._system, self._backend, run.directory)
         self._silence = Silence()
+        self._final_fault = ""
 
     @staticmethod
     def validate(plan: Plan) -> None:
@@ -94,6 +94,7 @@ class BlackBoxProcedure:
             "init": workload.init,
             "level": workload.level,
             "offered": sorted(offered),
+            "failover_s": self._system.failover_s,
         }
         self._run.note("workload", (), facts)
         return name
@@ -101,6 +102,8 @@ class BlackBoxProcedure:
     def gives_up(self) -> bool:
         """A generated plan gives a system no reason to be silent for so long. A user's plan always runs to its end."""
         limit_s = SILENCE * self._system.recovery_s
+        if self._run.plan.storm is not None and self._run.scheduler.active():
+            self._silence = Silence()  # its faults last as long as the system needs
         if (
             self._silence.lasts_ns(self._succeeded(), self._backend.now_ns()) <= limit_s * SECOND
             or not self._run.adaptive
@@ -116,27 +119,28 @@ class BlackBoxProcedure:
         """That cannot be seen from outside; the final reads ask every node."""
         return True
 
-    def read_back(self) -> None:
-        """Without disks that can lose power, the nodes are killed instead. A system that serves nobody is left alone."""
+    def under_load(self) -> None:
+        """The final power cut, which thus follows an acknowledgement as closely as it can. Without disks that can lose power,
+        the nodes are killed instead. A system that serves nobody is left alone."""
         run, backend = self._run, self._backend
-        agreed = note_digests(run)  # now as well, since a restart could hide a difference
-        if not run.plan.final_power_cut:
-            run.note("last_reads", run.names, self._final_reads())
-            return
         totals = backend.client_totals()
-        if totals is not None and not totals["progressed"]:
+        if not run.plan.final_power_cut or (totals is not None and not totals["progressed"]):
             return
         run.phase = "power cut"
         everyone = list(range(len(run.names)))
         if "power" in backend.unsupported_kinds():
-            kind, evidence = "kill", backend.kill(everyone)
+            self._final_fault, evidence = "kill", backend.kill(everyone)
         else:
-            kind, evidence = "power", backend.power_cut(everyone, "lost", run.plan.seed)
-        run.record("begin", -1, kind, run.names, evidence)
-        evidence = backend.restart(everyone)
-        run.record("end", -1, kind, run.names, evidence | self._final_reads())
-        if agreed:
-            note_digests(run)
+            self._final_fault, evidence = "power", backend.power_cut(everyone, "lost", run.plan.seed)
+        run.record("begin", -1, self._final_fault, run.names, evidence)
+
+    def read_back(self) -> None:
+        run = self._run
+        if self._final_fault:
+            evidence = self._backend.restart(list(range(len(run.names))))
+            run.record("end", -1, self._final_fault, run.names, evidence | self._final_reads())
+        elif not run.plan.final_power_cut:
+            run.note("last_reads", run.names, self._final_reads())
 
     def _final_reads(self) -> Evidence:
         """Ask every node for all that the workload wants to know, again and again while the system may still be gossiping."""

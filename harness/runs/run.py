@@ -32,10 +32,10 @@ from harness.record.store import environment, link_latest, new_run_directory, wr
 from harness.runs.progress import Progress as Progress
 from harness.runs.progress import ServedDuringFaults
 from harness.runs.progress import Status as Status
+from harness.runs.scheduling import must_be_possible, scheduler_for
 from harness.runs.watchdog import STALL_S, Aborted, Watchdog
 from harness.systems.resolve import profile_of
-from nemesis.conductor import Conductor, Edge
-from nemesis.patient_conductor import PatientConductor
+from nemesis.conductor import Edge
 from nemesis.plan import MILLISECOND, SECOND, Plan, scaled, validate
 from nemesis.port import Evidence
 
@@ -78,6 +78,9 @@ class Procedure(Protocol):
     def gives_up(self) -> bool:
         """Asked after each step under faults: whether further faults would show nothing more."""
 
+    def under_load(self) -> None:
+        """The last step before the load stops; every client has had time to make progress."""
+
     def converged(self) -> bool:
         """Whether all nodes have caught up, as far as can be seen."""
 
@@ -108,6 +111,7 @@ def record_run(
     entry = find_backend(plan, backend)
     procedure: type[Procedure] = resolve_name(profile_of(plan).procedure)
     procedure.validate(plan)
+    must_be_possible(plan, entry.unsupported_kinds())
     if not entry.own_loop:
         must_be_linux()
         plan = with_time_to_settle(plan)
@@ -203,11 +207,7 @@ class Run:
         self.backend = backend.load().open(plan, directory, data, self.note)
         self.names = tuple(view.name for view in self.backend.agents())
         self.watchdog = Watchdog(self.backend)
-        self.scheduler = (
-            PatientConductor(plan, self.backend, self.record, lambda: self._served.seen)
-            if adaptive
-            else Conductor(plan, self.backend, self.record)
-        )
+        self.scheduler = scheduler_for(plan, self.backend, self.record, adaptive, lambda: self._served.seen)
         self._procedure = procedure(self)
 
     @property
@@ -300,9 +300,11 @@ class Run:
         backend.start_clock()
         self.note("load", (), {"began_ns": backend.started_ns})
         backend.order_clients("start")
-        planned_ns = self.plan.duration_ns
+        scheduler.start()
         try:
-            while (now_ns := backend.now_ns()) < planned_ns or (scheduler.owes() and now_ns < planned_ns + PATIENCE_NS):
+            while (now_ns := backend.now_ns()) < (planned_ns := scheduler.plan.duration_ns) or (
+                scheduler.owes() and now_ns < planned_ns + PATIENCE_NS
+            ):
                 next_ns = scheduler.next_time_ns()
                 until_ns = planned_ns if now_ns < planned_ns else now_ns + OVERTIME_STEP_NS
                 self._step((until_ns if next_ns is None else min(until_ns, next_ns)) - now_ns)
@@ -310,6 +312,7 @@ class Run:
                 if self._procedure.gives_up():
                     break
                 scheduler.advance(backend.now_ns())
+                backend.watch(scheduler.watched_kinds)
                 self._served.look(scheduler.active(), backend.client_totals(), backend.now_ns())
         finally:
             self._keep_plan()
@@ -361,6 +364,7 @@ class Run:
             self.backend.order_clients("mark")
             progressed = self.until(self._all_clients_progressed, self.plan.settle_ns)
             self.note("settled", (), {"every_client_progressed": progressed})
+            self._procedure.under_load()
         self.backend.order_clients("stop")
         self.until(self.nothing_in_flight, self.plan.timing.operation_timeout_ns + SECOND)
         if self._broken:
@@ -406,7 +410,7 @@ class Run:
         return Status(
             self.phase,
             self.backend.now_ns(),
-            self.plan.duration_ns,
+            self.scheduler.plan.duration_ns,
             self._totals,
             tuple(self.scheduler.plan.faults[index].kind for index in self.scheduler.active()),
             tuple(view.name for view in views if view.up),

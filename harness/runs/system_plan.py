@@ -13,12 +13,18 @@ from harness.systems.find import load, must_have_packages, named, parse_settings
 from harness.systems.hooks import default_nodes, node_roles
 from harness.workloads.catalogue import find_workload, with_options
 from nemesis.checks import is_name
-from nemesis.plan import SECOND, Cluster, Plan, SystemUsed, Workload, validate
+from nemesis.plan import SECOND, Cluster, Plan, Storm, SystemUsed, Workload, validate
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
+from nemesis.strategies.storm import varied_load
 from nemesis.strategies.torture import TIMING
 
+DEFAULT_STRATEGY = "storm"
 RATE = 200.0
+VIRTUAL_NS = 10 * SECOND
+"""Default length of a storm in virtual time, where many short runs find more than a few long ones."""
+LEAST_SCENARIOS = 6
+"""Unless the user gives a duration, a slow system gets the time for this many."""
 SET_UP_NS = 5 * SECOND
 """Load of a run without faults, which shows whether the system's file is right."""
 
@@ -31,7 +37,7 @@ class Asked(msgspec.Struct, frozen=True):
     settings: tuple[str, ...] = ()
     """NAME=VALUE each."""
     workload: str | None = None
-    strategy: str = "outside"
+    strategy: str = DEFAULT_STRATEGY
     seed: int | None = None
     nodes: int | None = None
     duration_ns: int | None = None
@@ -43,6 +49,8 @@ class Asked(msgspec.Struct, frozen=True):
     keys: int | None = None
     mix: str | None = None
     """F=SHARE,…"""
+    virtual: bool = False
+    """The plan is for a backend with virtual time."""
 
 
 def system_used(asked: Asked) -> SystemUsed:
@@ -80,10 +88,29 @@ def plan_for(asked: Asked) -> Plan:
     seed = asked.seed if asked.seed is not None else int(time.time()) % 1_000_000
     frame = Frame(base, "system", base.cluster.nodes, asked.duration_ns, base.settle_ns, base.workload)
     plan = generate(asked.strategy, seed, frame)
-    if asked.kinds is not None:
+    if plan.storm is not None:
+        plan = _storm(plan, asked)
+    elif asked.kinds is not None:
         plan = _with_only(plan, set(asked.kinds), asked)
     validate(plan)
     return plan
+
+
+def _storm(plan: Plan, asked: Asked) -> Plan:
+    """What the user leaves open varies with the seed."""
+    if asked.kinds == ():
+        return _with_only(replace(plan, storm=None), set(), asked)
+    varied = varied_load(plan.seed)
+    load = replace(
+        plan.workload, clients=asked.clients or varied.clients, rate=varied.rate if asked.rate is None else asked.rate
+    )
+    return replace(
+        plan,
+        storm=Storm(tuple(dict.fromkeys(asked.kinds or ())), 1 if asked.duration_ns else LEAST_SCENARIOS),
+        workload=load,
+        duration_ns=asked.duration_ns or (VIRTUAL_NS if asked.virtual else plan.duration_ns),
+        final_power_cut=asked.kinds is None or "power" in asked.kinds,
+    )
 
 
 def _with_only(plan: Plan, wanted: set[str], asked: Asked) -> Plan:
@@ -92,7 +119,7 @@ def _with_only(plan: Plan, wanted: set[str], asked: Asked) -> Plan:
     if wanted and not faults:
         raise UserError(
             f"strategy {asked.strategy} with seed {plan.seed} plans no {' or '.join(sorted(wanted))} in this time; "
-            "choose another seed or a longer --duration"
+            "leave out --strategy: the default one generates every kind"
         )
     short_ns = plan.duration_ns if wanted or asked.duration_ns else SET_UP_NS
     return replace(plan, faults=faults, duration_ns=short_ns, final_power_cut="power" in wanted)

@@ -6,6 +6,7 @@ import base64
 import http.client
 import json
 import random
+from contextlib import closing
 from typing import Any, ClassVar
 
 from harness.systems.system import Cluster, Node, System
@@ -22,6 +23,7 @@ class Etcd(System):
     recovery_s = 12.0
     log_events: ClassVar[dict[str, str]] = {"elected": r"became leader at term"}
     version_command = ("etcd", "--version")
+    actions = ("defragment", "compact", "transfer_leadership")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {"reads": ("linearizable", "serializable")}
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
@@ -53,6 +55,24 @@ class Etcd(System):
                     return  # added, and never started
                 _ask(line, "cluster/member/remove", {"ID": member["ID"]})
         _ask(line, "cluster/member/add", {"peerURLs": [url]})
+
+    def defragment(self, node: Node, cluster: Cluster) -> None:
+        with closing(_connected(node.address)) as line:
+            _ask(line, "maintenance/defragment", {})
+
+    def compact(self, node: Node, cluster: Cluster) -> None:
+        with closing(_connected(node.address)) as line:
+            revision = _ask(line, "maintenance/status", {})["header"]["revision"]
+            _ask(line, "kv/compaction", {"revision": revision})
+
+    def transfer_leadership(self, node: Node, cluster: Cluster) -> None:
+        """To the node; if it leads already, to the next one."""
+        leader = next(one for one in cluster.nodes if one.name == self.leader(cluster))
+        successor = node if node != leader else cluster.nodes[(node.number + 1) % len(cluster.nodes)]
+        with closing(_connected(successor.address)) as line:
+            member = _ask(line, "maintenance/status", {})["header"]["member_id"]
+        with closing(_connected(leader.address)) as line:
+            _ask(line, "maintenance/transfer-leadership", {"targetID": member})
 
     def leader(self, cluster: Cluster) -> str | None:
         for node in cluster.nodes:

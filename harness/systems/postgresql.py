@@ -37,6 +37,7 @@ class PostgreSQL(System):
     nodes = 2
     start_timeout_s = 60.0
     recovery_s = 30.0
+    failover_s = 0.0
     version_command = (_program("postgres"), "--version")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {
         "reads": ("primary", "standby", "fresh-standby"),

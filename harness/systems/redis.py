@@ -42,6 +42,10 @@ class Redis(System):
     has none, and the others sync each write.
     ``client``: counters are asked through that package, which by itself repeats what had no answer."""
 
+    @property
+    def failover_s(self) -> float:  # type: ignore[override]
+        return 0.0 if self.setting("failover") == "none" else System.failover_s
+
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         if self.setting("failover") == "none":
             return ["redis-server", str(node.folder / "redis.conf")]

@@ -99,6 +99,10 @@ class System:
     """An operation without an answer after this is given up: it may have happened, or not."""
     recovery_s: ClassVar[float] = 20.0
     """Within this time after the last fault is over every client must be served again."""
+    failover_s: float = 45.0
+    """The longest that the default strategy waits for another node to take over from the leader; 0: none ever does."""
+    excluded_faults: tuple[str, ...] = ()
+    """Fault kinds that the system does not claim to tolerate. The default strategy uses them only if ``--faults`` asks."""
     quiet_s: float = 0.0
     """What spreads its data late, by gossip perhaps, is left alone so long before the last reads."""
     log_events: ClassVar[dict[str, str]] = {}
@@ -212,6 +216,8 @@ MAY_SAY = (
     *(
         "connect_cluster",
         "actions",
+        "failover_s",
+        "excluded_faults",
         "digest",
         "checkers",
         "agreement",

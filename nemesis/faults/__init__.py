@@ -7,6 +7,7 @@ Each kind is a file of this folder, with its inject and heal steps (``steps.py``
 from __future__ import annotations
 
 from nemesis.faults import (
+    clients,
     clock_drift,
     clock_jump,
     corrupt,
@@ -58,7 +59,7 @@ KINDS: dict[str, Kind] = {
         members,
         rot,
     )
-}
+} | {kind.name: kind for kind in (clients.ACTION, clients.CLIENT_PAUSE, clients.CLIENT_PARTITION)}
 
 TARGETS: dict[str, str] = {
     "one": "one agent at random",

@@ -9,7 +9,7 @@ import msgspec
 from harness.moved import keep_old_names
 from nemesis.port import Parameter as Parameter
 
-Device = Literal["process", "link", "disk", "clock", "members", "memory"]
+Device = Literal["process", "link", "disk", "clock", "members", "memory", "clients"]
 LONGEST_NS = 10_000_000_000
 """The highest that a time among the parameters may be."""
 
@@ -31,6 +31,16 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     """How long it lasts. 0: undone at once, where that makes sense (a killed process restarts); -1: until all is healed."""
     params: dict[str, Parameter] = {}
     """Parameters of the kind. What is left out has its default."""
+    until: str | None = None
+    """An event, written like a trigger, that ends the fault early, such as `failover`. `duration_ns` is then the limit."""
+    linger_ns: int = 0
+    """How long it goes on after `until` has come."""
+    from_ns: int | None = None
+    """When its trigger starts to count, and when `@leader`, `@follower1`, … get their meaning."""
+    within_ns: int = 0
+    """If its trigger has not come this long after `from_ns`, the fault is left out. 0: no limit."""
+    scenario: str = ""
+    """The generated scenario that it belongs to. Such a fault may miss without making the run inconclusive."""
 
 
 class ParameterSpec(msgspec.Struct, frozen=True):

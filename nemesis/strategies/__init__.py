@@ -106,6 +106,12 @@ STRATEGIES: dict[str, Strategy] = {
         ),
         ("takeover", "for the regression gate: only the leader is hit, and another one has time to take over", 0.0),
         ("torture", "for real processes: about a minute of all kinds of faults and targets, with time to recover", 0.0),
+        (
+            "storm",
+            "the default with --system: overlapping and chained faults, sized by the measured failover time. For the built-in"
+            " Paxos, the same as outside",
+            0.0,
+        ),
         ("outside", "for programs that are not ours: crashes, pauses, poor links, partitions, lost power", 0.0),
         (
             "boundaries",

@@ -23,6 +23,7 @@ from collections.abc import Callable
 
 import msgspec
 
+from nemesis.aliases import LEADER
 from nemesis.draws import Draw, between, choice, sample, stream
 from nemesis.faults import Fault, Parameter
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
@@ -118,11 +119,11 @@ def blackout(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
 
 def outcast(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
     alone_ns, dead_ns = _ms(draw, 800, 2000), _ms(draw, 1500, 3000)
+    same, since_ns = ("leader", None) if plan.system is None else (f"agent:{LEADER}", at_ns)
+    alone = {"shape": "isolate"}
     return [
-        Fault(
-            "partition", "leader", at_ns=at_ns, duration_ns=alone_ns + 100 * MILLISECOND, params={"shape": "isolate"}
-        ),
-        Fault(choice(draw, ("kill", "power")), "leader", at_ns=at_ns + alone_ns, duration_ns=dead_ns),
+        Fault("partition", same, at_ns, duration_ns=alone_ns + 100 * MILLISECOND, params={**alone}, from_ns=since_ns),
+        Fault(choice(draw, ("kill", "power")), same, at_ns + alone_ns, duration_ns=dead_ns, from_ns=since_ns),
     ]
 
 

@@ -123,6 +123,11 @@ def _foresees(fault: Fault) -> bool:
     return fault.trigger is not None and parse_trigger(fault.trigger).kind in FORESEEN
 
 
+def _may_miss(fault: Fault, result: FaultResult) -> bool:
+    """A generated scenario tries more than can hit: a trigger may not come, and a link may be idle."""
+    return bool(fault.scenario) and not {"unsupported", "error"} & result.evidence.keys()
+
+
 def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     stats = {
         "planned": len(faults),
@@ -139,6 +144,8 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
         )
         return CheckResult(NAME, Verdict.PASS, text, (), stats, ABOUT)
     missing = [fault for fault in faults if not fault.landed and "overshadowed_by" not in fault.evidence]
+    if stats["landed"]:
+        missing = [fault for fault in missing if not _may_miss(case.plan.faults[fault.index], fault)]
     if missing:
         first = missing[0]
         why = _why_not(first)
@@ -150,5 +157,6 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     text = f"all {len(faults)} faults landed" if len(faults) > 1 else "the one fault landed"
     if shadowed:
         text = f"{stats['landed']} of {len(faults)} faults landed, {shadowed} had nothing left to touch"
+        text += " or waited for an event that did not come" * any(fault.begin_ns is None for fault in faults)
     summary = f"{text}, {stats['ok_inside']} successes inside their windows, counted for each"
     return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)

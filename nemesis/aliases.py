@@ -1,0 +1,53 @@
+"""Names for nodes by their role at one moment: ``@leader``, ``@follower1``, ``@follower2``, … and ``@followers``.
+
+A fault with ``from_ns`` may use them wherever a node's name is allowed. They keep their meaning when the leader changes later,
+so several faults can hit the same node although nobody knew its name when the plan was written.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from nemesis.draws import Draw, sample
+from nemesis.faults import Fault
+
+if TYPE_CHECKING:
+    from nemesis.port import AgentView
+
+LEADER, FOLLOWERS = "@leader", "@followers"
+_ALIAS = re.compile(r"@\w+")
+
+
+def follower_aliases(nodes: int) -> list[str]:
+    return [f"@follower{number}" for number in range(1, nodes)]
+
+
+def assign(agents: Sequence[AgentView], leader: int | None, draw: Draw) -> dict[str, str]:
+    """Alias -> name. Followers are in random order. If nobody leads, a random node is ``@leader``."""
+    shuffled = sample(draw, agents, len(agents))
+    return in_order([view.name for view in sorted(shuffled, key=lambda view: view.id != leader)])
+
+
+def in_order(names: Sequence[str]) -> dict[str, str]:
+    """Alias -> name, with the first name as the leader."""
+    first, *rest = names
+    return {LEADER: first, FOLLOWERS: ",".join(rest), **dict(zip(follower_aliases(len(names)), rest, strict=True))}
+
+
+def bound(fault: Fault, names: Mapping[str, str]) -> Fault:
+    """The fault with names in the place of its aliases."""
+
+    def named(text: str) -> str:
+        return _ALIAS.sub(lambda alias: names.get(alias[0], alias[0]), text)
+
+    return replace(
+        fault,
+        target=named(fault.target),
+        trigger=fault.trigger and named(fault.trigger),
+        until=fault.until and named(fault.until),
+        params={name: named(str(value)) if name == "peer" else value for name, value in fault.params.items()},
+    )

@@ -1,0 +1,165 @@
+"""Carries out faults that depend on what the system does: the fields ``from_ns``, ``within_ns``, ``until`` and ``linger_ns``.
+
+* At ``from_ns`` the aliases of a fault get their meaning, and its trigger starts to count. After ``within_ns`` it is given up.
+* ``until`` counts from the beginning of the fault. When it comes, the fault ends ``linger_ns`` later, or at ``duration_ns`` if
+  that is sooner. ``until: failover`` waits for a leader that the fault does not hit.
+* Two events are derived here. ``failover``: a node other than the last known leader leads. ``served``: a change succeeded.
+  The clients' counts are sampled on a fixed grid, so a deterministic backend repeats the run however it is stepped.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Mapping
+
+from nemesis import aliases
+from nemesis.conductor import BEGIN, END, Conductor, Record
+from nemesis.draws import stream
+from nemesis.faults import Fault
+from nemesis.faults.clients import ClientHost
+from nemesis.plan import MILLISECOND, Plan
+from nemesis.port import World
+from nemesis.triggers import FAILOVER, SERVED, Triggers
+
+GRID_NS = 50 * MILLISECOND
+REPORTED_NS = 150 * MILLISECOND
+"""Clients report late: what they report this soon after a fault began may have succeeded before it."""
+ARM, EXPIRE = 0, 1
+
+
+def successes(totals: Mapping[str, int]) -> int:
+    """Successful changes; successful reads if the workload has changed nothing."""
+    return totals.get("changes") or totals.get("ok", 0)
+
+
+class ChainedConductor(Conductor):
+    def __init__(self, plan: Plan, world: World, record: Record) -> None:
+        super().__init__(plan, world, record)
+        self._endings = Triggers({}, {view.id: view.name for view in world.agents()})
+        self._windows: list[tuple[int, int, int]] = []
+        """(time, ARM or EXPIRE, index of the fault)"""
+        self._names_at: dict[int, dict[str, str]] = {}
+        """``from_ns`` -> what the aliases mean."""
+        self._awaiting_service: dict[int, int | None] = {}
+        """Fault -> the count of successes to exceed, once it is known."""
+        self._sample_ns = 0
+        self._leader: int | None = None
+        self._follows_leader = any(
+            FAILOVER in f"{fault.trigger} {fault.until}".split() or fault.scenario for fault in plan.faults
+        )
+        self.waited_ns: dict[int, int] = {}
+        """Fault -> how long its ``until`` took to come."""
+        for index, fault in enumerate(plan.faults):
+            if fault.from_ns is not None:
+                self._triggers.forget(index)
+                heapq.heappush(self._windows, (fault.from_ns, ARM, index))
+
+    @property
+    def watched_kinds(self) -> frozenset[str]:
+        if self.healed:
+            return frozenset()
+        leader = {"leader"} if self._follows_leader else set()
+        return (super().watched_kinds | self._endings.watched_kinds | leader) - {FAILOVER, SERVED}
+
+    def next_time_ns(self) -> int | None:
+        times = [heap[0][0] for heap in (self._due, self._windows) if heap]
+        return min([*times, self._sample_ns] if self._awaiting_service else times, default=None)
+
+    def advance(self, now_ns: int) -> None:
+        while self._windows and self._windows[0][0] <= now_ns:
+            _, edge, index = heapq.heappop(self._windows)
+            if edge == ARM:
+                self._arm(index)
+            elif index in self._triggers.waiting():
+                self._triggers.forget(index)
+                fault = self.plan.faults[index]
+                self._record("note", index, fault.kind, (), {"not_begun": f"trigger {fault.trigger!r} did not come"})
+        if self._awaiting_service and now_ns >= self._sample_ns:
+            self._sample(now_ns)
+        super().advance(now_ns)
+
+    def observe(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
+        kinds = [kind]
+        if kind == "leader":
+            if self._leader not in (None, agent):
+                kinds.append(FAILOVER)
+            self._leader = agent
+        for one in kinds:
+            for index in self._endings.observe(agent, role, one, slot):
+                if one == FAILOVER and agent in self._active[index].targets:
+                    self._endings.add(index, FAILOVER)
+                else:
+                    self._end_soon(index, now_ns)
+            super().observe(agent, role, one, slot, now_ns)
+
+    def heal_all(self, broken: frozenset[int] = frozenset()) -> None:
+        self._windows.clear()
+        super().heal_all(broken)
+
+    def _add(self, fault: Fault) -> None:
+        """Schedule the fault that was just appended to the plan. It has a ``from_ns`` that is still to come."""
+        assert fault.from_ns is not None
+        index = len(self.plan.faults) - 1
+        heapq.heappush(self._windows, (fault.from_ns, ARM, index))
+        if fault.at_ns is not None:
+            heapq.heappush(self._due, (fault.at_ns, BEGIN, index))
+
+    def _fault(self, index: int) -> Fault:
+        fault = self.plan.faults[index]
+        if fault.from_ns is None:
+            return fault
+        if fault.from_ns not in self._names_at:
+            draw = stream(f"{self.plan.seed}/aliases/{fault.from_ns}")
+            self._names_at[fault.from_ns] = aliases.assign(self.world.agents(), self.world.leader(), draw)
+        return aliases.bound(fault, self._names_at[fault.from_ns])
+
+    def _arm(self, index: int) -> None:
+        fault = self._fault(index)
+        if fault.trigger is not None:
+            self._triggers.add(index, fault.trigger)
+            if fault.within_ns:
+                heapq.heappush(self._windows, ((fault.from_ns or 0) + fault.within_ns, EXPIRE, index))
+
+    def start(self) -> None:
+        """The load begins. The first leader was elected before events were watched."""
+        self._leader = self.world.leader() if self._follows_leader else None
+
+    def _begin(self, index: int, now_ns: int, it: int | None) -> None:
+        super()._begin(index, now_ns, it)
+        until = self._fault(index).until
+        if until is None or index not in self._active:
+            return
+        if until.split()[-1] == SERVED:
+            self._awaiting_service[index] = None
+            self._sample_ns = (now_ns // GRID_NS + 1) * GRID_NS
+        else:
+            self._endings.add(index, until)
+
+    def _sample(self, now_ns: int) -> None:
+        self._sample_ns = (now_ns // GRID_NS + 1) * GRID_NS
+        totals = self._client_totals()
+        for index, before in list(self._awaiting_service.items()) if totals else ():
+            if before is not None and successes(totals) > before:
+                self._end_soon(index, now_ns)
+            elif before is None and now_ns >= self._active[index].begun_ns + REPORTED_NS:
+                self._awaiting_service[index] = successes(totals)
+
+    def _client_totals(self) -> Mapping[str, int]:
+        report = self.world.client_report() if isinstance(self.world, ClientHost) else {}
+        return {name: count for name, count in report.items() if isinstance(count, int)}
+
+    def _end_soon(self, index: int, now_ns: int) -> None:
+        active = self._active[index]
+        self._awaiting_service.pop(index, None)
+        self.waited_ns[index] = now_ns - active.begun_ns
+        if active.fault.linger_ns:
+            heapq.heappush(self._due, (now_ns + active.fault.linger_ns, END, index))
+        else:
+            self._end(index)
+
+    def _end(self, index: int) -> None:
+        super()._end(index)
+        if self.plan.faults[index].until is not None:
+            self._endings.forget(index)
+            self._awaiting_service.pop(index, None)
+            self._due[:] = sorted(entry for entry in self._due if entry[1:] != (END, index))

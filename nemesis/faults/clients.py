@@ -1,0 +1,113 @@
+"""Faults that act through the clients of a user's system: operator actions, and clients that stall or are cut off."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Protocol, runtime_checkable
+
+from nemesis.faults.fault import ParameterSpec
+from nemesis.faults.kind import Kind
+from nemesis.faults.messages import CLIENTS
+from nemesis.faults.steps import Active, Nodes, Steps
+from nemesis.port import Evidence, LinkRule, NotSupported
+
+RUNNING, DONE = "running", "done"
+"""Outcomes of an action; any other is the error that it raised."""
+
+
+@runtime_checkable
+class ClientHost(Protocol):
+    """A backend that runs the clients of a system file."""
+
+    def order_clients(self, word: str) -> None: ...
+
+    def client_report(self) -> Mapping[str, Any]:
+        """The latest report of the load's process."""
+
+
+def _host(nodes: Nodes) -> ClientHost:
+    if not isinstance(nodes.backend, ClientHost):
+        raise NotSupported("this fault needs the clients of a system file; use --system")
+    return nodes.backend
+
+
+class Act(Steps):
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        host = _host(nodes)
+        for node in active.targets:
+            host.order_clients(f"act {active.index}/{node} {active.params['name']} {node}")
+        return {}
+
+    def heal(self, active: Active, nodes: Nodes) -> Evidence:
+        if "unsupported" in active.evidence:
+            return {}
+        reported = _host(nodes).client_report().get("actions", {})
+        outcomes = {
+            name: reported.get(f"{active.index}/{node}", RUNNING)
+            for node, name in zip(active.targets, active.names, strict=True)
+        }
+        failed = {name: outcome for name, outcome in outcomes.items() if outcome not in (RUNNING, DONE)}
+        return {"outcomes": outcomes} | ({"given_up": failed} if failed else {})
+
+    def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
+        return len(evidence.get("given_up", ())) < len(targets)
+
+
+class PauseClients(Steps):
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        host = _host(nodes)
+        for node in active.targets:
+            host.order_clients(f"pause {node}")
+        return {"paused_before": host.client_report().get("paused", 0)}
+
+    def heal(self, active: Active, nodes: Nodes) -> Evidence:
+        if "paused_before" not in active.evidence:
+            return {}
+        host = _host(nodes)
+        for node in active.targets:
+            host.order_clients(f"resume {node}")
+        return {"clients_paused": host.client_report().get("paused", 0) - active.evidence["paused_before"]}
+
+    def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
+        return bool(evidence.get("clients_paused"))
+
+
+class CutClients(Steps):
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        _host(nodes)
+        links = [link for node in active.targets for link in ((CLIENTS, node), (node, CLIENTS))]
+        everything = {"probability": 1.0, "limit": 0}
+        return nodes.backend.add_links(
+            [LinkRule(active.index, "drop", *link, {**everything}, active.key) for link in links]
+        )
+
+    def heal(self, active: Active, nodes: Nodes) -> Evidence:
+        return nodes.backend.remove_links(active.index)
+
+    def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
+        return bool(evidence.get("dropped"))
+
+
+ACTION = Kind(
+    "action",
+    "clients",
+    "Calls one of the `actions` of the system file for the target. Its outcome is recorded when the fault ends.",
+    "{name} {targets}",
+    {"name": ParameterSpec("", about="one of the system's `actions`")},
+    steps=Act(),
+)
+CLIENT_PAUSE = Kind(
+    "client_pause",
+    "clients",
+    "Each client of the target stops after its next successful operation, keeping any lock that it holds. Background threads of"
+    " its library keep running. With `--system` only.",
+    "pause the clients of {targets}",
+    steps=PauseClients(),
+)
+CLIENT_PARTITION = Kind(
+    "client_partition",
+    "clients",
+    "Cuts the target off from all clients, so that their sessions and leases there run out. With `--system` only.",
+    "cut the clients off from {targets}",
+    steps=CutClients(),
+)

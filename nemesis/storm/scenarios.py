@@ -1,0 +1,241 @@
+"""Fault scenarios. Each aims at a situation in which replicated systems tend to go wrong; none knows a protocol.
+
+A scenario leaves out the faults whose kinds the run does not have. To add one, write a function and list it in ``SCENARIOS``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import msgspec
+
+from nemesis.aliases import FOLLOWERS, LEADER
+from nemesis.draws import between
+from nemesis.faults import KINDS
+from nemesis.faults.fault import LONGEST_NS
+from nemesis.storm.parameters import Parameters
+from nemesis.storm.scene import CRASHES, OUTAGES, Scene
+from nemesis.triggers import ordinal
+
+SLOWING = ("delay", "slow_sync", "stutter", "throttle", "hold", "starve")
+
+
+def isolated_leader(scene: Scene) -> None:
+    """The leader is away until the others have moved on. It may crash there, with writes that nobody else has."""
+    scene.depose(scene.span(0.2, 2))
+    if scene.chance(0.3):
+        scene.crash(LEADER, at_ns=scene.span(0.2, 1.5))
+
+
+def paused_leader(scene: Scene) -> None:
+    """The leader sleeps through an election and wakes up still cut off, with requests waiting and its timers stale."""
+    asleep_ns = scene.span(0.3, 1.5)
+    scene.depose(asleep_ns, "pause")
+    scene.depose(asleep_ns + scene.span(0.3, 1), "partition")
+    if scene.chance(0.5):
+        scene.add("clock_jump", LEADER, scene.span(3, 5))
+
+
+def flapping_leaders(scene: Scene) -> None:
+    """Each new leader is cut short soon after its election, and its predecessor returns. Logs diverge over several terms."""
+    election = scene.election()
+    if election is None:
+        for number in range(between(scene.draw, 2, 4)):
+            scene.take_away(scene.nodes[number % len(scene.nodes)], scene.span(1, 2), at_ns=number * scene.unit_ns)
+        return
+    kind = "partition" if scene.chance(0.6) and "partition" in scene.kinds else None
+    bound_ns = 5 * scene.unit_ns
+    scene.take_away(LEADER, bound_ns, kind, until=election, linger_ns=scene.instant())
+    for number in range(1, between(scene.draw, 2, 5)):
+        when = {"on": f"{ordinal(number)} {election}", "after_ns": scene.instant(), "at_ns": 2 * number * scene.unit_ns}
+        scene.take_away("it", bound_ns, kind, until=election, linger_ns=scene.instant(), **when)
+
+
+def bare_quorum(scene: Scene) -> None:
+    """A minority misses some writes. Then the leader goes, those who acknowledged them crash, and the minority returns."""
+    minority = max(1, len(scene.followers) // 2)
+    away_ns = scene.span(0.1, 3)
+    scene.take_away(",".join(scene.followers[:minority]), away_ns)
+    if (witnesses := scene.followers[minority:]) and scene.chance(0.8):
+        scene.crash(",".join(witnesses), at_ns=away_ns)
+    scene.depose(scene.span(0.1, 1), at_ns=away_ns)
+
+
+def followers_crash(scene: Scene) -> None:
+    """All followers crash at once, and must go on without the leader from what is on their disks."""
+    scene.crash(FOLLOWERS)
+    scene.depose(scene.span(0.1, 1))
+
+
+def blackout(scene: Scene) -> None:
+    """All nodes crash at once, perhaps in the middle of a file operation, and return in any order."""
+    kind, trigger = scene.kind(*CRASHES), scene.moment(None, 60) if scene.chance(0.5) else None
+    if scene.chance(0.4) and scene.followers:
+        scene.take_away(scene.node(), scene.span(1, 3))  # so that the logs differ
+        at_ns, trigger = scene.span(0.3, 2), None
+    else:
+        at_ns = 0
+    if trigger or scene.chance(0.4):
+        scene.add(kind, "all", scene.downtime(), on=trigger, at_ns=at_ns)
+        return
+    for node in scene.nodes:
+        scene.add(kind, node, scene.span(0.05, 4) if node == LEADER else scene.downtime(), at_ns=at_ns)
+
+
+def crash_at_event(scene: Scene) -> None:
+    """A node crashes at a file operation, a message or a log event, and the others may have to rely on it afterwards."""
+    trigger = scene.event()
+    scene.crash("it", on=trigger, after_ns=scene.instant() if scene.chance(0.3) else 0, at_ns=scene.span(0.1, 1))
+    if scene.followers and scene.chance(0.5):
+        scene.depose(scene.span(0.1, 1), on=trigger)
+
+
+def crash_in_recovery(scene: Scene) -> None:
+    """A node crashes again while it recovers and catches up."""
+    node, down_ns = scene.node(), scene.span(0.1, 6)
+    scene.crash(node, down_ns)
+    for _ in range(between(scene.draw, 1, 3)):
+        scene.crash(node, scene.span(0.01, 0.3), on=scene.moment(node, 20), at_ns=down_ns + scene.span(0.05, 2))
+    if scene.followers and scene.chance(0.4):
+        scene.depose(scene.span(0.1, 1), target="leader", at_ns=down_ns + scene.span(0.1, 2))
+
+
+def lagging_follower(scene: Scene) -> None:
+    """A follower falls far behind, perhaps behind a snapshot, and is disturbed or suddenly needed while it catches up."""
+    node, away_ns = scene.followers[0], scene.span(2, 14)
+    scene.take_away(node, away_ns)
+    for _ in range(between(scene.draw, 1, 2)):
+        at_ns, how = away_ns + scene.span(0.01, 1), scene.draw()
+        trigger = scene.moment(node, 8) if scene.chance(0.6) else None
+        if how < 0.3:
+            scene.crash(node, on=trigger, at_ns=at_ns)
+        elif how < 0.55:
+            scene.depose(scene.span(0.1, 1), at_ns=away_ns if scene.chance(0.5) else at_ns)
+        elif how < 0.8:
+            late: Parameters = {"delay_ns": min(scene.span(1, 10), LONGEST_NS), "way": "in"}
+            scene.add("delay", node, scene.span(0.05, 1), on=trigger, at_ns=at_ns, params=late)
+        else:
+            scene.add(scene.kind(*SLOWING, "pause", "reset"), node, scene.span(1, 8), on=trigger, at_ns=at_ns)
+
+
+def contested_election(scene: Scene) -> None:
+    """Two nodes that cannot hear each other compete for the others' votes, and a voter restarts between their requests."""
+    voter = scene.pick(scene.nodes)
+    first, second = (*(node for node in scene.nodes if node != voter), voter)[:2]
+    alone_ns, length_ns = scene.span(0.5, 1.5), scene.span(3, 6)
+    if "drop" in scene.kinds and scene.chance(0.6):
+        scene.link("drop", first, second, length_ns, way="both", probability=1.0)
+    else:
+        scene.link("delay", first, second, length_ns, way="both", delay_ns=min(scene.span(0.3, 2), LONGEST_NS))
+    if scene.chance(0.6):
+        scene.crash("all", scene.span(0.01, 0.2))  # all start their election timers together
+    else:
+        scene.take_away("all", alone_ns, "partition")
+    for _ in range(between(scene.draw, 2, 5)):
+        when = {"on": scene.moment(voter, 16), "at_ns": alone_ns + scene.span(0.1, 3)}
+        scene.crash(voter, 0, after_ns=scene.instant() // 8, **when)
+
+
+def late_messages(scene: Scene) -> None:
+    """Messages of one link arrive after the leadership has changed, perhaps twice."""
+    for _ in range(between(scene.draw, 1, 2)):
+        source = scene.pick(scene.nodes)
+        target = scene.pick([node for node in scene.nodes if node != source])
+        late_ns = min(scene.span(0.5, 5), LONGEST_NS)
+        scene.link("delay", source, target, scene.span(0.2, 4), scene.span(0.01, 1), delay_ns=late_ns)
+    scene.add("hold", scene.node(), scene.span(1, 6))
+    flapping_leaders(scene)
+
+
+def partial_partition(scene: Scene) -> None:
+    """A partition of any shape, often with a crash or a pause inside."""
+    length_ns = scene.span(1.5, 6)
+    scene.add("partition", scene.node(), length_ns)
+    if scene.chance(0.6):
+        scene.take_away(scene.node(), scene.downtime(), at_ns=int(length_ns * scene.draw()))
+
+
+def lagging_reads(scene: Scene) -> None:
+    """One node after the other hears the rest late, while its clients read."""
+    length_ns = min(scene.span(1, 2), 700_000_000)
+    for place, node in enumerate(scene.nodes[:3]):
+        late: Parameters = {"way": "in", "delay_ns": int(length_ns * (0.1 + 0.3 * scene.draw()))}
+        scene.add("delay", node, length_ns, at_ns=place * length_ns, params=late)
+
+
+def operator_action(scene: Scene) -> None:
+    """An operator acts on a node, which may crash or lose its peers during the action or just after it."""
+    node = scene.node()
+    scene.add("action", node, scene.span(1, 2))
+    if scene.chance(0.7):
+        scene.crash(node, on=scene.moment(node, 40) if scene.chance(0.5) else None, at_ns=scene.span(0.005, 1))
+    elif scene.followers and scene.chance(0.6):
+        scene.depose(scene.span(0.1, 1), at_ns=scene.span(0.005, 0.5))
+
+
+def client_trouble(scene: Scene) -> None:
+    """The clients of a node stall or are cut off, for long enough that a lease may run out."""
+    scene.add(scene.kind("client_pause", "client_partition"), scene.node(), scene.span(2, 14))
+    if scene.followers and scene.chance(0.5):
+        scene.depose(scene.span(0.1, 1), at_ns=scene.span(0.1, 2))
+
+
+def single(scene: Scene, kind: str | None = None, at_ns: int = 0, on: str | None = None) -> None:
+    """One fault of any kind. Only kinds that leave the disks intact may hit several nodes."""
+    kind = kind or scene.kind()
+    assert kind is not None
+    target = "it" if on else scene.node()
+    if KINDS[kind].device in ("link", "process") and kind != "hog" and scene.chance(0.2):
+        target = scene.pick(("all", "majority"))
+    length_ns = scene.downtime() if kind in CRASHES else scene.span(0.2 if kind in OUTAGES else 1, 5)
+    scene.add(kind, target, length_ns, at_ns=at_ns, on=on, after_ns=scene.instant())
+
+
+def burst(scene: Scene) -> None:
+    """Several faults of any kind that overlap, some of them at events."""
+    single(scene)
+    for _ in range(between(scene.draw, 1, 5)):
+        trigger = scene.pick((None, None, scene.election(), scene.event()))
+        single(scene, at_ns=int(4 * scene.unit_ns * scene.draw() ** 2), on=trigger)
+
+
+def slow_down(scene: Scene) -> None:
+    """Added to other scenarios: slow links or disks widen the windows between the steps of a protocol."""
+    length_ns = scene.span(4, 8)
+    if scene.followers and scene.chance(0.75):
+        scene.add("delay", "all", length_ns, params={"delay_ns": min(scene.span(0.02, 0.12), 10**8), "way": "both"})
+    else:
+        scene.add("slow_sync", "all", length_ns, params={"delay_ns": min(scene.span(0.01, 0.08), 10**8)})
+
+
+class Scenario(msgspec.Struct, frozen=True):
+    write: Callable[[Scene], None]
+    weight: float
+    needs: tuple[str, ...] = ()
+    """The run must have one of these kinds."""
+    nodes: int = 2
+    """The smallest cluster."""
+
+    @property
+    def name(self) -> str:
+        return self.write.__name__.replace("_", "-")
+
+
+SCENARIOS = (
+    Scenario(isolated_leader, 1.0, OUTAGES),
+    Scenario(paused_leader, 1.0, ("pause",)),
+    Scenario(flapping_leaders, 2.0, OUTAGES),
+    Scenario(bare_quorum, 1.2, OUTAGES),
+    Scenario(followers_crash, 1.0, CRASHES),
+    Scenario(blackout, 1.2, CRASHES, nodes=1),
+    Scenario(crash_at_event, 1.0, CRASHES, nodes=1),
+    Scenario(crash_in_recovery, 1.0, CRASHES, nodes=1),
+    Scenario(lagging_follower, 1.2, OUTAGES),
+    Scenario(contested_election, 1.0, CRASHES, nodes=3),
+    Scenario(late_messages, 1.0, ("delay", "hold")),
+    Scenario(partial_partition, 0.7, ("partition",)),
+    Scenario(lagging_reads, 0.4, ("delay",)),
+    Scenario(operator_action, 2.0, ("action",), nodes=1),
+    Scenario(client_trouble, 0.4, ("client_pause", "client_partition"), nodes=1),
+    Scenario(burst, 2.0, nodes=1),
+)

@@ -1,0 +1,26 @@
+"""For users' systems: a plan without faults whose ``storm`` has them generated during the run (``nemesis/storm``)."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from nemesis.draws import choice, stream
+from nemesis.plan import Plan, Storm, Workload
+from nemesis.strategies import outside
+from nemesis.strategies.frame import Frame
+
+RATES = (60.0, 100.0, 200.0, 200.0, 400.0)
+CLIENTS = (4, 8, 8, 16, 24)
+"""Many clients leave many requests unfinished on a node that is cut off."""
+
+
+def varied_load(seed: int) -> Workload:
+    draw = stream(f"{seed}/storm/load")
+    return Workload(clients=choice(draw, CLIENTS), rate=choice(draw, RATES))
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    if frame.base.system is None:  # the built-in Paxos has a known pace, and its simulator needs all faults in advance
+        return replace(outside.generate(seed, frame), strategy="storm")
+    plan = outside.without_faults(seed, "storm", frame)
+    return replace(plan, storm=Storm(), workload=replace(plan.workload, pinned=plan.workload.clients > 1))
