@@ -18,7 +18,7 @@ class Rendered(list[Path]):
         self.warnings = list(warnings)
 
 
-def render_run(directory: Path, baseline: Path | None = None) -> Rendered:
+def render_run(directory: Path, baseline: Path | None = None, *, with_pictures: bool = True) -> Rendered:
     """Write every report of the run into its directory; the page compares it with ``baseline``, another run, if given.
 
     What cannot be made or written becomes a warning, here and on the page; only a directory that is not there raises
@@ -26,7 +26,7 @@ def render_run(directory: Path, baseline: Path | None = None) -> Rendered:
     """
     model = load(directory)
     compared = None if baseline is None else load(baseline)
-    drawn, warnings = pictures.draw_all(model)
+    drawn, warnings = pictures.draw_all(model) if with_pictures else ([], [])
     written = list(drawn)
     texts: list[tuple[str, Callable[[RunModel], str]]] = [
         ("junit.xml", junit.junit_xml),

@@ -39,6 +39,7 @@ STOPPED_NS = 2 * SECOND
 """A gap this long between two steps means that the harness was suspended, by Ctrl-Z for instance."""
 PROBE_NS = SECOND
 """How often the backend's own processes must answer, so that a frozen one stalls the run instead of failing the system."""
+SILENT_PROBES_MAX = 10
 WorldError = BackendError
 
 
@@ -83,6 +84,8 @@ class ProcessWorld(Generic[AnyMember]):
         self._links_on: set[int] = set()
         self._line: Line | None = None
         self.heartbeats = 0
+        self.silent_probes = 0
+        """Probes since the clients' last report; they report ten times a second."""
         self._clock_runs = False
         self._suspended_ns = 0
         self._awake_ns = self._probed_ns = time.monotonic_ns()
@@ -144,6 +147,10 @@ class ProcessWorld(Generic[AnyMember]):
         if now_ns - self._probed_ns > PROBE_NS:
             self._probed_ns = now_ns
             self._probe()
+            self.silent_probes += self._clock_runs
+            if self.silent_probes > SILENT_PROBES_MAX:
+                self.silent_probes = 0
+                raise BackendError(f"the clients' process has stalled: no report for {SILENT_PROBES_MAX} s")
 
     def abort(self) -> None:
         if (pid := self._root_pid()) is None:

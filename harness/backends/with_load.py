@@ -46,6 +46,7 @@ class WithLoad:
 
     directory: Path
     _wait: Callable[..., bool]
+    silent_probes: int
     _load: Helper | None = None
     _orders = 0
     _told: dict[str, Any] = {}  # noqa: RUF012 (it is replaced, never changed)
@@ -93,7 +94,7 @@ class WithLoad:
     def hear_load(self) -> None:
         """Take in its reports. Raises WorldError if it has died."""
         for report in reports_of(self._load):
-            self._told = report
+            self._told, self.silent_probes = report, 0
         if self._load is not None and self._load.exit_code:
             code = self._load.exit_code
             self._load = None

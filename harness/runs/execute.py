@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import shlex
 import shutil
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -12,6 +14,7 @@ from harness.record.results import Results
 from harness.runs import run
 from harness.runs.judgement import index_store, judge_run, render
 from harness.runs.progress import Progress
+from harness.runs.watchdog import Aborted, deadline_after
 from nemesis.plan import Plan
 
 
@@ -39,17 +42,26 @@ def execute(
     ``adaptive``: the plan was generated, and may be changed until every fault takes effect. ``recorded`` is called
     between the run and the checks.
 
-    Raises UserError if the plan or its system cannot be run there. A failure of the harness is the verdict ERROR.
+    Raises UserError if the plan or its system cannot be run there. A failure of the harness is the verdict ERROR. After
+    Ctrl-C it returns within 3 s, and raises KeyboardInterrupt if that is too short to check the record.
     """
     outcome = run.record_run(plan, store, backend=backend, directory=directory, progress=progress, adaptive=adaptive)
     if recorded is not None:
         recorded(outcome.directory)
     warnings: list[str] = []
-    results = judge_run(outcome.directory, warnings, outcome.errors)
-    if results.verdict == "PASS":
-        shutil.rmtree(outcome.directory / "data", ignore_errors=True)
-    if report:
-        warnings += render(outcome.directory)
-        if directory is None:
-            warnings += index_store(store)
+    results = None
+    with suppress(Aborted), deadline_after(outcome.interrupted_s):
+        results = judge_run(outcome.directory, warnings, outcome.errors)
+        if results.verdict == "PASS":
+            shutil.rmtree(outcome.directory / "data", ignore_errors=True)
+        if report:
+            warnings += render(outcome.directory, pictures=not outcome.interrupted)
+            if directory is None:
+                warnings += index_store(store)
+    if results is None:
+        raise KeyboardInterrupt
+    if report and outcome.interrupted:
+        warnings.append(
+            f"the report was cut short; for all of it: torture report {shlex.quote(str(outcome.directory))}"
+        )
     return Execution(outcome.directory, results, tuple(warnings))

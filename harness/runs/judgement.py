@@ -96,7 +96,7 @@ def with_harness_errors(results: Results, errors: list[str]) -> Results:
     )
 
 
-def render(directory: Path, baseline: Path | None = None) -> list[str]:
+def render(directory: Path, baseline: Path | None = None, *, pictures: bool = True) -> list[str]:
     """Write the reports of a judged run, compared with the run ``baseline`` if given; returns warnings.
 
     What cannot be drawn never changes the verdict.
@@ -104,7 +104,7 @@ def render(directory: Path, baseline: Path | None = None) -> list[str]:
     try:
         from reports.render import render_run
 
-        return list(render_run(directory, baseline).warnings)
+        return list(render_run(directory, baseline, with_pictures=pictures).warnings)
     except Exception as error:
         return [f"the report could not be written: {type(error).__name__}: {error}"]
 

@@ -233,7 +233,7 @@ class Run:
                         self._attempt(self._heal_rest)
                     self._attempt(self._stop)
             finally:
-                self.backend.close()
+                self._close()
         self._note_interrupt()
         if self.watchdog.aborted:
             self._note_abort()
@@ -261,6 +261,13 @@ class Run:
         except (Aborted, Exception, KeyboardInterrupt) as error:
             if not self.watchdog.aborted:  # after an abort, errors are its consequences
                 self._note_error(error)
+
+    def _close(self) -> None:
+        try:
+            self.backend.close()
+        except (HarnessFault, OSError) as error:
+            if not self.watchdog.aborted:
+                self._fail(f"close: {error}")
 
     def _note_error(self, error: BaseException) -> None:
         if isinstance(error, UserError):

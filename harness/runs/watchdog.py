@@ -22,6 +22,8 @@ STALL_S = 10.0
 """A run that makes no progress for this long has stalled."""
 GRACE_S = 1.5
 """After Ctrl-C a run has this long to stop in an orderly way."""
+DEADLINE_S = 2.5
+"""After Ctrl-C, checks and reports get what is left of this time."""
 TICK_S = 0.1
 FRAMES_SHOWN = 4
 
@@ -109,6 +111,25 @@ class Watchdog:
         if self._handlers:
             self._signalled = True
             signal.pthread_kill(self._run_thread, signal.SIGINT)
+
+
+@contextmanager
+def deadline_after(interrupted_s: float | None) -> Iterator[None]:
+    """In the main thread, raises Aborted in the block ``DEADLINE_S`` after an interrupt. No effect if there was none."""
+    if interrupted_s is None or threading.current_thread() is not threading.main_thread():
+        yield
+        return
+
+    def expire(number: int, frame: FrameType | None) -> None:
+        raise Aborted
+
+    handler = signal.signal(signal.SIGALRM, expire)
+    timer = signal.setitimer(signal.ITIMER_REAL, max(0.001, interrupted_s + DEADLINE_S - time.monotonic()))
+    try:
+        yield
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, *timer)
+        signal.signal(signal.SIGALRM, handler)
 
 
 def _describe(frame: FrameType) -> str:

@@ -333,6 +333,8 @@ class HarnessProcess:
         assert left == []
 
 
+ORDERLY = "from harness.runs import run, watchdog; watchdog.GRACE_S = 60; run.INTERRUPTED_WAIT_NS = 10**10"
+"""Enough time for an orderly stop, also on a busy machine."""
 LONG = plan_of(
     Fault("pause", target="agent:r0", at_ns=300 * MS, duration_ns=-1),
     Fault("stutter", target="agent:r1", at_ns=300 * MS, duration_ns=-1),
@@ -342,7 +344,7 @@ LONG = plan_of(
 
 
 def test_an_interrupted_run_heals_stops_everything_and_can_be_judged(tmp_path: Path) -> None:
-    harness = HarnessProcess(LONG, tmp_path / "run")
+    harness = HarnessProcess(LONG, tmp_path / "run", before=ORDERLY)
     directory = harness.wait_for_fault("hog")
     os.kill(harness.process.pid, signal.SIGINT)
     assert harness.result() == ["True"]

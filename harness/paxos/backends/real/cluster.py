@@ -203,7 +203,7 @@ class RealWorld(ProcessWorld[_Member]):
 
     def _on_report(self, source: int, incarnation: int, content: list[Any]) -> None:
         if content[0] == "progress":
-            self.progress[source] = content[1]
+            self.progress[source], self.silent_probes = content[1], 0
             return
         if content[0] == "operator":
             self._operator_said[content[1]] = content[2]
