@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 import numpy as np
 import numpy.typing as npt
+import pandas as pd
 
+from harness.checkers.blackbox.log_agreement import claims
 from harness.record.rows import Ballot
 from reports.model import RunModel
 from reports.wording import ballot_name, joined, value_text
@@ -32,7 +35,7 @@ class Cell:
 
 @dataclass(frozen=True)
 class Mismatch:
-    slot: int
+    slot: int | str
     values: tuple[tuple[str, str], ...]
     """(learners, what they learned)"""
 
@@ -41,12 +44,14 @@ class Mismatch:
 class Slots:
     """Slots by learners. ``learners``: (name, cells, slots known, slots missing)."""
 
-    first: int
-    last: int
+    first: int | str
+    last: int | str
     per_cell: int
     learners: tuple[tuple[str, tuple[Cell, ...], int, int], ...]
     mismatches: tuple[Mismatch, ...]
     mismatch_total: int
+    name: str = "slot"
+    """What the columns are: slots, or the keys of a log pattern."""
 
 
 @dataclass(frozen=True)
@@ -86,7 +91,37 @@ class Leaders:
 
 def slots(model: RunModel) -> Slots | None:
     """None if no learner recorded a slot, or the slot numbers span more than ``SLOTS_AT_MOST``."""
-    table = model.learned
+    return _grid(model.learned, model.agents, model.covered, lambda value: value_text(model.values[value]))
+
+
+def logged(model: RunModel) -> list[Slots]:
+    """The same view for each of a system's ``agreement`` patterns that matched."""
+    grids = []
+    for name, pattern in model.declared.agreement.items():
+        found = claims(model.logs, pattern)
+        keys = list(dict.fromkeys(key for _, key, _ in found))
+        keys = sorted(keys, key=int) if all(key.isdecimal() for key in keys) else keys
+        places = {key: place for place, key in enumerate(keys)}
+        ids: dict[str, int] = {}
+        rows = [
+            (line.source, places[key], ids.setdefault(line.source if value is None else value, len(ids)))
+            for line, key, value in found
+        ]
+        table = pd.DataFrame(rows, columns=["agent", "slot", "value_id"])
+        grid = _grid(table, sorted(set(table["agent"])), {}, list(ids).__getitem__, name, keys.__getitem__)
+        grids += [grid] if grid else []
+    return grids
+
+
+def _grid(
+    table: pd.DataFrame,
+    agents: Sequence[str],
+    snapshots: Mapping[str, int],
+    describe: Callable[[int], str],
+    noun: str = "slot",
+    label: Callable[[int], int | str] = int,
+) -> Slots | None:
+    """``table``: agent, slot and value_id, by time. ``describe`` puts a value id into words, ``label`` a slot."""
     if table.empty:
         return None
     slot = table["slot"].to_numpy(np.int64)
@@ -98,29 +133,34 @@ def slots(model: RunModel) -> Slots | None:
     known_value = np.full(size, -1, dtype=np.int64)
     known_value[slot[::-1] - first] = value[::-1]
     bad_slots = np.unique(slot[value != known_value[slot - first]])
-    names = [name for name in model.agents if name in set(table["agent"])]
+    names = [name for name in agents if name in set(table["agent"])]
     per_cell = -(-size // CELLS_AT_MOST)
     learners = []
     for name in names:
         state = np.full(size, STATES.index("gap"), dtype=np.int8)
-        covered = model.covered.get(name, first - 1)
+        covered = snapshots.get(name, first - 1)
         state[: max(0, covered - first + 1)] = STATES.index("snapshot")
         mine = slot[(table["agent"] == name).to_numpy()] - first
         state[mine] = STATES.index("known")
         gaps = int((state == STATES.index("gap")).sum())
         state[np.intersect1d(bad_slots - first, mine)] = STATES.index("mismatch")
-        learners.append((name, _cells(state, per_cell, first), len(np.unique(mine)), gaps))
+        learners.append((name, _cells(state, per_cell, first, noun, label), len(np.unique(mine)), gaps))
     return Slots(
-        first=first,
-        last=last,
+        first=label(first),
+        last=label(last),
         per_cell=per_cell,
         learners=tuple(learners),
-        mismatches=tuple(_mismatch(model, int(bad)) for bad in bad_slots[:MISMATCHES_AT_MOST]),
+        mismatches=tuple(
+            Mismatch(label(int(bad)), _values(table, int(bad), describe)) for bad in bad_slots[:MISMATCHES_AT_MOST]
+        ),
         mismatch_total=len(bad_slots),
+        name=noun,
     )
 
 
-def _cells(state: npt.NDArray[np.int8], per_cell: int, first: int) -> tuple[Cell, ...]:
+def _cells(
+    state: npt.NDArray[np.int8], per_cell: int, first: int, noun: str, label: Callable[[int], int | str]
+) -> tuple[Cell, ...]:
     """Neighbouring cells of one state are one."""
     starts = np.arange(0, len(state), per_cell)
     worst = np.maximum.reduceat(state, starts)
@@ -130,18 +170,18 @@ def _cells(state: npt.NDArray[np.int8], per_cell: int, first: int) -> tuple[Cell
     for begin, end in zip(edges[:-1].tolist(), edges[1:].tolist(), strict=True):
         low, high = first + begin * per_cell, min(first + end * per_cell, first + len(state)) - 1
         what = STATES[int(worst[begin])]
-        where = f"slot {low}" if low == high else f"slots {low} to {high}"
+        where = f"{noun} {label(low)}" + ("" if low == high else f" to {label(high)}")
         found.append(Cell(GUTTER + begin * scale, max(1.0, (end - begin) * scale), what, f"{where}: {what}"))
     return tuple(found)
 
 
-def _mismatch(model: RunModel, slot: int) -> Mismatch:
-    rows = model.learned[model.learned["slot"] == slot]
+def _values(table: pd.DataFrame, slot: int, describe: Callable[[int], str]) -> tuple[tuple[str, str], ...]:
+    rows = table[table["slot"] == slot]
     values = []
     for value_id, group in rows.groupby("value_id", sort=False):
         who = joined(list(dict.fromkeys(group["agent"].tolist())))
-        values.append((who, value_text(model.values[int(str(value_id))])))
-    return Mismatch(slot, tuple(values))
+        values.append((who, describe(int(str(value_id)))))
+    return tuple(values)
 
 
 def leaders(model: RunModel) -> Leaders:

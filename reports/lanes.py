@@ -8,10 +8,12 @@ import msgspec
 
 from harness.record.results import FaultResult
 from nemesis.faults import KINDS
-from reports.model import device
+from reports.model import RunModel, device
 
 LANES_AT_MOST = 24
 """Rows drawn; faults beyond share the last row of their kind."""
+MARKS_AT_MOST = 500
+"""Log lines drawn in one lane; more are thinned evenly."""
 
 
 class Bar(msgspec.Struct, frozen=True):
@@ -51,6 +53,41 @@ def fault_lanes(faults: Iterable[FaultResult], duration_ns: int) -> list[Lane]:
         room = max(1, LANES_AT_MOST - len(lanes) - (len(kinds) - place - 1))
         lanes += [Lane(kind, device(kind), tuple(row)) for row in _rows(bars[kind], room)]
     return lanes
+
+
+def leader_lane(model: RunModel) -> Lane:
+    """Who ``System.leader`` named when. A leadership ends when another node is named or the leader is taken down."""
+    notes = model.notes("leader")
+    starts = [row.time_ns - model.started_ns for row in notes]
+    bars = []
+    for row, begin, following in zip(notes, starts, [*starts[1:], model.duration_ns], strict=False):
+        downs = [
+            start
+            for fault, start, _ in model.fault_spans(begin, following)
+            if start > begin and set(row.targets) <= set(fault.targets) and _takes_down(fault.kind)
+        ]
+        if following > 0:
+            bars.append(Bar(-1, "leader", "leader", row.targets, max(0, begin), min([following, *downs]), True))
+    return Lane("leader", "leader", tuple(bars))
+
+
+def _takes_down(kind: str) -> bool:
+    known = KINDS.get(kind.removeprefix("final "))
+    return known is not None and known.leaves == "down"
+
+
+def event_lanes(model: RunModel) -> list[Lane]:
+    """Lanes to put below the faults: the leader, each of the system's ``log_events`` that matched, and the violations."""
+    lanes = [leader_lane(model)]
+    for name, lines in list(model.log_events.items())[:LANES_AT_MOST]:
+        during = [line for line in lines if line.time_ns >= 0]
+        thinned = during[:: 1 + len(during) // MARKS_AT_MOST]
+        marks = (Bar(-1, name, "event", (line.source,), line.time_ns, line.time_ns, True) for line in thinned)
+        lanes.append(Lane(name, "event", tuple(marks)))
+    found = [one for check in (model.results.checks if model.results else ()) for one in check.violations]
+    marks = (Bar(-1, one.anomaly, "alarm", one.agents, one.time_ns, one.time_ns, True) for one in found if one.events)
+    lanes.append(Lane("violation", "alarm", tuple(marks)))
+    return [lane for lane in lanes if lane.bars]
 
 
 def shaded(lanes: Iterable[Lane]) -> dict[str, list[tuple[int, int]]]:

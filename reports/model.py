@@ -21,8 +21,10 @@ import numpy as np
 import pandas as pd
 
 from harness.record.availability import Availability, availability, window_width_ns
+from harness.record.log_lines import LogLine, Logs
 from harness.record.results import SHRINK_FACTS, FaultResult, Results, ShrinkFacts, Verdict, read_results
 from harness.record.rows import AgentEvent, Command, FaultEvent, Operation, joint_evidence, last_tries, read_rows
+from harness.systems.declared import NOTE, Declared
 from nemesis.evidence import landed
 from nemesis.faults import KINDS
 from reports.palette import DEVICE_COLOURS
@@ -82,6 +84,46 @@ class RunModel:
     """How this run's plan came about, if it is a shrunk one."""
     commands: dict[tuple[int, int], int] = field(default_factory=dict)
     """(process, seq) -> row of ``operations``."""
+    fault_rows: tuple[FaultEvent, ...] = ()
+    """Faults and the harness's notes, on the record's clock."""
+
+    @property
+    def is_black_box(self) -> bool:
+        """Whether the run tested a program that a system file describes."""
+        return bool(self.plan.get("system"))
+
+    def notes(self, kind: str) -> list[FaultEvent]:
+        return [row for row in self.fault_rows if row.edge == "note" and row.kind == kind]
+
+    @cached_property
+    def logs(self) -> Logs:
+        """What the nodes printed, on the run's clock."""
+        began_ns = next((int(row.evidence["began_ns"]) for row in self.notes("load")), self.started_ns)
+        return Logs(self.directory, began_ns - self.started_ns)
+
+    @cached_property
+    def declared(self) -> Declared:
+        """The log patterns of the system file."""
+        return next((msgspec.convert(row.evidence, Declared) for row in self.notes(NOTE)), Declared())
+
+    @cached_property
+    def log_events(self) -> dict[str, list[LogLine]]:
+        """The lines that match each of the system's ``log_events``."""
+        return {name: [line for line, _ in self.logs.search(one)] for name, one in self.declared.log_events.items()}
+
+    def node_name(self, number: int) -> str:
+        """The name of the black-box node with this number; empty if there is none."""
+        cluster = self.plan.get("cluster") or {}
+        return f"n{number + (cluster.get('deployment') != 'maelstrom')}" if self.is_black_box and number >= 0 else ""
+
+    def fault_spans(self, begin_ns: int, end_ns: int) -> list[tuple[FaultResult, int, int]]:
+        """The faults that were active at some point in this time, each with its begin and end."""
+        spans = (
+            (fault, fault.begin_ns, self.duration_ns if fault.end_ns is None else fault.end_ns)
+            for fault in (*self.faults, *self.final_faults)
+            if fault.landed and fault.begin_ns is not None
+        )
+        return sorted((one for one in spans if one[1] <= end_ns and one[2] >= begin_ns), key=lambda one: one[1])
 
     @cached_property
     def availability(self) -> Availability:
@@ -157,6 +199,7 @@ def load(directory: Path) -> RunModel:
         agents=_agents(protocol, faults),
         warnings=tuple(warnings),
         shrink=_try(lambda: _shrink(directory), None, SHRINK_FACTS, warnings),
+        fault_rows=tuple(faults),
         commands={
             (int(process), int(seq)): row
             for row, (process, seq) in enumerate(zip(operations["process"], operations["seq"], strict=True))
@@ -221,6 +264,8 @@ def _agent_events(
 
 
 def _first_time(history: list[Operation], faults: list[FaultEvent], events: list[tuple[AgentEvent, str, int]]) -> int:
+    if began := [int(row.evidence["began_ns"]) for row in faults if row.kind == "load" and row.edge == "note"]:
+        return began[0]
     times = [row.time_ns for row in history] + [row.intended_ns for row in history if row.intended_ns]
     times += [row.time_ns for row in faults] + [row.time_ns for row, _, _ in events]
     return min(times, default=0)

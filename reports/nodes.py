@@ -1,17 +1,10 @@
-"""What the nodes of another program did and said, moment by moment: faults, ends and leaders beside the lines of their logs.
-
-The logs have the times of the run, counted from the begin of the load. Of a long run the moments around violations are kept,
-and of each moment the first lines.
-"""
+"""What happened to the nodes of a black-box system, moment by moment, and the first lines that they printed after each."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass
-from heapq import merge
 
-from harness.record.log_lines import LOAD_BEGINS, STAMP
-from harness.record.rows import FaultEvent, read_rows
+from harness.record.rows import FaultEvent
 from reports.model import RunModel
 from reports.wording import joined
 
@@ -19,7 +12,6 @@ MOMENTS_AT_MOST = 80
 LINES_AT_MOST = 12
 """Of a moment."""
 LONGEST_LOG = 4 << 20
-"""Read from the end of each file, at most."""
 
 
 @dataclass(frozen=True)
@@ -40,11 +32,12 @@ class Moment:
 
 
 def moments(model: RunModel) -> tuple[Moment, ...]:
-    """In the order of their times; none for a run of our own Paxos, whose agents have a trace."""
-    if not model.plan.get("system"):
+    """Ordered by time. The built-in Paxos has a trace instead."""
+    if not model.is_black_box:
         return ()
-    events, load_ns = _events(model)
-    lines = list(merge(*(_lines(model, name, load_ns) for name in _nodes(model)), key=lambda line: line.time_ns))
+    lines = [Line(line.time_ns, line.source, line.text) for line in model.logs.lines]
+    events = [(row.time_ns - model.started_ns, text) for row in model.fault_rows if (text := _what(row))]
+    events.insert(0, (min([0, *(line.time_ns for line in lines[:1]), *(time for time, _ in events[:1])]), "start"))
     found: list[Moment] = []
     place = 0
     for (time_ns, what), following in zip(events, [*events[1:], None], strict=True):
@@ -59,55 +52,16 @@ def moments(model: RunModel) -> tuple[Moment, ...]:
     return tuple(found[:MOMENTS_AT_MOST])
 
 
-def _events(model: RunModel) -> tuple[list[tuple[int, str]], int]:
-    """(time, what happened), and when the load began."""
-    rows: list[FaultEvent] = []
-    for path in sorted((model.directory / "faults").glob("*.rows")):
-        rows += read_rows(path, FaultEvent)[0]
-    load = next((int(row.evidence["began_ns"]) for row in rows if row.kind == "load"), model.started_ns)
-    events = [(0, "start")]
-    rows.sort(key=lambda row: row.time_ns)
-    events += [(row.time_ns - model.started_ns, text) for row in rows if (text := _what(row))]
-    return events, load - model.started_ns
-
-
 def _what(row: FaultEvent) -> str:
-    """In a few words; nothing for what no reader looks for."""
+    """A few words for a fault, an exit or a new leader; empty for other notes."""
     who = joined(row.targets)
     if row.kind == "exit":
-        return f"{who} ended by itself with code {row.evidence.get('code')}"
+        return f"{who} exited with code {row.evidence.get('code')}"
     if row.kind == "leader":
-        return f"{who} leads"
+        return f"{who} is the leader"
     if row.edge == "note":
         return ""
-    name = "last " if row.fault < 0 else ""
+    name = "final " if row.fault < 0 else ""
     if row.kind == "heal":
-        return "all faults are over"
-    return f"{name}{row.kind}{f' of {who}' if who else ''} {'begins' if row.edge == 'begin' else 'is over'}"
-
-
-def _nodes(model: RunModel) -> list[str]:
-    cluster = model.plan.get("cluster") or {}
-    first = 0 if cluster.get("deployment") == "maelstrom" else 1
-    return [f"n{number}" for number in range(first, first + int(cluster.get("nodes", 0)))]
-
-
-def _lines(model: RunModel, node: str, load_ns: int) -> Iterable[Line]:
-    """The lines of a node's logs in the time of the run; what it said before the load began is at its start."""
-    lines: list[Line] = []
-    logs = (model.directory / "logs").glob(f"{node}.*.log")
-    for path in sorted(logs, key=lambda path: int(path.suffixes[-2][1:])):
-        with path.open("rb") as file:
-            file.seek(max(0, path.stat().st_size - LONGEST_LOG))
-            text = file.read().decode("utf-8", "replace")
-        own: list[Line] = []
-        for line in text.splitlines():
-            if (stamp := STAMP.match(line)) is None:
-                continue
-            said = STAMP.sub("", line, count=1)
-            if said == LOAD_BEGINS:
-                own = [Line(0, one.node, one.text) for one in own]
-                continue
-            own.append(Line(int(float(stamp[1]) * 1e9) + load_ns, node, said))
-        lines += own
-    return lines
+        return "all faults are healed"
+    return f"{name}{row.kind}{f' of {who}' if who else ''} {'begins' if row.edge == 'begin' else 'ends'}"

@@ -1,25 +1,35 @@
-"""Client operations as bars: those that force a violation, with others on the same key around them."""
+"""Client operations as bars over time, below the faults and the leader: those that show a violation, and others on its key.
+
+Each bar has a row of its own, so labels never overlap.
+"""
 
 from __future__ import annotations
 
+import math
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from harness.record.results import Violation
 from harness.record.rows import client_name
-from reports.model import RunModel
-from reports.wording import shown
+from reports.lanes import leader_lane
+from reports.model import RunModel, device
+from reports.wording import joined, shown
 
 WIDTH = 900
 GUTTER = 132
-ROW = 48
+ROW = 36
 TOP = 20
-CONTEXT_AT_MOST = 10
+CONTEXT_AT_MOST = 6
 """Other operations on the key that are drawn."""
+FAULTS_AT_MOST = 6
+LETTER_WIDTH = 7.6
+"""Generous, for bold text in a wide font."""
+TICK_ROOM = 40
 
 
 @dataclass(frozen=True)
 class OperationBar:
-    """From the invocation to the completion; an operation of unknown outcome has an open end."""
+    """From the invocation to the completion. An operation with an unknown outcome has an open end."""
 
     x: float
     y: float
@@ -28,7 +38,21 @@ class OperationBar:
     title: str
     outcome: str
     forcing: int
-    """Its number in the explanation; 0 = context only."""
+    """Its number in the explanation; 0 for context."""
+    label_x: float = 0.0
+
+
+@dataclass(frozen=True)
+class ContextBar:
+    """A fault or a leadership. ``device``: that of the fault, or ``leader``."""
+
+    x: float
+    y: float
+    width: float
+    label: str
+    label_x: float
+    title: str
+    device: str
 
 
 @dataclass(frozen=True)
@@ -41,66 +65,113 @@ class OperationDiagram:
     bars: tuple[OperationBar, ...]
     ticks: tuple[tuple[float, str], ...]
     left_out: int
-    """Other operations on the key in that time which are not drawn."""
+    """Other operations on the key in that time that are not drawn."""
+    context: tuple[ContextBar, ...] = ()
 
 
 def operation_diagram(model: RunModel, violation: Violation) -> OperationDiagram | None:
-    """The forcing operations of a violation; None if the history has none of them."""
-    numbers = _rows(model, violation)
+    """None if the violation names no operation of the history."""
+    numbers = operation_rows(model, violation)
     if not numbers:
         return None
-    invoke: list[int] = model.operations["invoke_ns"].tolist()
-    ended: list[int] = model.operations["end_ns"].tolist()
-    outcome = model.operations["outcome"].tolist()
-    process = model.operations["process"].tolist()
+    table = model.operations
+    invoke: list[int] = table["invoke_ns"].tolist()
+    ended: list[int] = table["end_ns"].tolist()
+    outcome = table["outcome"].tolist()
     begin = min(invoke[row] for row in numbers)
     end = max(invoke[row] if outcome[row] == "info" else ended[row] for row in numbers)
     margin = max(1_000, (end - begin) // 12)
     begin, end = max(0, begin - margin), end + margin
-    keys = set(model.operations["key"][list(numbers)])
-    context = [
+    keys = set(table["key"][list(numbers)])
+    others = [
         row
-        for row, key in enumerate(model.operations["key"].tolist())
+        for row, key in enumerate(table["key"].tolist())
         if key in keys and row not in numbers and ended[row] >= begin and invoke[row] <= end
     ]
-    drawn = sorted([*numbers, *context[:CONTEXT_AT_MOST]], key=lambda row: invoke[row])
-    lanes = {
-        client: TOP + ROW * (place + 0.6) for place, client in enumerate(dict.fromkeys(process[row] for row in drawn))
-    }
+    others.sort(key=lambda row: (outcome[row] != "ok", min(abs(invoke[row] - invoke[one]) for one in numbers)))
+    drawn = sorted([*numbers, *others[:CONTEXT_AT_MOST]], key=lambda row: invoke[row])
 
     def x(time_ns: int) -> float:
         return GUTTER + (WIDTH - GUTTER) * (min(max(time_ns, begin), end) - begin) / (end - begin)
 
-    def bar(row: int) -> OperationBar:
-        op = model.operations.iloc[row]
+    lanes, context = _context(model, begin, end, x)
+    bars = []
+    for row in drawn:
+        op, y = table.iloc[row], _y(len(lanes))
         text = operation_text(op["f"], op["key"], op["value"])
+        client, node = f"client {client_name(int(op['process']))}", model.node_name(int(op["node"]))
+        lanes.append((f"{client} → {shown(node, 6)}" if node else client, y))
         right = float(WIDTH) if outcome[row] == "info" else x(ended[row])
-        return OperationBar(
-            x=x(invoke[row]),
-            y=lanes[process[row]],
-            width=max(4.0, right - x(invoke[row])),
-            label=shown(text, 44),
-            title=f"client {client_name(process[row])}, operation {op['seq']}: {text}; {outcome[row]}; "
-            f"{invoke[row] / 1e9:.6f} s to {ended[row] / 1e9:.6f} s",
-            outcome=outcome[row],
-            forcing=numbers.get(row, 0),
+        label = shown(text, 60)
+        when = f"{invoke[row] / 1e9:.6f} s to {ended[row] / 1e9:.6f} s"
+        title = f"{client}, operation {op['seq']}: {text}; {outcome[row]}; {when}"
+        left = x(invoke[row])
+        label_x = _fitted(left, f"1. {label}")
+        bars.append(
+            OperationBar(left, y, max(4.0, right - left), label, title, outcome[row], numbers.get(row, 0), label_x)
         )
-
-    times = [begin + (end - begin) * part // 5 for part in range(5)]
     return OperationDiagram(
         width=WIDTH,
-        height=TOP + ROW * len(lanes) + 26,
-        lanes=tuple((f"client {client_name(client)}", y) for client, y in lanes.items()),
-        bars=tuple(bar(row) for row in drawn),
-        ticks=tuple((x(time), f"{time / 1e9:.4f} s") for time in times),
-        left_out=max(0, len(context) - CONTEXT_AT_MOST),
+        height=_y(len(lanes)) + 6,
+        lanes=tuple(lanes),
+        bars=tuple(bars),
+        ticks=tuple((x(time), label) for time, label in time_ticks(begin, end) if x(time) <= WIDTH - TICK_ROOM),
+        left_out=max(0, len(others) - CONTEXT_AT_MOST),
+        context=tuple(context),
     )
 
 
-def _rows(model: RunModel, violation: Violation) -> dict[int, int]:
-    """Row of the table -> number in the explanation, from 1."""
+def _y(row: int) -> float:
+    return TOP + 6 + ROW * row
+
+
+def _fitted(x: float, label: str) -> float:
+    """Where a label starts so that it ends inside the diagram."""
+    return max(GUTTER, min(x, WIDTH - LETTER_WIDTH * len(label)))
+
+
+def _context(
+    model: RunModel, begin: int, end: int, x: Callable[[int], float]
+) -> tuple[list[tuple[str, float]], list[ContextBar]]:
+    """A row for the leader, if the system names one, and one for each fault in this time."""
+    lanes: list[tuple[str, float]] = []
+    bars: list[ContextBar] = []
+    terms = [bar for bar in leader_lane(model).bars if bar.begin_ns < end and bar.end_ns > begin]
+    for bar in terms:
+        left, width, name = x(bar.begin_ns), x(bar.end_ns) - x(bar.begin_ns), shown(joined(bar.targets), 24)
+        label = name if width > LETTER_WIDTH * (len(name) + 1) else ""
+        bars.append(ContextBar(left, _y(0), max(2.0, width - 1), label, left, f"{name} is the leader", "leader"))
+    lanes += [("leader", _y(0))] if terms else []
+    for fault, start, until in model.fault_spans(begin, end)[:FAULTS_AT_MOST]:
+        y = _y(len(lanes))
+        label = shown(f"{fault.kind} of {joined(fault.targets)}" if fault.targets else fault.kind, 60)
+        left, width = x(start), max(3.0, x(until) - x(start))
+        lanes.append(("fault", y))
+        bars.append(
+            ContextBar(left, y, width, label, _fitted(left, label), shown(fault.describe, 200), device(fault.kind))
+        )
+    return lanes, bars
+
+
+def time_ticks(begin_ns: int, end_ns: int) -> list[tuple[int, str]]:
+    """At most seven round times. Steps below a millisecond count from the first tick, to keep the labels short."""
+    rough = max(1.0, (end_ns - begin_ns) / 6)
+    power = 10 ** math.floor(math.log10(rough))
+    step = int(next(factor * power for factor in (1, 2, 5, 10) if factor * power >= rough))
+    times = range(-(-begin_ns // step) * step, end_ns + 1, step)
+    if step >= 1_000_000:
+        decimals = max(0, 9 - math.floor(math.log10(step)))
+        return [(time, f"{time / 1e9:.{decimals}f} s") for time in times]
+    origin = times[0] // 1_000_000 * 1_000_000
+    return [
+        (time, f"{f'{origin / 1e9:.3f} s ' if time == times[0] else ''}+{(time - origin) / 1e6:g} ms") for time in times
+    ]
+
+
+def operation_rows(model: RunModel, violation: Violation) -> dict[int, int]:
+    """Row of the operations table -> its number in the explanation, from 1."""
     numbers: dict[int, int] = {}
-    for fields in violation.operations:
+    for fields in [event for event in violation.events if event.get("kind") == "operation"] or violation.operations:
         process, seq = fields.get("process"), fields.get("seq")
         if isinstance(process, int) and isinstance(seq, int):
             row = model.commands.get((process, seq))
@@ -111,9 +182,9 @@ def _rows(model: RunModel, violation: Violation) -> dict[int, int]:
 
 def operation_text(f: object, key: object, value: object) -> str:
     """``write k1 = v7``, ``read k1 → v7``, ``cas k1: a → b``."""
-    name, where = shown(f, 16), shown(key, 24)
+    name = f"{shown(f, 16)} {shown(key, 24)}" if key != "" else shown(f, 16)
     if f == "read":
-        return f"{name} {where} → {shown(value, 32)}"
+        return f"{name} → {shown(value, 32)}"
     if f == "cas" and isinstance(value, list | tuple) and len(value) == 2:
-        return f"{name} {where}: {shown(value[0], 24)} → {shown(value[1], 24)}"
-    return f"{name} {where} = {shown(value, 32)}"
+        return f"{name}: {shown(value[0], 24)} → {shown(value[1], 24)}"
+    return name if value is None else f"{name} = {shown(value, 32)}"

@@ -22,11 +22,13 @@ from typing import Any, TypeVar
 from urllib.parse import quote
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
+from markupsafe import Markup, escape
 
 from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, FaultResult, Results, Violation
 from reports import wording
-from reports.agreement import leaders, slots
+from reports.agreement import leaders, logged, slots
 from reports.baseline import compare_runs
+from reports.log_view import LogView, log_view
 from reports.model import OUTCOME_MEANING, OUTCOME_WORDS, OUTCOMES, RunModel, load
 from reports.nodes import moments
 from reports.operations import OperationDiagram, operation_diagram
@@ -36,6 +38,7 @@ from reports.statistics import censored_quantile
 from reports.tables import PAGE_STYLE, coverage, environment_rows, fault_rows, file_rows
 from reports.timeline import sample, timeline_data
 from reports.whole_files import write_whole
+from reports.wire import wire_diagram
 
 HERE = Path(__file__).parent
 RULES_AT_MOST = 10
@@ -61,6 +64,7 @@ class Finding:
     others_left_out: int = 0
     same_slot: str = ""
     """The rule whose diagram, above, is of the same slot. There is no second diagram then."""
+    logs: LogView | None = None
 
 
 def report_html(
@@ -101,7 +105,9 @@ def report_html(
             (path.stem, _data_uri("image/png", path.read_bytes())) for path in pictures if path.name != "spacetime.png"
         ],
         "faults": part("faults", lambda: fault_rows(model)) or [],
-        "foreign": bool(model.plan.get("system")),
+        "black_box": model.is_black_box,
+        "logged": part("agreement", lambda: logged(model)) or [],
+        "digests": [row.evidence for row in model.notes("digests")][-1:],
         "moments": part("nodes", lambda: moments(model)) or (),
         "slots": part("agreement", lambda: slots(model)),
         "leaders": part("leaders", lambda: leaders(model)),
@@ -177,6 +183,7 @@ def _environment() -> Environment:
         share=wording.share,
         joined=wording.joined,
         href=quote,
+        with_code=with_code,
     )
     made.globals.update(
         verdict_signs=VERDICT_SIGNS,
@@ -186,6 +193,14 @@ def _environment() -> Environment:
         outcomes=OUTCOMES,
     )
     return made
+
+
+def with_code(text: str) -> Markup:
+    """Escaped text in which what stands between backticks is set as code."""
+    parts = text.split("`")
+    if len(parts) % 2 == 0:
+        return escape(text)
+    return Markup().join(Markup("<code>{}</code>").format(one) if place % 2 else one for place, one in enumerate(parts))
 
 
 def _digest(text: str) -> str:
@@ -225,7 +240,8 @@ def _findings(
         violation, *others = group
         drawn = place < DIAGRAMS_AT_MOST
         same_slot = "" if violation.slot is None else drawn_slots.get(violation.slot, "")
-        picture = part("space-time diagram", partial(diagram, model, violation)) if drawn and not same_slot else None
+        draw = wire_diagram if model.is_black_box else diagram
+        picture = part("space-time diagram", partial(draw, model, violation)) if drawn and not same_slot else None
         if picture is not None and violation.slot is not None:
             drawn_slots[violation.slot] = violation.rule
         when = run_time(model, violation.time_ns)
@@ -242,6 +258,7 @@ def _findings(
                 others=tuple(others[:OTHERS_AT_MOST]),
                 others_left_out=max(0, len(others) - OTHERS_AT_MOST),
                 same_slot=same_slot,
+                logs=part("log lines", partial(log_view, model, violation)) if drawn else None,
             )
         )
     return made, len(groups) - len(made)
@@ -262,13 +279,7 @@ def _fault_before(model: RunModel, time_ns: int) -> str:
 
 def active_faults(model: RunModel, time_ns: int) -> list[FaultResult]:
     """Faults that were in force at that time of the run."""
-    return [
-        fault
-        for fault in (*model.faults, *model.final_faults)
-        if fault.landed
-        and fault.begin_ns is not None
-        and fault.begin_ns <= time_ns <= (model.duration_ns if fault.end_ns is None else fault.end_ns)
-    ]
+    return [fault for fault, _, _ in model.fault_spans(time_ns, time_ns)]
 
 
 def fault_name(fault: FaultResult) -> str:

@@ -27,7 +27,7 @@ from PIL import Image
 
 from harness.record.availability import window_width_ns
 from harness.record.results import FaultResult
-from reports.lanes import Lane, fault_lanes, shaded
+from reports.lanes import Lane, event_lanes, fault_lanes, shaded
 from reports.model import OUTCOME_WORDS, OUTCOMES, RunModel
 from reports.palette import (
     DEVICE_COLOURS,
@@ -77,9 +77,11 @@ def timeline_png(model: RunModel) -> bytes:
     """Fault lanes, latency of every operation by outcome, throughput and availability over one time axis."""
     lanes = fault_lanes((*model.faults, *model.final_faults), model.duration_ns)
     with matplotlib.style.context(["default", STYLE]):
-        lane_height = 0.5 + 0.24 * max(1, len(lanes))
+        events = event_lanes(model)
+        lane_height = 0.5 + 0.24 * max(1, len(lanes) + len(events))
         figure, panels = figure_with_header(model, (lane_height, 2.9, 1.5, 0.55), shared=True)
-        _draw_lanes(panels[0], lanes)
+        _draw_lanes(panels[0], lanes, events)
+        _draw_events(panels[0], events, len(lanes), model.duration_ns)
         _draw_scatter(panels[1], model)
         _draw_throughput(panels[2], model)
         _draw_availability_strip(panels[3], model)
@@ -167,12 +169,29 @@ def _time_axis(panel: Axes, model: RunModel) -> None:
     panel.set_xlabel("time since the run began (s)")
 
 
-def _draw_lanes(panel: Axes, lanes: list[Lane]) -> None:
+def _draw_events(panel: Axes, events: list[Lane], first_row: int, duration_ns: int) -> None:
+    for row, lane in enumerate(events, first_row):
+        panel.axhline(row, color=GRID, linewidth=0.8, zorder=0)
+        if lane.device != "leader":
+            times = [bar.begin_ns / 1e9 for bar in lane.bars]
+            panel.vlines(times, row - 0.31, row + 0.31, color=OUTAGE if lane.device == "alarm" else INK, linewidth=1.5)
+            continue
+        for bar in lane.bars:
+            length_ns, name = bar.end_ns - bar.begin_ns, ascii_shown(" ".join(bar.targets), 12)
+            panel.barh(row, length_ns / 1e9, left=bar.begin_ns / 1e9, height=0.62, color="#cfe5f3", edgecolor="white")
+            if length_ns / duration_ns > 0.01 * (len(name) + 0.5):
+                panel.text(
+                    (bar.begin_ns + length_ns / 2) / 1e9, row, name, ha="center", va="center", fontsize=8, color=INK
+                )
+
+
+def _draw_lanes(panel: Axes, lanes: list[Lane], events: list[Lane]) -> None:
+    rows = [*lanes, *events]
     panel.grid(False)
     panel.spines["bottom"].set_visible(False)
     panel.spines["left"].set_visible(False)
-    panel.set_ylim(max(1, len(lanes)) - 0.4, -0.6)
-    panel.set_yticks(range(len(lanes)), _lane_names([lane.kind for lane in lanes]))
+    panel.set_ylim(max(1, len(rows)) - 0.4, -0.6)
+    panel.set_yticks(range(len(rows)), _lane_names([lane.kind for lane in rows]))
     panel.tick_params(axis="y", length=0)
     for place, lane in enumerate(lanes):
         panel.axhline(place, color=GRID, linewidth=0.8, zorder=0)
@@ -188,7 +207,7 @@ def _draw_lanes(panel: Axes, lanes: list[Lane]) -> None:
                 hatch=None if bar.landed else "////",
                 linewidth=0.8,
             )
-    if not lanes:
+    if not rows:
         _empty(panel, "no faults")
         return
     devices = sorted({lane.device for lane in lanes})

@@ -175,8 +175,8 @@ def diagram(model: RunModel, violation: Violation) -> Diagram | None:
     lane_width = max(LANE_LOWEST, min(LANE_HIGHEST, (940 - GUTTER - MARGIN // 2) // len(lanes)))
     xs = {name: GUTTER + lane_width * (place + 0.5) for place, name in enumerate(lanes)}
     times = [item.time_ns for item in wanted]
-    ys = _heights(times)
-    scale = _scale(times, ys)
+    ys = row_heights(times)
+    scale = time_scale(times, ys)
     ballots = {item.event.ballot for item in wanted if item.event.ballot is not None}
     arrows, recorded = _arrows(model, xs, scale, (times[0], times[-1]), slots, ballots)
     durable = _durable(wanted, told, reader, xs, scale, (times[0], times[-1]), slots)
@@ -198,11 +198,11 @@ def diagram(model: RunModel, violation: Violation) -> Diagram | None:
                 when=f"+{span(item.time_ns - times[0])}",
                 sentence=remarks[row].sentence,
                 conflict=remarks[row].conflict,
-                pause=_pause(times, row),
+                pause=pause_before(times, row),
             )
             for row, item in enumerate(wanted)
         ),
-        bands=_bands(model, xs, lane_width, scale, times[0], times[-1]),
+        bands=fault_bands(model, xs, lane_width, scale, times[0], times[-1]),
         arrows=tuple(_beside(arrow, durable) for arrow in arrows),
         letters=tuple(reader.letters.legend),
         total=total,
@@ -417,21 +417,21 @@ def _room(labels: Sequence[str]) -> float:
     return max([MARGIN, *(20 + LETTER_WIDTH * len(label) for label in labels)])
 
 
-def _heights(times: Sequence[int]) -> list[float]:
+def row_heights(times: Sequence[int]) -> list[float]:
     heights = []
     at = HEAD - 0.1 * ROW
     for row in range(len(times)):
-        at += ROW + (PAUSE_ROOM if _pause(times, row) else 0)
+        at += ROW + (PAUSE_ROOM if pause_before(times, row) else 0)
         heights.append(at)
     return heights
 
 
-def _pause(times: Sequence[int], row: int) -> str:
+def pause_before(times: Sequence[int], row: int) -> str:
     length = times[row] - times[row - 1] if row else 0
     return span(length) if length > _PAUSE_NS else ""
 
 
-def _scale(times: Sequence[int], ys: Sequence[float]) -> Callable[[int], float]:
+def time_scale(times: Sequence[int], ys: Sequence[float]) -> Callable[[int], float]:
     """Time -> height: between two rows in proportion, beyond the ends half a row away."""
 
     def place(time_ns: int) -> float:
@@ -448,7 +448,7 @@ def _scale(times: Sequence[int], ys: Sequence[float]) -> Callable[[int], float]:
     return place
 
 
-def _bands(
+def fault_bands(
     model: RunModel, xs: dict[str, float], lane_width: float, scale: Callable[[int], float], begin: int, end: int
 ) -> tuple[Band, ...]:
     """Faults that took effect on these lanes within the rows."""

@@ -14,6 +14,7 @@ from reports.model import RunModel
 from reports.palette import DEVICE_COLOURS, GRID, INK, LETTER_COLOURS, OUTAGE, QUIET
 from reports.plots import DPI, STYLE, WIDTH_INCHES, figure_with_header, png_bytes
 from reports.spacetime import Diagram, Step, first_diagram
+from reports.wire import wire_diagram
 from reports.wording import ascii_shown, instant
 
 CONFLICTS_AT_MOST = 4
@@ -29,13 +30,16 @@ _MARKERS: dict[str, Any] = {
     "bolt": "v",
     "pentagon": "p",
     "burst": "*",
+    "dot": ".",
 }
 _HOLLOW = frozenset({"triangle", "diamond", "ring"})
 
 
 def spacetime_png(model: RunModel) -> bytes | None:
     """None if no violation of the run can be drawn."""
-    found = first_diagram(model)
+    checks = model.results.checks if model.results else ()
+    first = next((check.violations[0] for check in checks if check.violations), None)
+    found = wire_diagram(model, first) if first and model.is_black_box else first_diagram(model)
     if found is None:
         return None
     lines = _words(found)
@@ -106,7 +110,7 @@ def _draw_step(panel: Axes, step: Step, width: float) -> None:
     panel.text(
         step.x + 14,
         step.y,
-        ascii_shown(step.label, 40) + (" !" if step.conflict else ""),
+        ascii_shown(step.label, 110) + (" !" if step.conflict else ""),
         va="center",
         fontsize=8.5,
         color=OUTAGE if step.conflict else INK,

@@ -18,7 +18,7 @@ import numpy.typing as npt
 
 from harness.record.availability import window_width_ns
 from harness.record.rows import client_name
-from reports.lanes import fault_lanes, shaded
+from reports.lanes import event_lanes, fault_lanes, shaded
 from reports.model import OUTCOMES, RunModel
 from reports.statistics import windowed_counts, windowed_quantiles
 from reports.wording import joined, shown
@@ -131,7 +131,7 @@ def timeline_data(model: RunModel, chosen: Sample) -> dict[str, Any]:
                     for bar in lane.bars
                 ],
             }
-            for lane in lanes
+            for lane in (*lanes, *event_lanes(model))
         ],
         "shaded": {
             name: [[begin // 1000, end // 1000] for begin, end in spans] for name, spans in shaded(lanes).items()

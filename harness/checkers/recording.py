@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Sequence
 from functools import cached_property
 from pathlib import Path
@@ -185,11 +186,18 @@ class Recording:
             if begin.edge != "begin" or (later and not landed(begin.kind, begin.targets, evidence)):
                 continue
             end_ns = later[-1].time_ns if later else self._case.ended_ns
-            groups = tuple(tuple(group) for group in evidence.get("groups", ()))
+            groups = self._sides(evidence.get("groups", ()))
             everywhere = len(self.nodes) > 1 and set(begin.targets) >= set(self.nodes)
             times = begin.time_ns - zero_ns, end_ns - zero_ns
             found.append(InjectedFault(begin.kind, begin.targets, *times, begin.fault, groups, everywhere))
         return found
+
+    def _sides(self, groups: Sequence[Sequence[str]]) -> tuple[tuple[str, ...], ...]:
+        """The record lists isolated nodes without the others, and a bridge on both sides."""
+        members = Counter(node for group in groups for node in group)
+        sides = [tuple(node for node in group if members[node] == 1) for group in groups]
+        sides.append(tuple(node for node in self.nodes if members and node not in members))
+        return tuple(side for side in sides if side)
 
     @property
     def logs(self) -> list[LogLine]:

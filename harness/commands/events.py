@@ -19,19 +19,23 @@ from harness.errors import UserError
 @click.option("--slot", type=click.IntRange(1), help="Only what nodes did in this slot.")
 @json_option
 def command(run: Path, since: int | None, until: int | None, who: str | None, slot: int | None, as_json: bool) -> int:
-    """Print what clients, nodes and faults did in a run (default: store/latest), in the order of time."""
+    """Print the operations, faults and log lines of a run (default: store/latest), ordered by time."""
     from harness.checkers.case import brief
     from harness.checkers.model import shown
-    from harness.record.merged import merged
+    from harness.record.log_lines import LONGEST_LINE
+    from harness.record.merged import load_began_ns, merged
     from harness.record.results import read_results
     from harness.record.rows import RecordedRun
     from harness.record.store import find_run
+    from reports.wording import shown as printable
 
     directory = find_run(run)
     record = RecordedRun(directory)
     events = merged(record, shown, brief)
     judged = (directory / "results.json").is_file()
-    begin_ns = read_results(directory).started_ns if judged else events[0].time_ns if events else 0
+    begin_ns = read_results(directory).started_ns if judged else load_began_ns(record)
+    if begin_ns is None:
+        begin_ns = events[0].time_ns if events else 0
     if who is not None:
         names = {name.strip() for name in who.split(",")}
         unknown = sorted(names - {event.who.removeprefix("client ") for event in events})
@@ -59,7 +63,7 @@ def command(run: Path, since: int | None, until: int | None, who: str | None, sl
     for warning in warnings:
         click.echo(f"warning: {warning}", err=True)
     for event in chosen:
-        click.echo(f"{(event.time_ns - begin_ns) / 1e9:11.6f}  {event.who:<10} {event.what}")
+        click.echo(f"{(event.time_ns - begin_ns) / 1e9:11.6f}  {event.who:<10} {printable(event.what, LONGEST_LINE)}")
     return 0
 
 

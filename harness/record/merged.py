@@ -7,6 +7,7 @@ from typing import Any, Literal
 
 import msgspec
 
+from harness.record.log_lines import LogLine, Logs
 from harness.record.rows import AgentEvent, FaultEvent, Operation, RecordedRun, client_name
 
 FAULTS = "faults"
@@ -21,7 +22,7 @@ class Event(msgspec.Struct, frozen=True):
     who: str
     """A node (``r0``), a client (``client 3``), or ``faults``."""
     what: str
-    row: Operation | FaultEvent | AgentEvent
+    row: Operation | FaultEvent | AgentEvent | LogLine
     slot: int | None = None
 
 
@@ -30,7 +31,7 @@ Say = Callable[[Any], str]
 
 def merged(run: RecordedRun, say_value: Say, say_chosen: Say) -> list[Event]:
     """All events in the order of time. The functions tell in a few words what a client asked or got, and a slot's value."""
-    events = [*_of_clients(run, say_value), *_of_faults(run), *_of_nodes(run, say_chosen)]
+    events = [*_of_clients(run, say_value), *_of_faults(run), *_of_nodes(run, say_chosen), *_of_logs(run)]
     return sorted(events, key=lambda event: event.time_ns)
 
 
@@ -53,6 +54,17 @@ def _of_faults(run: RecordedRun) -> Iterator[Event]:
         number = "" if row.fault < 0 else f" (fault {row.fault})"
         edge = {"begin": "begins", "end": "ends", "note": "noted"}[row.edge]
         yield Event(row.time_ns, FAULTS, f"{row.kind} {edge}: {', '.join(row.targets) or 'the cluster'}{number}", row)
+
+
+def load_began_ns(run: RecordedRun) -> int | None:
+    """Time 0 of the run, if it was noted."""
+    return next((int(row.evidence["began_ns"]) for row in run.faults() if (row.fault, row.kind) == (-1, "load")), None)
+
+
+def _of_logs(run: RecordedRun) -> Iterator[Event]:
+    if (began_ns := load_began_ns(run)) is not None:
+        for line in Logs(run.directory, began_ns).lines:
+            yield Event(line.time_ns, line.source, f"logs: {line.text}", line)
 
 
 def _of_nodes(run: RecordedRun, say_chosen: Say) -> Iterator[Event]:

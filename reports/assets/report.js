@@ -7,6 +7,7 @@
 
   copyButton();
   all("figure.spacetime").forEach(stepper);
+  all("figure.logs").forEach(logFilter);
   if (find("#live") && find("#data")) timeline(JSON.parse(find("#data").textContent));
   if (find("#runs")) runFilter();
   toldOnPaper();
@@ -65,6 +66,26 @@
       event.preventDefault();
     });
     show(0);
+  }
+
+  /* Log lines by words, by node, and with or without routine lines. A search looks at routine lines too. */
+  function logFilter(figure) {
+    const rows = all("tr.is-log", figure);
+    const bar = find(".filters", figure);
+    const apply = () => {
+      const words = find("[type=search]", bar).value.toLowerCase().split(/\s+/).filter((word) => word && word !== "-");
+      const nodes = all("[type=checkbox][value]:checked", bar).map((box) => box.value);
+      const routine = find("[name=routine]", bar).checked || words.some((word) => word[0] !== "-");
+      rows.forEach((row) => {
+        const text = row.lastElementChild.textContent.toLowerCase();
+        row.hidden = !nodes.includes(row.dataset.node) || (!routine && row.classList.contains("routine"))
+          || !words.every((word) => (word[0] === "-" ? !text.includes(word.slice(1)) : text.includes(word)));
+      });
+      find("output", bar).textContent = `${rows.filter((row) => !row.hidden).length} of ${rows.length}`;
+    };
+    bar.hidden = false;
+    bar.addEventListener("input", apply);
+    apply();
   }
 
   /* Nobody can open what is folded up on paper. */
@@ -127,7 +148,8 @@
     const bars = data.lanes.flatMap((lane, row) => lane.bars.map((bar) => ({
       ...bar, kind: lane.kind, device: lane.device, row, begin: bar.begin / 1e6, end: bar.end / 1e6,
     })));
-    const axisWidth = 76;
+    const isFault = (bar) => !["leader", "event", "alarm"].includes(bar.device);
+    const axisWidth = 92;
     const readout = find("#readout");
     const holder = find("#panels");
     const panelWidth = () => Math.max(240, find("#live").clientWidth);
@@ -139,7 +161,7 @@
     const readColours = () => {
       const style = getComputedStyle(document.documentElement);
       colours = Object.fromEntries(
-        ["card", "ink", "quiet", "line", "ok", "info", "fail", "q50", "q95", "q99", "alarm", "process", "link", "disk", "clock", "other"]
+        ["card", "ink", "quiet", "line", "ok", "info", "fail", "q50", "q95", "q99", "alarm", "process", "link", "disk", "clock", "members", "other"]
           .map((name) => [name, style.getPropertyValue(`--${name}`).trim()]));
     };
 
@@ -197,10 +219,16 @@
       }
       return found;
     };
-    const latencyAxis = () => valueAxis((chart, splits) => splits.map((split) => `${number(split)} ms`), { splits: decades });
+    const latencyAxis = () => valueAxis((chart, splits) => splits.map((split) => `${number(split)} ms`), { splits: decades, filter: (chart, splits) => splits });
     const latencyScale = { distr: 3, log: 10, range: (chart, low, high) => [(low || 1) / 1.5, (high || 10) * 1.5] };
     const valueAxis = (values, extra = {}) => ({
-      stroke: colours.quiet, grid: { stroke: colours.line, width: 1 }, ticks: { show: false }, size: axisWidth, values, ...extra,
+      stroke: colours.quiet, grid: { stroke: colours.line, width: 1 }, ticks: { show: false }, size: axisWidth, ...extra,
+      /* The labels are drawn on a canvas; this copy is for assistive tools and tests. */
+      values: (chart, splits) => {
+        const labels = values(chart, splits);
+        chart.root.dataset.labels = JSON.stringify(labels);
+        return labels;
+      },
     });
     const options = (height, axis, extra) => ({
       width: panelWidth(),
@@ -233,6 +261,7 @@
         hooks: { draw: [(chart) => {
           for (const bar of bars) {
             const rect = box(chart, bar.begin, bar.end, -bar.row - 0.84, -bar.row - 0.16);
+            if (!isFault(bar)) { drawEvent(chart, bar, rect); continue; }
             if (rect[2] <= 0) continue;
             if (bar.landed) { chart.ctx.fillStyle = colours[bar.device]; chart.ctx.fillRect(...rect); }
             else hatched(chart.ctx, rect, colours[bar.device]);
@@ -282,6 +311,23 @@
         }] },
       }), [[0, duration], [0, 0]], element),
     };
+
+    /* A leadership is a bar with the node's name; a log line or a violation is a stroke. */
+    function drawEvent(chart, bar, [x, y, wide, high]) {
+      const context = chart.ctx;
+      const ratio = devicePixelRatio || 1;
+      if (bar.end < chart.scales.x.min || bar.begin > chart.scales.x.max) return;
+      context.save();
+      context.fillStyle = { leader: colours.ok, alarm: colours.alarm, event: colours.ink }[bar.device];
+      if (bar.device === "leader") context.fillRect(x, y, Math.max(1, wide - ratio), high);
+      else context.fillRect(x - ratio, y, 2 * ratio, high);
+      context.font = `600 ${11 * ratio}px sans-serif`;
+      if (bar.device === "leader" && context.measureText(bar.targets).width + 6 * ratio < wide) {
+        Object.assign(context, { fillStyle: colours.card, textAlign: "left", textBaseline: "middle" });
+        context.fillText(bar.targets, x + 3 * ratio, y + high / 2 + ratio);
+      }
+      context.restore();
+    }
 
     function drawPoints(chart) {
       const context = chart.ctx;
@@ -347,8 +393,11 @@
     function say(time, near) {
       const at = Math.max(0, Math.min(windows - 1, Math.floor(time / width)));
       const parts = [["time", `${time.toFixed(3)} s`]];
-      const on = bars.filter((bar) => bar.begin <= time && time <= bar.end).map((bar) => `${bar.kind} ${bar.targets}${bar.landed ? "" : " (did not land)"}`);
+      const on = bars.filter((bar) => isFault(bar) && bar.begin <= time && time <= bar.end).map((bar) => `${bar.kind} ${bar.targets}${bar.landed ? "" : " (no effect)"}`);
       parts.push(["faults", on.join(", ") || "none"]);
+      const slack = (charts[0].scales.x.max - charts[0].scales.x.min) / 200;
+      const marks = bars.filter((bar) => !isFault(bar) && bar.begin - slack <= time && time <= bar.end + slack);
+      if (marks.length) parts.push(["events", [...new Set(marks.map((bar) => `${bar.kind} ${bar.targets}`))].slice(0, 6).join(", ")]);
       parts.push(["p50 · p95 · p99", `${["p50", "p95", "p99"].map((name) => number(data.quantiles[name][at])).join(" · ")} ms`]);
       parts.push(["per second", ["ok", "fail", "info"].map((name) => `${number(data.throughput[name][at])} ${words[name]}`).join(" · ")]);
       parts.push(["", ["outage", "available"][data.available[at]] || "nothing was asked"]);

@@ -30,6 +30,6 @@ def test_lines_stand_at_the_moment_in_which_they_were_printed(tmp_path: Path) ->
     assert found == [
         (0, "start", ["starting"]),
         (2, "kill of n2 begins", ["no leader", "giving up"]),
-        (3, "n1 ended by itself with code 3", []),
+        (3, "n1 exited with code 3", []),
     ]
     assert moments(replace(model, plan={})) == ()

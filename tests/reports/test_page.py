@@ -70,7 +70,7 @@ def test_the_verdict_comes_first_in_words(make_run: MakeRun, story: str) -> None
     assert outline.text.index(WORDS[story]) < 400
     expected = [name for name in SECTIONS if name != "counterexample" or WORDS[story] == "Violation found"]
     assert [name for name in outline.ids if name in SECTIONS] == expected
-    assert ("interrupted: the run did not end by itself" in outline.text) == (story == "interrupted")
+    assert ("interrupted before its planned end" in outline.text) == (story == "interrupted")
     assert "Version 0.1.0, commit 1a2b3c4." in outline.text
 
 
@@ -89,7 +89,7 @@ def test_an_agreement_violation_names_slot_learners_values_and_rules(make_run: M
 def test_a_linearizability_violation_shows_operations_and_reasons(make_run: MakeRun) -> None:
     text = Outline(_page(make_run("linearizability", operations=200))).text
     assert "client 901" in text and str(1000 << 32 | 901) not in text
-    for words in ("1. write k9 = new", "3. read k9 → old", "it was written only once", "Why it cannot be"):
+    for words in ("1. write k9 = new", "3. read k9 → old", "it was written only once", "Proof"):
         assert words in text
 
 

@@ -20,8 +20,9 @@ def leader_at(run: Recording, time_ns: int) -> str | None:
     return next((node for since_ns, node in reversed(run.leaders) if since_ns <= time_ns), None)
 
 
-def of_lost_write(run: Recording, write: Op, since_ns: int, until_ns: int) -> tuple[list[InjectedFault], str]:
-    """The faults that explain why a write that was there at ``since_ns`` was gone at ``until_ns``, and a sentence."""
+def of_lost_write(run: Recording, write: Op, since_ns: int, read: Op) -> tuple[list[InjectedFault], str]:
+    """The faults that explain why a write that was there at ``since_ns`` was gone for ``read``, and a sentence."""
+    until_ns = read.time_ns
     holders = (write.node, leader_at(run, write.start_ns))
     overlapping = [one for one in run.faults if one.start_ns <= until_ns and one.end_ns >= write.start_ns]
     cut_off = [
@@ -36,6 +37,9 @@ def of_lost_write(run: Recording, write: Op, since_ns: int, until_ns: int) -> tu
     if not crashes:
         return around(run, [node for node in holders if node], write.start_ns, until_ns, cut_off)
     crash = max(crashes, key=lambda one: (CRASHES[one.kind], len(one.nodes), one.hit(write.node), -one.start_ns))
+    if not cut_off and not crash.everywhere:  # the reader may have missed the write, and then taken over
+        lagging = (one for one in overlapping if one.kind in SEPARATES and one.start_ns <= write.time_ns)
+        cut_off = [one for one in lagging if one.hit(read.node)]
     delay_s = max(0, crash.start_ns - write.time_ns) / 1e9
     after = "the acknowledgement" if write.type == "ok" and write.f != "read" else "that"
     text = f"{_capital(crash)} {delay_s:.{2 if delay_s >= 0.01 else 3}f} s after {after}"
@@ -63,7 +67,7 @@ def around(
     last = max(recent, key=weight) if recent else max(begun, key=lambda one: one.end_ns)
     return (
         [last] if recent else [],
-        f"No fault was active; {(since_ns - last.end_ns) / 1e9:.2f} s earlier one had ended: {_lasted(last)}.",
+        f"No fault was active; earlier, {_lasted(last)}.",
     )
 
 

@@ -101,15 +101,13 @@ class KeyHistory:
         last_seen = max(sightings, key=lambda one: one.op.time_ns, default=None)
         return Miss(read, newer, value, self.writes.get(value), last_seen)
 
-    def first_to_show(self, miss: Miss) -> Miss:
-        """The same miss with the first read that lacked the value after it was last seen."""
+    def earlier(self, miss: Miss) -> Iterator[Miss]:
+        """The same miss with each read that lacked the value since it was last seen, in order."""
         since_ns = max(miss.newer.op.time_ns, miss.last_seen.op.time_ns if miss.last_seen else 0)
         for read in self.reads:
-            if since_ns < read.op.start_ns <= miss.read.op.start_ns:
-                lacks = not self.shows(read, miss.value) if self.grows else read.value == miss.read.value
-                if lacks:
-                    return msgspec.structs.replace(miss, read=read)
-        return miss
+            lacks = not self.shows(read, miss.value) if self.grows else read.value == miss.read.value
+            if lacks and since_ns < read.op.start_ns <= miss.read.op.start_ns:
+                yield msgspec.structs.replace(miss, read=read)
 
     def _missed_by(self, read: Access) -> list[Access]:
         before = [one for one in self._answered if one.op.time_ns < read.op.start_ns]

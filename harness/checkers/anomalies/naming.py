@@ -5,6 +5,7 @@ Rule ids never change here. The checker's own sentence is kept in ``details["pro
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from typing import Any
 
@@ -100,6 +101,7 @@ class Explainer:
             nodes = tuple(dict.fromkeys(op.node for op in found.ops if op.node))
             violation = replace(violation, sentence=f"{found.anomaly}: {found.text}", details=details, agents=nodes)
             violation = replace(violation, anomaly=found.anomaly, time_ns=self._shown_ns(found.ops))
+            violation = replace(violation, because=tuple(map(_in_seconds, violation.because)))
             return self._with_faults(violation, events, found.faults, found.cause)
         if anomaly := _WITHOUT_OPERATIONS.get(violation.rule, ""):
             violation = replace(violation, anomaly=anomaly, sentence=f"{anomaly}: {violation.sentence}")
@@ -147,7 +149,7 @@ class Explainer:
                     if key.usable and (miss := key.miss(read, ops[0] if final else None)):
                         return self._of_miss(key, miss)
         if final:
-            faults, cause = causes.of_lost_write(self._run, ops[0], ops[0].start_ns, ops[-1].time_ns)
+            faults, cause = causes.of_lost_write(self._run, ops[0], ops[0].start_ns, ops[-1])
             return Explanation(LOST, f"{_did(ops[0])}, but it was missing at the end", ops, faults, cause)
         anomaly, meaning = _CERTAIN.get(rule) or _OTHERWISE.get(rule) or (_unnamed(rule, ops), violation.sentence)
         ops = sorted(ops, key=lambda op: op.time_ns)
@@ -174,10 +176,10 @@ class Explainer:
         elif seen and seen.op.time_ns >= read.start_ns:
             anomaly, more = (SPLIT_BRAIN, "; both sides of a partition accepted writes") if split else (STALE, "")
         elif self._is_final(read) or self._could_be_lost(miss):
-            miss = key.first_to_show(miss)
+            miss = next(filter(self._could_be_lost, key.earlier(miss)), miss)
             read, acknowledged = miss.read.op, miss.write is not None and miss.write.op.type == "ok"
             since_ns = max(newer.start_ns, seen.op.start_ns if seen else 0)
-            faults, cause = causes.of_lost_write(run, newer, since_ns, read.time_ns)
+            faults, cause = causes.of_lost_write(run, newer, since_ns, read)
             more = "; both sides of a partition accepted writes (split brain)" if split else ""
             more += "" if acknowledged else "; that value was never acknowledged and was rolled back"
             return Explanation(LOST if acknowledged else DIRTY, _told(key, miss) + more, [newer, read], faults, cause)
@@ -225,6 +227,11 @@ class Explainer:
             if failover and {one.node, other.node} <= writers:
                 return fault
         return None
+
+
+def _in_seconds(reason: str) -> str:
+    """The proofs give times in milliseconds, which suits history files; a run's other times are in seconds."""
+    return re.sub(r"\b(at|from) (\d+\.\d{3}) ms\b", lambda time: f"{time[1]} {float(time[2]) / 1e3:.6f} s", reason)
 
 
 def _unnamed(rule: str, ops: Sequence[Op]) -> str:

@@ -72,7 +72,7 @@ class Run:
     def fault(self, kind: str, start: float, end: float, *nodes: str) -> None:
         evidence: dict[str, Any] = {"messages": 9, "dropped": 9}
         if kind == "partition":
-            evidence["groups"] = [list(nodes), [node for node in NODES if node not in nodes]]
+            evidence["groups"] = [list(nodes)]
         for edge, at in (("begin", start), ("end", end)):
             self.rows.append(FaultEvent(ns(at), edge, len(self.faults), kind, nodes, evidence))  # type: ignore[arg-type]
         self.faults.append(Fault(kind, at_ns=round(start * 1e9), duration_ns=round((end - start) * 1e9)))

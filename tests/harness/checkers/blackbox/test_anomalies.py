@@ -37,6 +37,13 @@ def test_a_lost_write_blames_the_power_loss_and_not_a_later_partition(run: Run) 
     assert run.violation().details["proof"]
 
 
+def test_a_stale_read_before_the_loss_does_not_hide_the_fault(run: Run) -> None:
+    run.op(4.1, "n3", "read", result="old")
+    run.fault("power", 4.2, 5, *NODES)
+    run.op(22, "n1", "read", result="old")
+    assert facts(run.violation("durability")) == ("Lost write", ("n2", "n1"), [0])
+
+
 def test_a_write_that_outlived_one_power_loss_was_lost_in_the_next(run: Run) -> None:
     run.fault("power", 4.2, 5, *NODES)
     run.op(6, "n3", "read", result="new")

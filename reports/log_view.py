@@ -1,0 +1,104 @@
+"""The log lines of all nodes around a violation, merged with its operations, faults and leader changes.
+
+A chatty node can print thousands of lines in that time. The notable ones are kept first: those that the violation quotes,
+that match ``log_events``, that mention one of its values, or that are unlike most other lines. The rest is filled with
+those nearest to an event.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from dataclasses import dataclass
+
+from harness.record.log_lines import LogLine
+from harness.record.results import Violation
+from reports.model import RunModel
+from reports.operations import operation_rows
+
+LINES_AT_MOST = 400
+NOTABLE_AT_MOST = 150
+BEFORE_NS, AFTER_NS = 1_000_000_000, 200_000_000
+COMMON = 10
+"""A line is routine if more than this many lines in the window have the same shape."""
+_NUMBERS = re.compile(r"[0-9a-f]*\d[0-9a-f]*")
+_SHAPE_WORDS = 8
+
+
+@dataclass(frozen=True)
+class Entry:
+    time_ns: int
+    node: str
+    text: str
+    kind: str
+    """log, or the kind of an event: operation, fault, leader, exit."""
+    weight: str
+    """evidence, notable or routine"""
+
+
+@dataclass(frozen=True)
+class LogView:
+    entries: tuple[Entry, ...]
+    nodes: tuple[str, ...]
+    begin_ns: int
+    end_ns: int
+    lines: int
+    total: int
+    """Lines printed in this time; ``lines`` of them are shown."""
+
+
+def log_view(model: RunModel, violation: Violation) -> LogView | None:
+    """None if the violation has no time, or the nodes printed nothing then."""
+    if not model.is_black_box or not violation.time_ns:
+        return None
+    times = [violation.time_ns, *(event["time_ns"] for event in violation.events)]
+    begin, end = min(times) - BEFORE_NS, max(times) + AFTER_NS
+    lines = [line for line in model.logs.lines if begin <= line.time_ns <= end]
+    if not lines:
+        return None
+    weights = weigh(model, violation, lines)
+
+    def distance(place: int) -> int:
+        return min(abs(lines[place].time_ns - time) for time in times)
+
+    nearest = sorted(range(len(lines)), key=lambda place: (weights[place] != "evidence", distance(place)))
+    kept = [place for place in nearest if weights[place] != "routine"][:NOTABLE_AT_MOST]
+    kept += [place for place in nearest if weights[place] == "routine"][: LINES_AT_MOST - len(kept)]
+    entries = [Entry(lines[at].time_ns, lines[at].source, lines[at].text, "log", weights[at]) for at in sorted(kept)]
+    entries += [
+        Entry(event["time_ns"], event["node"], event["text"], event["kind"], "evidence")
+        for event in violation.events
+        if event["kind"] != "log"
+    ]
+    entries.sort(key=lambda entry: entry.time_ns)
+    nodes = tuple(sorted({lines[place].source for place in kept}))
+    return LogView(tuple(entries), nodes, begin, end, len(kept), len(lines))
+
+
+def weigh(model: RunModel, violation: Violation, lines: list[LogLine]) -> list[str]:
+    """For each line: evidence, notable or routine."""
+    quoted = [event for event in violation.events if event["kind"] == "log"]
+    evidence = {(event["time_ns"], event["node"], event["text"][:100]) for event in quoted}
+    events = {(line.time_ns, line.text) for found in model.log_events.values() for line in found}
+    mentioned = mentions(model, violation)
+    shapes = [" ".join(_NUMBERS.sub("", line.text[:200]).split()[:_SHAPE_WORDS]) for line in lines]
+    counts = Counter(shapes)
+
+    def weight(line: LogLine, shape: str) -> str:
+        if (line.time_ns, line.node, line.text[:100]) in evidence:
+            return "evidence"
+        notable = counts[shape] <= COMMON or (line.time_ns, line.text) in events or mentioned.search(line.text)
+        return "notable" if notable else "routine"
+
+    return [weight(line, shape) for line, shape in zip(lines, shapes, strict=True)]
+
+
+def mentions(model: RunModel, violation: Violation) -> re.Pattern[str]:
+    """Finds the values of the violation's operations, as whole words."""
+    words: set[str] = set()
+    for row in operation_rows(model, violation):
+        value = model.operations["value"][row]
+        words |= {
+            one for one in (value[-2:] if isinstance(value, list | tuple) else [value]) if isinstance(one, str) and one
+        }
+    return re.compile("|".join(rf"(?<![A-Za-z0-9]){re.escape(word)}(?![0-9])" for word in sorted(words)) or "(?!)")

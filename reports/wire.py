@@ -1,0 +1,217 @@
+"""The space-time diagram of a black-box run: the messages around a violation, with log lines and syncs on each node's lane.
+
+A backend that sees the traffic writes ``trace/wire.jsonl``, one JSON array per line, with times on the record's clock::
+
+    ["message", sent_ns, delivered_ns or null if lost, source, target, bytes, preview]
+    ["sync", begin_ns, end_ns, node, file]
+
+The diagram shows the violation's own events, and for each of them an equal share of the nearest messages, syncs and log lines.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+
+import msgspec
+
+from harness.record.results import Violation
+from reports import spacetime
+from reports.log_view import mentions, weigh
+from reports.model import RunModel
+from reports.operations import operation_rows
+from reports.spacetime import GUTTER, LETTER_WIDTH, MARK_RADIUS, ROW, STEPS_AT_MOST, Arrow, Diagram, Step
+from reports.wording import count, shown, span
+
+FILE = "trace/wire.jsonl"
+CLIENTS = "clients"
+WIDTH = 940
+LAST_LABEL = 260
+"""Room to the right of the last lane."""
+NEAR_NS = 50_000_000
+"""How long before an event, or after an operation, other things count as near it."""
+
+
+class _Message(msgspec.Struct, array_like=True, tag="message", gc=False):
+    sent_ns: int
+    delivered_ns: int | None
+    source: str
+    target: str
+    size: int
+    preview: str
+
+
+class _Sync(msgspec.Struct, array_like=True, tag="sync", gc=False):
+    begin_ns: int
+    end_ns: int
+    node: str
+    file: str
+
+
+@dataclass(frozen=True)
+class _Item:
+    """A candidate for a row. A message has a ``target``, and no ``arrives_ns`` if it was lost."""
+
+    time_ns: int
+    lane: str
+    mark: str
+    label: str
+    sentence: str
+    notable: bool = False
+    conflict: bool = False
+    target: str = ""
+    arrives_ns: int | None = None
+
+
+@dataclass(frozen=True)
+class _Focus:
+    """The time and the node of one of the violation's events."""
+
+    begin_ns: int
+    end_ns: int
+    node: str
+
+    def rank(self, item: _Item) -> tuple[bool, bool, bool, int]:
+        """Lowest first: what mentions the violation, what happened during the event, what concerns its node."""
+        gap = max(0, self.begin_ns - item.time_ns, item.time_ns - self.end_ns)
+        return not item.notable, gap > 0, self.node not in (item.lane, item.target), gap or self.end_ns - item.time_ns
+
+
+def wire_diagram(model: RunModel, violation: Violation) -> Diagram | None:
+    """None if the run recorded no traffic, or the violation has no time."""
+    if not violation.time_ns or not (model.directory / FILE).is_file():
+        return None
+    own, foci = _own(model, violation)
+
+    def near(time_ns: int) -> bool:
+        return any(focus.begin_ns - NEAR_NS <= time_ns <= focus.end_ns + NEAR_NS // 10 for focus in foci)
+
+    others = [*_traffic(model, near, mentions(model, violation)), *_log_lines(model, violation, near)]
+    share = max(2, (STEPS_AT_MOST - len(own)) // len(foci))
+    chosen: dict[int, _Item] = {}
+    for focus in foci:
+        around = [item for item in others if focus.begin_ns - NEAR_NS <= item.time_ns <= focus.end_ns + NEAR_NS // 10]
+        chosen |= {id(item): item for item in sorted(around, key=focus.rank)[:share]}
+    items = sorted([*own, *chosen.values()], key=lambda item: item.time_ns)
+    return _laid_out(model, items, len(own) + len(others))
+
+
+def _own(model: RunModel, violation: Violation) -> tuple[list[_Item], list[_Focus]]:
+    """The rows of the violation's events, of which the last one shows it."""
+    items: list[_Item] = []
+    foci: list[_Focus] = []
+    rows = operation_rows(model, violation)
+    for event in violation.events:
+        time_ns, node, text, kind = event["time_ns"], event["node"], event["text"], event["kind"]
+        if kind == "fault":
+            hit = next(
+                (fault.targets for fault in (*model.faults, *model.final_faults) if fault.index == event["fault"]), ()
+            )
+            items.append(_Item(time_ns, hit[0] if hit else CLIENTS, "bolt", text, f"Fault: {text}."))
+        elif kind == "operation":
+            row = model.commands.get((event["process"], event["seq"]))
+            begin_ns = int(model.operations["invoke_ns"][row]) if row in rows else time_ns
+            items.append(_Item(time_ns, CLIENTS, "circle", text, f"{node or 'The cluster'} completes {text}.", True))
+            foci.append(_Focus(begin_ns, time_ns, node))
+        else:
+            mark, verb = {"leader": ("star", ""), "log": ("diamond", "logs: ")}.get(kind, ("cross", ""))
+            items.append(_Item(time_ns, node, mark, text, f"{node} {verb}{text}", kind != "leader"))
+            foci += [_Focus(time_ns, time_ns, node)] * (kind != "leader")
+    last = max((place for place, item in enumerate(items) if item.notable), default=None)
+    if last is None:
+        node = violation.agents[0] if violation.agents else CLIENTS
+        items.append(_Item(violation.time_ns, node, "burst", "violation", violation.sentence, True, True))
+        return items, [_Focus(violation.time_ns, violation.time_ns, node)]
+    items[last] = replace(items[last], conflict=True)
+    return items, foci
+
+
+def _traffic(model: RunModel, near: Callable[[int], bool], mentioned: re.Pattern[str]) -> Iterator[_Item]:
+    decode, zero_ns = msgspec.json.Decoder(_Message | _Sync).decode, model.started_ns
+    with (model.directory / FILE).open("rb") as file:
+        for line in file:
+            try:
+                row = decode(line)
+            except msgspec.DecodeError:
+                continue  # a torn last line, or a kind of row from a later version
+            if isinstance(row, _Sync):
+                if near(row.end_ns - zero_ns):
+                    text = f"sync of {row.file} done ({span(row.end_ns - row.begin_ns)})"
+                    yield _Item(row.end_ns - zero_ns, row.node, "square", text, f"{row.node}: {text}.")
+            elif near(row.sent_ns - zero_ns):
+                yield _message(row, zero_ns, bool(mentioned.search(row.preview)))
+
+
+def _message(row: _Message, zero_ns: int, notable: bool) -> _Item:
+    fate = "it is lost" if row.delivered_ns is None else f"it arrives {span(row.delivered_ns - row.sent_ns)} later"
+    sentence = f"{row.source} sends {count(row.size, 'byte')} to {row.target}; {fate}: {row.preview}"
+    arrives_ns = None if row.delivered_ns is None else row.delivered_ns - zero_ns
+    label = row.preview or count(row.size, "byte")
+    return _Item(row.sent_ns - zero_ns, row.source, "dot", label, sentence, notable, False, row.target, arrives_ns)
+
+
+def _log_lines(model: RunModel, violation: Violation, near: Callable[[int], bool]) -> Iterator[_Item]:
+    lines = [line for line in model.logs.lines if near(line.time_ns)]
+    mentioned = mentions(model, violation)
+    for line, weight in zip(lines, weigh(model, violation, lines), strict=True):
+        if weight != "evidence" and line.text.strip():
+            notable = bool(mentioned.search(line.text))
+            yield _Item(line.time_ns, line.node, "diamond", line.text, f"{line.source} logs: {line.text}", notable)
+
+
+def _laid_out(model: RunModel, items: list[_Item], total: int) -> Diagram:
+    items = [replace(item, lane=item.lane.partition(".")[0], target=item.target.partition(".")[0]) for item in items]
+    names = {name for item in items for name in (item.lane, item.target) if name}
+    lanes = sorted(names, key=lambda name: (name != CLIENTS, len(name), name))
+    lane_width = max(
+        spacetime.LANE_LOWEST, min(spacetime.LANE_HIGHEST, (WIDTH - GUTTER - LAST_LABEL // 2) // len(lanes))
+    )
+    xs = {name: GUTTER + lane_width * (place + 0.5) for place, name in enumerate(lanes)}
+    width = xs[lanes[-1]] + LAST_LABEL
+    times = [item.time_ns for item in items]
+    ys = spacetime.row_heights(times)
+    scale = spacetime.time_scale(times, ys)
+    steps, arrows = [], []
+    for row, item in enumerate(items):
+        x, room = xs[item.lane], int((width - xs[item.lane] - 24) / LETTER_WIDTH)
+        label = shown(item.label, 400)
+        label = label if len(label) <= room else f"{label[: room - 1]}…"
+        when, pause = f"{item.time_ns / 1e9:.6f}", spacetime.pause_before(times, row)
+        steps.append(
+            Step(
+                row + 1,
+                item.lane,
+                x,
+                ys[row],
+                item.mark,
+                "",
+                0,
+                label,
+                when,
+                shown(item.sentence, 300),
+                item.conflict,
+                pause,
+            )
+        )
+        if item.target and item.target != item.lane:
+            lost, to_x = item.arrives_ns is None, xs[item.target]
+            stop = x + 0.8 * (to_x - x) if lost else to_x - MARK_RADIUS / 3 * (1 if to_x > x else -1)
+            to_y = ys[row] + ROW / 2 if item.arrives_ns is None else max(ys[row] + ROW / 2, scale(item.arrives_ns))
+            arrows.append(Arrow(x, ys[row], stop, to_y, lost, shown(item.sentence, 300)))
+    bands = tuple(
+        replace(band, label="") for band in spacetime.fault_bands(model, xs, lane_width, scale, times[0], times[-1])
+    )
+    return Diagram(
+        width,
+        ys[-1] + 0.7 * ROW,
+        lane_width,
+        tuple(xs.items()),
+        tuple(steps),
+        bands,
+        tuple(arrows),
+        (),
+        total,
+        times[0],
+        True,
+    )

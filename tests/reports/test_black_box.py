@@ -1,0 +1,83 @@
+"""What the report shows of a black-box failure: log lines, traffic, leaders and the agreement view, on one clock."""
+
+import json
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from harness.commands import events
+from harness.record.results import Violation
+from reports.agreement import logged
+from reports.lanes import event_lanes
+from reports.log_view import LINES_AT_MOST, log_view
+from reports.model import RunModel, load
+from reports.operations import time_ticks
+from reports.wire import FILE, wire_diagram
+from tests.reports import failures
+
+
+@pytest.fixture(scope="module")
+def model(tmp_path_factory: pytest.TempPathFactory) -> RunModel:
+    return load(failures.lost_write(tmp_path_factory.mktemp("run")))
+
+
+def first(model: RunModel) -> Violation:
+    assert model.results is not None
+    return next(one for check in model.results.checks for one in check.violations)
+
+
+def test_a_line_has_the_same_time_in_the_log_in_events_and_in_the_report(model: RunModel) -> None:
+    assert "    5.100 became leader" in (model.directory / "logs" / "n1.2.log").read_text()
+    printed = CliRunner().invoke(events.command, [str(model.directory), "--who", "n1", "--json"]).output
+    assert [row["time_ns"] for row in json.loads(printed)["events"] if "became" in row["what"]] == [5_100_000_000]
+    view = log_view(model, first(model))
+    assert view is not None
+    assert [entry.time_ns for entry in view.entries if entry.text == "became leader"] == [5_100_000_000]
+
+
+def test_notable_lines_are_kept_among_many_routine_ones(model: RunModel) -> None:
+    view = log_view(model, first(model))
+    assert view is not None
+    assert view.lines == LINES_AT_MOST < view.total
+    assert [entry.node for entry in view.entries if entry.weight == "notable"] == ["n3", "n1"]
+
+
+def test_the_timeline_has_leaders_log_events_and_the_violation(model: RunModel) -> None:
+    lanes = {
+        lane.kind: [(bar.targets[0], bar.begin_ns / 1e9, bar.end_ns / 1e9) for bar in lane.bars]
+        for lane in event_lanes(model)
+    }
+    assert lanes["leader"] == [("n2", 0, 4.2), ("n1", 5.2, 24)]
+    assert lanes["elected"] == [("n1", 5.1, 5.1)]
+    assert lanes["violation"][0][1] == 6.01
+
+
+def test_the_diagram_has_the_messages_syncs_and_lines_around_the_violation(model: RunModel) -> None:
+    found = wire_diagram(model, first(model))
+    assert found is not None
+    assert {(step.lane, step.mark) for step in found.steps} >= {("clients", "dot"), ("n2", "square"), ("n1", "bolt")}
+    assert any(step.mark == "diamond" for step in found.steps)
+    assert sum(arrow.lost for arrow in found.arrows) == 1
+    assert all(arrow.y2 > arrow.y1 for arrow in found.arrows)
+    assert [step.when for step in found.steps if step.conflict] == ["6.010000"]
+    assert len(found.steps) < found.total
+
+
+def test_logged_values_get_the_agreement_view(tmp_path: Path) -> None:
+    model = load(failures.divergence(tmp_path))
+    (grid,) = logged(model)
+    assert [(one.slot, one.values) for one in grid.mismatches] == [("17", (("n1 and n2", "same"), ("n3", "other")))]
+    assert not (tmp_path / FILE).exists() and wire_diagram(model, first(model)) is None
+
+
+@pytest.mark.parametrize(
+    ("begin_ns", "end_ns", "labels"),
+    [
+        (5_141_600_000, 8_300_000_000, ["6 s", "7 s", "8 s"]),
+        (5_141_600_000, 5_190_000_000, ["5.15 s", "5.16 s", "5.17 s", "5.18 s", "5.19 s"]),
+        (5_141_550_000, 5_142_200_000, ["5.141 s +0.6 ms", "+0.8 ms", "+1 ms", "+1.2 ms"]),
+    ],
+)
+def test_ticks_are_round(begin_ns: int, end_ns: int, labels: list[str]) -> None:
+    assert [label for _, label in time_ticks(begin_ns, end_ns)] == labels
