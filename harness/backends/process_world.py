@@ -18,7 +18,7 @@ import psutil
 from harness.backends.contract import BackendError
 from harness.backends.contract import Note as Note
 from harness.backends.contract import WatchedEvent as WatchedEvent
-from harness.backends.switchboard import Line
+from harness.backends.link_proxy import Line
 from harness.errors import HarnessFault
 from nemesis.faults import Parameter
 from nemesis.faults.members import MemberChange

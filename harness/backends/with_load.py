@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from harness.backends.process_world import WorldError
-from paxos_impl.process.mailbox import SeqQueue
+from harness.ipc.seq_queue import SeqQueue
 
 FINISH_S = 5.0
 """Longest wait for the load's process to write down what it knows, and end."""

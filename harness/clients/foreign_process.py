@@ -23,6 +23,7 @@ from harness.clients.actions import Operator
 from harness.clients.declining import declines
 from harness.clients.foreign import LOOK_S, ForeignClients, close, told
 from harness.clients.last_reads import LastReads
+from harness.ipc.seq_queue import SeqQueue
 from harness.record.rows import Operation, RowWriter
 from harness.systems.awaiting import awaited
 from harness.systems.find import describe_error, file_of, load
@@ -31,7 +32,6 @@ from harness.systems.system import Cluster, Node, System, asks_leader, functions
 from harness.workloads.catalogue import find_workload
 from nemesis.draws import stream
 from nemesis.plan import Plan, decode_plan
-from paxos_impl.process.mailbox import SeqQueue
 
 REPORT_NS = 100_000_000
 ASK_S = 0.1

@@ -107,7 +107,7 @@ def _parent_death_signal() -> str:
 
 
 def _mailboxes() -> str:
-    from paxos_impl.process.mailbox import MAX_FRAME_BYTES, SeqQueue
+    from harness.ipc.seq_queue import MAX_FRAME_BYTES, SeqQueue
 
     near, far = SeqQueue.pair()
     try:

@@ -92,7 +92,7 @@ def local_executor(jobs: int, worker_bytes: int | None = WORKER_BYTES) -> LocalE
 
 def _begin_worker(parent: int, most_bytes: int | None) -> None:
     """A worker dies with its campaign, however that ends, and leaves Ctrl-C to it; SIGTERM ends it, as an executor expects."""
-    from paxos_impl.process.host import die_with_parent
+    from harness.ipc.children import die_with_parent
 
     try:
         die_with_parent(parent)

@@ -14,9 +14,7 @@ Rules
 
 from __future__ import annotations
 
-import ctypes
 import os
-import signal
 import sys
 import time
 import traceback
@@ -25,6 +23,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Protocol
 
+from harness.ipc.children import die_with_parent as die_with_parent
 from paxos_impl.agent import Agent, Config, ProtocolViolation
 from paxos_impl.learner import Learner
 from paxos_impl.log import StorageFault
@@ -88,7 +87,6 @@ _SAID = {
 }
 """Steps that also stand in the process's log, for whoever runs it."""
 _SENT_BITS = sum(WATCH_BITS[kind] for kind in _SENT_KINDS.values())
-_PR_SET_PDEATHSIG = 1
 
 
 class Recorder(Protocol):
@@ -104,16 +102,6 @@ class Recorder(Protocol):
 
 class RecordLost(Exception):
     """What the agent did cannot be recorded, so it must not go on."""
-
-
-def die_with_parent(parent: int) -> None:
-    """The first thing a child does: be killed, also when stopped, as soon as the thread that started it is gone. Raises OSError
-    where the system cannot do that; Linux can."""
-    prctl = getattr(ctypes.CDLL(None), "prctl", None)
-    if prctl is None or prctl(_PR_SET_PDEATHSIG, signal.SIGKILL):
-        raise OSError("this system does not end processes with their parent (prctl, PR_SET_PDEATHSIG); Linux does")
-    if os.getppid() != parent:
-        os._exit(EXIT_CRASHED)
 
 
 def say(text: str) -> None:

@@ -33,6 +33,7 @@ FLOORS = (
     {"harness.errors", "harness.moved"},
     {"nemesis"},
     {"paxos_impl"},
+    {"harness.ipc"},
 )
 """From the top down. Those on one floor do not import each other."""
 FLOOR_OF = {room: floor for floor, rooms in enumerate(FLOORS) for room in rooms}

@@ -18,7 +18,6 @@ import signal
 import socket
 import subprocess
 import sys
-import traceback
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
@@ -71,10 +70,11 @@ from harness.backends.boxes.private_files import mount_scratch
 from harness.backends.output import NodeOutput
 from harness.backends.same_code import python
 from harness.errors import HarnessFault
-from paxos_impl.process.mailbox import SeqQueue
+from harness.ipc.children import EXIT_CRASHED as EXIT_CRASHED
+from harness.ipc.children import Children, print_to, wait_or_kill
+from harness.ipc.seq_queue import SeqQueue
 
 CLIENTS = "clients"
-EXIT_CRASHED = 70
 CLOSE_S = 1.0
 """How long the supervisor may take to end before it is killed."""
 OUTPUT_BYTES = 1 << 20
@@ -108,28 +108,24 @@ class _Server:
     def __init__(self, control: socket.socket) -> None:
         self.control = control
         self.setup: Setup | None = None
-        self.children: dict[int, _Child] = {}
+        self.children: Children[_Child] = Children()
         self.boxes: dict[str, int] = {}
         """Network namespaces by address."""
         self.processes = os.open("/proc/self/ns/pid", os.O_RDONLY)
-        self.wake, wake_far = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         self.outputs: dict[int, _Output] = {}
         """What nodes print, by descriptor."""
         self.channels: dict[int, _Channel] = {}
         self.poll = select.poll()
-        signal.signal(signal.SIGCHLD, lambda *_: None)
-        signal.set_wakeup_fd(wake_far, warn_on_full_buffer=False)
 
     def run(self) -> None:
         """Until the harness closes its end."""
         self.poll.register(self.control, select.POLLIN)
-        self.poll.register(self.wake, select.POLLIN)
+        self.poll.register(self.children.wake, select.POLLIN)
         while True:
             for fd, _ in self.poll.poll():
                 if fd in self.outputs:
                     self._listen_to(self.outputs[fd])
-                elif fd == self.wake:
-                    os.read(self.wake, 4096)
+                elif fd == self.children.wake:
                     self._reap()
                 elif fd in self.channels:
                     self._listen_to_init(fd)
@@ -336,45 +332,20 @@ class _Server:
         """A child that does ``run`` and has no other descriptors than ``keep``."""
         name = {"switch": "switch", "helper": f"{CLIENTS}-{number + 1}"}.get(role) or f"{role}-{number + 1}"
         log = "supervisor" if role == "node" else name
-        pid = os.fork()
-        if pid == 0:
-            code = EXIT_CRASHED
-            try:
-                signal.set_wakeup_fd(-1)
-                signal.signal(signal.SIGCHLD, signal.SIG_DFL)
-                close_all_but(keep)
-                name_this_process(name)
-                _print_to(Path(self._setup.directory) / "logs" / f"{log}.log")
-                code = run()
-            except BaseException:
-                traceback.print_exc()
-            finally:
-                sys.stdout.flush()
-                sys.stderr.flush()
-                os._exit(code)
-        self.children[pid] = _Child(role, number, incarnation)
+
+        def child() -> int:
+            close_all_but(keep)
+            name_this_process(name)
+            print_to(Path(self._setup.directory) / "logs" / f"{log}.log")
+            return run()
+
+        self.children.fork(_Child(role, number, incarnation), child)
 
     def _reap(self) -> None:
-        while True:
-            try:
-                pid, status = os.waitpid(-1, os.WNOHANG)
-            except ChildProcessError:
-                return
-            if pid == 0:
-                return
-            child = self.children.pop(pid, None)
-            if child is not None:
-                if child.role == "node":
-                    self._hear_out(child.number)
-                code = os.waitstatus_to_exitcode(status)
-                self._tell(Exited(child.role, child.number, child.incarnation, code))
-
-
-def _print_to(path: Path) -> None:
-    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
-    os.dup2(fd, 1)
-    os.dup2(fd, 2)
-    os.close(fd)
+        for _, child, code in self.children.reap():
+            if child.role == "node":
+                self._hear_out(child.number)
+            self._tell(Exited(child.role, child.number, child.incarnation, code))
 
 
 class SupervisorError(HarnessFault):
@@ -425,11 +396,7 @@ class Supervisor:
     def close(self) -> None:
         """Have everything killed, and wait until it is gone."""
         self.control.close()
-        try:
-            self.process.wait(timeout=CLOSE_S)
-        except subprocess.TimeoutExpired:
-            self.process.kill()
-            self.process.wait()
+        wait_or_kill(self.process, CLOSE_S)
 
     def _gone(self) -> str:
         with suppress(subprocess.TimeoutExpired):

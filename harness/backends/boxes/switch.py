@@ -5,13 +5,10 @@ Rules
 * Else every IP packet between boxes comes in, and goes out again at once unless a fault is on its link.
 * ``nemesis.links`` decides the fate of each packet; a delayed one waits in a heap. All clients are one end.
 * Only IPv4 between boxes; broadcasts and multicasts reach nobody.
-
-The harness asks through the same ``Line`` as it does the switchboard of our own agents.
 """
 
 from __future__ import annotations
 
-import heapq
 import os
 import select
 import socket
@@ -20,13 +17,11 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Any
 
-import msgspec
-
 from harness.backends.boxes.network import CLIENTS_ADDRESS, MTU_BYTES
-from harness.backends.link_orders import SWITCHBOARD_ADDRESS
-from nemesis.links import CLIENTS, Links
-from nemesis.port import LinkRule
-from paxos_impl.process.mailbox import CONTROL_ADDRESS, SeqQueue, decode_control, encode_frames
+from harness.backends.link_proxy import LinkProxy, answer_frames
+from harness.ipc.frames import decode_control
+from harness.ipc.seq_queue import SeqQueue
+from nemesis.links import CLIENTS
 
 PACKETS_AT_ONCE = 64
 _ADDRESSES = struct.Struct("!12xII")
@@ -48,14 +43,13 @@ class Switch:
     ) -> None:
         self.control = control
         self.detour = detour
-        self.links = Links(seed)
+        self._proxy: LinkProxy[bytes] = LinkProxy(seed, {"counters": self._counters, "cut_cables": self._cut_cables})
+        self.links = self._proxy.links
         self.ids = {_number(address): id_ for address, id_ in nodes.items()} | {_number(CLIENTS_ADDRESS): CLIENTS}
         self.take_detour = take_detour
         self.cut_cable = cut_cable
         self.taken = False
-        self._delayed: list[tuple[int, int, bytes]] = []
         self._buffer = bytearray(MTU_BYTES + 64)
-        self._number = 0
         self.forwarded = 0
 
     def run(self) -> None:
@@ -65,13 +59,13 @@ class Switch:
         epoll.register(self.detour, select.EPOLLIN)
         try:
             while True:
-                for fd, _ in epoll.poll(self._timeout_s() if self._delayed else -1):
+                for fd, _ in epoll.poll(self._proxy.timeout_s()):
                     if fd == self.detour:
                         self._forward()
                     else:
                         self._obey(decode_control(self.control.receive()))
-                if self._delayed:
-                    self._deliver_due()
+                for packet in self._proxy.due():
+                    self._send(packet)
         except EOFError:
             return
         finally:
@@ -101,45 +95,30 @@ class Switch:
         """Each of its copies goes on at once, or waits for its time."""
         now_ns = time.monotonic_ns()
         for extra_ns in self.links.fate(*link, now_ns):
-            if not extra_ns:
-                os.write(self.detour, packet)
-                self.forwarded += 1
-                continue
-            self._number += 1
-            heapq.heappush(self._delayed, (now_ns + extra_ns, self._number, packet))
+            if extra_ns:
+                self._proxy.delay(packet, now_ns + extra_ns)
+            else:
+                self._send(packet)
 
-    def _timeout_s(self) -> float:
-        return max(0.0, (self._delayed[0][0] - time.monotonic_ns()) / 1e9)
-
-    def _deliver_due(self) -> None:
-        now_ns = time.monotonic_ns()
-        while self._delayed and self._delayed[0][0] <= now_ns:
-            os.write(self.detour, heapq.heappop(self._delayed)[2])
-            self.forwarded += 1
+    def _send(self, packet: bytes) -> None:
+        os.write(self.detour, packet)
+        self.forwarded += 1
 
     # -- orders -------------------------------------------------------------------------------------------------------
 
     def _obey(self, order: list[Any]) -> None:
         word, number, *rest = order
-        result: Any
-        if word == "add_links":
-            result = self.links.add(msgspec.convert(rest[0], list[LinkRule]))
-            self._take_detour_if_needed()
-        elif word == "remove_links":
-            result = self.links.remove(rest[0])
-            self._take_detour_if_needed()
-        elif word == "cut_cables":
-            for address in rest[0]:
-                self.cut_cable(address)
-            result = {}
-        elif word == "links_so_far":
-            result = self.links.so_far(rest[0])
-        elif word == "counters":
-            result = {"packets_in_detour": self.forwarded, "delayed_now": len(self._delayed)}
-        else:
-            result = {"error": f"unknown order {word!r}"}
-        for answer in encode_frames(SWITCHBOARD_ADDRESS, 0, (CONTROL_ADDRESS,), ("answer", number, result)):
+        result = self._proxy.obey(word, *rest)
+        self._take_detour_if_needed()
+        for answer in answer_frames(number, result):
             self.control.put(answer, timeout=5)
+
+    def _cut_cables(self, addresses: list[str]) -> None:
+        for address in addresses:
+            self.cut_cable(address)
+
+    def _counters(self) -> dict[str, int]:
+        return {"packets_in_detour": self.forwarded, "delayed_now": len(self._proxy.delayed)}
 
     def _take_detour_if_needed(self) -> None:
         if self.taken != bool(self.links.by_link):

@@ -53,6 +53,7 @@ from harness.backends.boxes.orders import (
 )
 from harness.backends.boxes.private_files import boot_id
 from harness.backends.boxes.supervisor import Supervisor
+from harness.backends.link_proxy import Line
 from harness.backends.output import last_lines
 from harness.backends.process_world import (
     NO_MEMORY,
@@ -64,9 +65,9 @@ from harness.backends.process_world import (
     WatchedEvent,
     WorldError,
 )
-from harness.backends.switchboard import Line
 from harness.backends.with_load import Helper
 from harness.errors import UserError
+from harness.ipc.seq_queue import SeqQueue
 from harness.record import assertions
 from harness.systems.incarnation import Process, incarnation, make_cluster, source_name
 from harness.systems.system import Node, System
@@ -74,7 +75,6 @@ from nemesis.faults import KINDS, Parameter
 from nemesis.plan import Plan, members
 from nemesis.port import Evidence, LinkRule, NotSupported
 from nemesis.processes import Tree
-from paxos_impl.process.mailbox import SeqQueue
 
 NO_CLOCKS = "the clock of a program that is not ours cannot be changed; leave clock faults out of the plan"
 _COUNTERS = {"disk_full": "appends_refused", "sync_error": "syncs_failed", "slow_sync": "syncs_slowed"}

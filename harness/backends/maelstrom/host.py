@@ -35,6 +35,7 @@ import msgspec
 from harness.backends.boxes.namespaces import die_with_parent, name_this_process
 from harness.backends.maelstrom.program import LAST_WORDS, Program
 from harness.clients.foreign_process import carry_load
+from harness.ipc.seq_queue import SeqQueue
 from harness.maelstrom.messages import (
     BAD_LINES,
     HOST,
@@ -57,7 +58,6 @@ from nemesis.evidence import NOBODY_TALKS
 from nemesis.links import UNTOUCHED, Links
 from nemesis.plan import decode_plan
 from nemesis.port import LinkRule
-from paxos_impl.process.mailbox import SeqQueue
 
 INIT_ID, TOPOLOGY_ID = 1, 2
 """From one on: there are libraries that leave out a zero."""

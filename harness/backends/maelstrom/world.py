@@ -28,6 +28,7 @@ from harness.backends.maelstrom.silence import Stillness, why_silent
 from harness.backends.process_world import Member, Note, ProcessWorld, WatchedEvent, WorldError
 from harness.backends.same_code import python
 from harness.backends.with_load import Helper, WithLoad
+from harness.ipc.seq_queue import SeqQueue
 from harness.maelstrom.messages import BAD_LINES, HOST, line_of
 from harness.maelstrom.setting import read_setting
 from harness.systems.maelstrom import CLIENTS
@@ -37,7 +38,6 @@ from nemesis.faults import KINDS, Parameter
 from nemesis.plan import Plan, encode_plan, members
 from nemesis.port import Evidence, NotSupported
 from nemesis.processes import Tree
-from paxos_impl.process.mailbox import SeqQueue
 
 ANSWER_S = 30.0
 DEATH_S = 10.0

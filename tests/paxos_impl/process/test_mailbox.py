@@ -73,7 +73,7 @@ def test_frames_that_would_be_cut_or_look_like_the_end_are_refused(pair: tuple[S
 @pytest.fixture(params=[4 << 20, 212_992, 106_496, 4608])
 def small_pair(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[SeqQueue, SeqQueue]]:
     """As on machines whose kernel allows larger and smaller sockets."""
-    monkeypatch.setattr(mailboxes, "SOCKET_BUFFER_BYTES", request.param // 2)
+    monkeypatch.setattr("harness.ipc.seq_queue.SOCKET_BUFFER_BYTES", request.param // 2)
     near, far = SeqQueue.pair()
     yield near, far
     near.close()
@@ -103,7 +103,7 @@ def test_no_piece_is_taken_for_a_whole_item(small_pair: tuple[SeqQueue, SeqQueue
 def test_what_was_sent_of_an_item_is_dropped_when_its_sender_gave_up_or_died(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(mailboxes, "SOCKET_BUFFER_BYTES", 106_496)
+    monkeypatch.setattr("harness.ipc.seq_queue.SOCKET_BUFFER_BYTES", 106_496)
     near, far = SeqQueue.pair()
     with pytest.raises(queue.Full):
         near.put(b"a" * 3_000_000, timeout=0.01)
@@ -154,7 +154,7 @@ def test_it_can_be_handed_to_a_child_process(pair: tuple[SeqQueue, SeqQueue], me
 @pytest.mark.parametrize("longest", [3000, 300_000])
 def test_kills_under_full_load_tear_no_frame_and_wedge_nobody(longest: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each child sends numbered frames with a checksum as fast as it can, and is killed."""
-    monkeypatch.setattr(mailboxes, "SOCKET_BUFFER_BYTES", 106_496)
+    monkeypatch.setattr("harness.ipc.seq_queue.SOCKET_BUFFER_BYTES", 106_496)
     for round_ in range(30):
         near, far = SeqQueue.pair()
         pid = os.fork()

@@ -21,11 +21,11 @@ from typing import Any, Self
 
 import psutil
 
-from harness.backends.link_orders import Exited, Failed, Setup, Started
+from harness.backends.link_proxy import Line
 from harness.backends.process_world import NO_MEMORY, Member, Note, ProcessWorld, Step, WatchedEvent, WorldError
-from harness.backends.switchboard import Line
 from harness.paxos.backends.real.agent_process import client_log, log_path, panel_of
 from harness.paxos.backends.real.launcher import Launcher
+from harness.paxos.backends.real.orders import Exited, Failed, Setup, Started
 from harness.paxos.backends.real.power import cut_power, flip_byte, wipe
 from harness.paxos.system import agent_specs, agents_playing
 from nemesis.draws import stream

@@ -18,16 +18,15 @@ import signal
 import socket
 import subprocess
 import sys
-import traceback
 from collections import deque
 from pathlib import Path
 
-from harness.backends import link_orders as orders
-from harness.backends.link_orders import MESSAGE_BYTES_MAX, Exited, Failed, Notice, Setup, Spawn, Started
 from harness.backends.same_code import python
 from harness.errors import HarnessFault
+from harness.ipc.children import Children, die_with_parent, print_to, wait_or_kill
+from harness.paxos.backends.real import orders
+from harness.paxos.backends.real.orders import MESSAGE_BYTES_MAX, Exited, Failed, Notice, Setup, Spawn, Started
 from nemesis.plan import decode_plan
-from paxos_impl.process.host import EXIT_CRASHED, die_with_parent
 from paxos_impl.process.mailbox import SeqQueue
 
 DEATH_S = 30.0
@@ -42,23 +41,19 @@ class _Server:
         self.memory = memory
         self.setup = setup
         self.plan = decode_plan(setup.plan)
-        self.children: dict[int, Spawn] = {}
+        self.children: Children[Spawn] = Children()
         self.attach, self.attach_far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        self.wake, wake_far = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
-        signal.signal(signal.SIGCHLD, lambda *_: None)
-        signal.set_wakeup_fd(wake_far, warn_on_full_buffer=False)
-        self.wake_far = wake_far
 
     def run(self) -> None:
         """Until the harness closes its end."""
         poll = select.poll()
         poll.register(self.control, select.POLLIN)
-        poll.register(self.wake, select.POLLIN)
+        poll.register(self.children.wake, select.POLLIN)
         while True:
             for fd, _ in poll.poll():
-                if fd == self.wake:
-                    os.read(self.wake, 4096)
-                    self._reap()
+                if fd == self.children.wake:
+                    for pid, child, code in self.children.reap():
+                        self._tell(Exited(child.role, child.address, child.incarnation, pid, code))
                     continue
                 data = self._next_order()
                 if not data:
@@ -88,20 +83,14 @@ class _Server:
     def _spawn(self, order: Spawn) -> None:
         near, far = SeqQueue.pair()
         launcher = os.getpid()
-        pid = os.fork()
-        if pid == 0:
-            code = EXIT_CRASHED
-            try:
-                die_with_parent(launcher)
-                near.close()
-                code = self._child(order, far)
-            except BaseException:
-                traceback.print_exc()
-            finally:
-                sys.stderr.flush()
-                os._exit(code)
+
+        def run() -> int:
+            die_with_parent(launcher)
+            near.close()
+            return self._child(order, far)
+
+        pid = self.children.fork(order, run)
         far.close()
-        self.children[pid] = order
         started = Started(order.role, order.address, order.incarnation, pid)
         if order.role == "switchboard":
             self._tell(started, [near.fileno()])
@@ -114,10 +103,6 @@ class _Server:
 
     def _child(self, order: Spawn, queue: SeqQueue) -> int:
         """In the child: become what was ordered; returns the exit code."""
-        signal.set_wakeup_fd(-1)
-        signal.signal(signal.SIGCHLD, signal.SIG_DFL)
-        os.close(self.wake)
-        os.close(self.wake_far)
         self.control.close()
         self.attach.close()
         if order.role != "switchboard":
@@ -125,46 +110,27 @@ class _Server:
         plan = self.plan
         directory = Path(self.setup.directory)
         if order.role == "switchboard":
-            _print_to(directory / "logs" / "switchboard.log")
-            from harness.backends.switchboard import Switchboard
+            print_to(directory / "logs" / "switchboard.log")
+            from harness.paxos.backends.real.switchboard import Switchboard
 
             Switchboard(queue, self.attach_far, plan.seed).run()
             return 0
         from harness.paxos.backends.real.agent_process import client_log, log_path, run_agent
 
         if order.role == "client":
-            _print_to(client_log(directory, order.address))
+            print_to(client_log(directory, order.address))
             from harness.paxos.clients.process import run_client
 
             return run_client(plan, directory, queue, order.address, self.setup.client_processes)
-        _print_to(log_path(plan, directory, order.address, order.incarnation))
+        print_to(log_path(plan, directory, order.address, order.incarnation))
         data = Path(self.setup.data_directory)
         return run_agent(plan, directory, data, queue, self.memory, order.address, order.incarnation, founded=True)
 
-    def _reap(self) -> None:
-        while True:
-            try:
-                pid, status = os.waitpid(-1, os.WNOHANG)
-            except ChildProcessError:
-                return
-            if pid == 0:
-                return
-            spawned = self.children.pop(pid)
-            code = os.waitstatus_to_exitcode(status)
-            self._tell(Exited(spawned.role, spawned.address, spawned.incarnation, pid, code))
-
     def _kill_all(self) -> None:
-        for pid in self.children:
+        for pid in self.children.labels:
             os.kill(pid, signal.SIGKILL)
-        for pid in self.children:
+        for pid in self.children.labels:
             os.waitpid(pid, 0)
-
-
-def _print_to(path: Path) -> None:
-    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
-    os.dup2(fd, 1)
-    os.dup2(fd, 2)
-    os.close(fd)
 
 
 class LauncherError(HarnessFault):
@@ -218,11 +184,7 @@ class Launcher:
     def close(self) -> None:
         """Kill everything that is left and wait until it is gone."""
         self.control.close()
-        try:
-            self.process.wait(DEATH_S)
-        except subprocess.TimeoutExpired:
-            self.process.kill()
-            self.process.wait()
+        wait_or_kill(self.process, DEATH_S)
 
     def _receive(self) -> tuple[bytes, list[int]]:
         """What it said next, with descriptors; nothing if it is gone."""

@@ -12,7 +12,7 @@ import pytest
 
 from harness.backends.boxes.network import CLIENTS_ADDRESS
 from harness.backends.boxes.switch import Switch
-from harness.backends.switchboard import Line
+from harness.backends.link_proxy import Line
 from nemesis.faults import Fault, fault_params
 from nemesis.links import CLIENTS
 from nemesis.port import Evidence, LinkRule

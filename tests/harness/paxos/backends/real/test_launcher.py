@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from harness.backends.link_orders import Setup
 from harness.backends.same_code import ROOT
 from harness.errors import UserError
 from harness.paxos.backends.lockstep.world import run_in_lockstep
 from harness.paxos.backends.real.launcher import Launcher
+from harness.paxos.backends.real.orders import Setup
 from harness.runs.run import run_real
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan, encode_plan

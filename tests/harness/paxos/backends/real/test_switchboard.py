@@ -12,11 +12,10 @@ from typing import Any
 import msgspec
 import pytest
 
-from harness.backends.switchboard import QUEUE_FRAMES_MAX, Line, Switchboard
+from harness.paxos.backends.real.switchboard import QUEUE_FRAMES_MAX, Line, Switchboard
 from nemesis.faults import KINDS, Parameter
 from nemesis.port import LinkRule
 from paxos_impl.messages import Command, Prepare, Reply, Request
-from paxos_impl.process import mailbox as mailboxes
 from paxos_impl.process.mailbox import CONTROL_ADDRESS, Mailbox, SeqQueue, decode_control, decode_frame
 
 WAIT_S = 30.0
@@ -90,7 +89,7 @@ def test_frames_go_where_they_are_addressed_in_order(net: Net) -> None:
 
 def test_long_frames_pass_small_sockets_whole_and_in_order(monkeypatch: pytest.MonkeyPatch) -> None:
     """As where the kernel gives a socket no more than its default."""
-    monkeypatch.setattr(mailboxes, "SOCKET_BUFFER_BYTES", 106_496)
+    monkeypatch.setattr("harness.ipc.seq_queue.SOCKET_BUFFER_BYTES", 106_496)
     net = Net()
     try:
         a, b = net.join(0), net.join(1)

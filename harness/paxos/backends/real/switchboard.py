@@ -14,21 +14,18 @@ What the harness sends to ``SWITCHBOARD_ADDRESS`` is an order to the switchboard
 
 from __future__ import annotations
 
-import heapq
-import queue
 import select
 import socket
 import time
 from collections import deque
 from typing import Any
 
-import msgspec
-
-from harness.backends.link_orders import SWITCHBOARD_ADDRESS
-from nemesis.links import CLIENTS, UNTOUCHED, Links
-from nemesis.port import LinkRule
+from harness.backends.link_proxy import ANSWER_S as ANSWER_S
+from harness.backends.link_proxy import SWITCHBOARD_ADDRESS, LinkProxy, answer_frames
+from harness.backends.link_proxy import Line as Line
+from nemesis.links import CLIENTS, UNTOUCHED
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS
-from paxos_impl.process.mailbox import CONTROL_ADDRESS, HEAD, SeqQueue, decode_control, encode_frames, targets_of
+from paxos_impl.process.mailbox import CONTROL_ADDRESS, HEAD, SeqQueue, decode_control, targets_of
 
 FRAMES_AT_ONCE = 64
 EVENTS_AT_ONCE = 16
@@ -37,8 +34,6 @@ QUEUE_FRAMES_MAX = 4096
 QUEUE_BYTES_MAX = 256 << 20
 """Their bytes, but for the last of them."""
 ADDRESS_BYTES = 8
-ANSWER_S = 30.0
-"""Longest wait for the switchboard: long, since on a busy machine it may have to wait for its turn, too."""
 
 
 class Endpoint:
@@ -68,14 +63,13 @@ class Switchboard:
 
     def __init__(self, control: SeqQueue, attach: socket.socket, seed: int) -> None:
         self.attach = attach
-        self.links = Links(seed)
+        self._proxy: LinkProxy[tuple[int, bytes]] = LinkProxy(seed, {"counters": self._counters})
+        self.links = self._proxy.links
         self.endpoints: dict[int, Endpoint] = {CONTROL_ADDRESS: Endpoint(control, CONTROL_ADDRESS, 0)}
         self._by_fd: dict[int, Endpoint] = {control.fileno(): self.endpoints[CONTROL_ADDRESS]}
         self._epoll = select.epoll()
         self._epoll.register(control, select.EPOLLIN)
         self._epoll.register(attach, select.EPOLLIN)
-        self._delayed: list[tuple[int, int, int, bytes]] = []
-        self._number = 0
         self._round = 0
         self.forwarded = 0
         self.undeliverable = 0
@@ -84,10 +78,11 @@ class Switchboard:
     def run(self) -> None:
         """Until the harness is gone."""
         poll, find, read, readable = self._epoll.poll, self._by_fd.get, self._read, select.EPOLLIN
+        proxy = self._proxy
         try:
             while True:
                 self._round += 1
-                for fd, event in poll(self._timeout_s() if self._delayed else -1, EVENTS_AT_ONCE):
+                for fd, event in poll(proxy.timeout_s() if proxy.delayed else -1, EVENTS_AT_ONCE):
                     endpoint = find(fd)
                     if endpoint is None:
                         if fd == self.attach.fileno():
@@ -99,8 +94,9 @@ class Switchboard:
                             self._drain(endpoint)
                         if event & ~select.EPOLLOUT:
                             read(endpoint)
-                if self._delayed:
-                    self._deliver_due()
+                if proxy.delayed:
+                    for target, frame in proxy.due():
+                        self._forward_slowly(target, frame)
         except EOFError:
             self.close()
 
@@ -204,18 +200,8 @@ class Switchboard:
         if fate is UNTOUCHED or fate == UNTOUCHED:
             return True
         for extra_ns in fate:
-            self._number += 1
-            heapq.heappush(self._delayed, (now_ns + extra_ns, self._number, target, frame))
+            self._proxy.delay((target, frame), now_ns + extra_ns)
         return False
-
-    def _timeout_s(self) -> float:
-        return max(0.0, (self._delayed[0][0] - time.monotonic_ns()) / 1e9)
-
-    def _deliver_due(self) -> None:
-        now_ns = time.monotonic_ns()
-        while self._delayed and self._delayed[0][0] <= now_ns:
-            _, _, target, frame = heapq.heappop(self._delayed)
-            self._forward_slowly(target, frame)
 
     # -- who is there -------------------------------------------------------------------------------------------------
 
@@ -246,64 +232,13 @@ class Switchboard:
 
     def _obey(self, order: list[Any]) -> None:
         word, number, *rest = order
-        result: Any
-        if word == "add_links":
-            result = self.links.add(msgspec.convert(rest[0], list[LinkRule]))
-        elif word == "remove_links":
-            result = self.links.remove(rest[0])
-        elif word == "links_so_far":
-            result = self.links.so_far(rest[0])
-        elif word == "counters":
-            result = {
-                "forwarded": self.forwarded,
-                "undeliverable": self.undeliverable,
-                "overflowed": self.overflowed,
-                "delayed_now": len(self._delayed),
-            }
-        else:
-            result = {"error": f"unknown order {word!r}"}
-        for answer in encode_frames(SWITCHBOARD_ADDRESS, 0, (CONTROL_ADDRESS,), ("answer", number, result)):
+        for answer in answer_frames(number, self._proxy.obey(word, *rest)):
             self._forward_slowly(CONTROL_ADDRESS, answer)
 
-
-class Line:
-    """The harness's end: gives orders to the switchboard and, through it, to agents and clients; hears reports."""
-
-    def __init__(self, queue_: SeqQueue) -> None:
-        self.queue = queue_
-        self._number = 0
-        self.heard: deque[tuple[int, int, list[Any]]] = deque()
-        """(source, incarnation, content) of reports not yet taken."""
-
-    def order(self, target: int, *content: Any) -> None:
-        for frame in encode_frames(CONTROL_ADDRESS, 0, (target,), content):
-            self.queue.put(frame, timeout=ANSWER_S)
-
-    def call(self, word: str, *arguments: Any, timeout_s: float = ANSWER_S) -> Any:
-        """An order to the switchboard, answered. Raises TimeoutError, EOFError."""
-        self._number += 1
-        self.order(SWITCHBOARD_ADDRESS, word, self._number, *arguments)
-        until = time.monotonic() + timeout_s
-        while True:
-            try:
-                frame = self.queue.get(timeout=max(0.0, until - time.monotonic()))
-            except queue.Empty:
-                raise TimeoutError(f"the switchboard did not answer {word!r} within {timeout_s:g} s") from None
-            source, content = self._take(frame)
-            if source == SWITCHBOARD_ADDRESS and content[1] == self._number:
-                return content[2]
-
-    def listen(self) -> None:
-        """Move all reports that are at hand to ``heard``. Raises EOFError if the switchboard is gone."""
-        try:
-            while True:
-                self._take(self.queue.get_nowait())
-        except queue.Empty:
-            return
-
-    def _take(self, frame: bytes) -> tuple[int, list[Any]]:
-        source, incarnation, *_ = HEAD.unpack_from(frame)
-        content = decode_control(frame)
-        if source != SWITCHBOARD_ADDRESS:
-            self.heard.append((source, incarnation, content))
-        return source, content
+    def _counters(self) -> dict[str, int]:
+        return {
+            "forwarded": self.forwarded,
+            "undeliverable": self.undeliverable,
+            "overflowed": self.overflowed,
+            "delayed_now": len(self._proxy.delayed),
+        }

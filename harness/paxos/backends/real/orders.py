@@ -10,7 +10,7 @@ from typing import Literal
 
 import msgspec
 
-SWITCHBOARD_ADDRESS = 0xFFFF_FFFE
+from harness.backends.link_proxy import SWITCHBOARD_ADDRESS as SWITCHBOARD_ADDRESS
 
 Role = Literal["switchboard", "agent", "client"]
 

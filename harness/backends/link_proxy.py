@@ -1,0 +1,105 @@
+"""What every process that carries a system's messages does alike: it applies link faults and takes orders from the harness.
+
+The three of them differ in what a message is: an IP packet (boxes), a line of JSON (Maelstrom), or a frame (the
+built-in Paxos). An order is ``[word, number, …]``, and its answer ``["answer", number, result]``.
+"""
+
+from __future__ import annotations
+
+import heapq
+import queue
+import time
+from collections import deque
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, Generic, TypeVar
+
+import msgspec
+
+from harness.ipc.frames import CONTROL_ADDRESS, HEAD, decode_control, encode_frames
+from harness.ipc.seq_queue import SeqQueue
+from nemesis.links import Links
+from nemesis.port import Evidence, LinkRule
+
+SWITCHBOARD_ADDRESS = 0xFFFF_FFFE
+"""The proxy's own address in frames."""
+ANSWER_S = 30.0
+Message = TypeVar("Message")
+
+
+class LinkProxy(Generic[Message]):
+    """The link faults in force, and the messages that they delay. ``orders``: the owner's further orders, by word."""
+
+    def __init__(self, seed: int, orders: Mapping[str, Callable[..., Evidence | None]]) -> None:
+        self.links = Links(seed)
+        self.delayed: list[tuple[int, int, Message]] = []
+        self._number = 0
+        self._orders = {
+            "add_links": lambda rules: self.links.add(msgspec.convert(rules, list[LinkRule])),
+            "remove_links": self.links.remove,
+            "links_so_far": self.links.so_far,
+            **orders,
+        }
+
+    def obey(self, word: str, *arguments: Any) -> Evidence:
+        if word not in self._orders:
+            return {"error": f"unknown order {word!r}"}
+        return self._orders[word](*arguments) or {}
+
+    def delay(self, message: Message, until_ns: int) -> None:
+        self._number += 1
+        heapq.heappush(self.delayed, (until_ns, self._number, message))
+
+    def timeout_s(self) -> float:
+        """For ``epoll.poll``: until the next message is due."""
+        return max(0.0, (self.delayed[0][0] - time.monotonic_ns()) / 1e9) if self.delayed else -1
+
+    def due(self) -> Iterator[Message]:
+        while self.delayed and self.delayed[0][0] <= time.monotonic_ns():
+            yield heapq.heappop(self.delayed)[2]
+
+
+def answer_frames(number: int, result: Evidence) -> list[bytes]:
+    return encode_frames(SWITCHBOARD_ADDRESS, 0, (CONTROL_ADDRESS,), ("answer", number, result))
+
+
+class Line:
+    """The harness's end: gives orders to the proxy and, through it, to nodes and clients; hears their reports."""
+
+    def __init__(self, queue_: SeqQueue) -> None:
+        self.queue = queue_
+        self._number = 0
+        self.heard: deque[tuple[int, int, list[Any]]] = deque()
+        """(source, incarnation, content) of reports not yet taken."""
+
+    def order(self, target: int, *content: Any) -> None:
+        for frame in encode_frames(CONTROL_ADDRESS, 0, (target,), content):
+            self.queue.put(frame, timeout=ANSWER_S)
+
+    def call(self, word: str, *arguments: Any, timeout_s: float = ANSWER_S) -> Any:
+        """An order to the switchboard, answered. Raises TimeoutError, EOFError."""
+        self._number += 1
+        self.order(SWITCHBOARD_ADDRESS, word, self._number, *arguments)
+        until = time.monotonic() + timeout_s
+        while True:
+            try:
+                frame = self.queue.get(timeout=max(0.0, until - time.monotonic()))
+            except queue.Empty:
+                raise TimeoutError(f"the switchboard did not answer {word!r} within {timeout_s:g} s") from None
+            source, content = self._take(frame)
+            if source == SWITCHBOARD_ADDRESS and content[1] == self._number:
+                return content[2]
+
+    def listen(self) -> None:
+        """Move all reports that are at hand to ``heard``. Raises EOFError if the switchboard is gone."""
+        try:
+            while True:
+                self._take(self.queue.get_nowait())
+        except queue.Empty:
+            return
+
+    def _take(self, frame: bytes) -> tuple[int, list[Any]]:
+        source, incarnation, *_ = HEAD.unpack_from(frame)
+        content = decode_control(frame)
+        if source != SWITCHBOARD_ADDRESS:
+            self.heard.append((source, incarnation, content))
+        return source, content

@@ -1,0 +1,59 @@
+"""Addressed frames of msgpack, as they travel through a ``SeqQueue``.
+
+Frame: ``source u32 | incarnation u32 | messages u16 | targets u16 | target u32, once for each``, little endian, then one
+msgpack array of messages. The network reads the head and nothing else.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Sequence
+from functools import cache
+from typing import Any
+
+import msgspec
+
+from harness.ipc.seq_queue import MAX_FRAME_BYTES
+
+HEAD = struct.Struct("<IIHHI")
+"""Source, incarnation, number of messages, number of targets, the first target."""
+CONTROL_ADDRESS = 0xFFFF_FFFF
+"""The host's overseer: gets reports, gives orders. Their content is plain msgpack, not messages."""
+_encode = msgspec.msgpack.Encoder().encode
+_decode_any = msgspec.msgpack.Decoder().decode
+COUNTS = struct.Struct("<IIHH")
+"""The head without its targets."""
+TARGETS_AT = COUNTS.size
+
+
+@cache
+def _addresses(count: int) -> struct.Struct:
+    """So many targets."""
+    return struct.Struct(f"<{count}I")
+
+
+def encode_frames(source: int, incarnation: int, targets: Sequence[int], messages: Sequence[Any]) -> list[bytes]:
+    """As few frames as hold the messages, in order. One message alone may exceed MAX_FRAME_BYTES."""
+    body = _encode(messages)
+    if len(body) > MAX_FRAME_BYTES and len(messages) > 1:
+        half = len(messages) // 2
+        return encode_frames(source, incarnation, targets, messages[:half]) + encode_frames(
+            source, incarnation, targets, messages[half:]
+        )
+    if len(targets) == 1:
+        return [HEAD.pack(source, incarnation, len(messages), 1, targets[0]) + body]
+    counts = COUNTS.pack(source, incarnation, len(messages), len(targets))
+    return [counts + _addresses(len(targets)).pack(*targets) + body]
+
+
+def targets_of(frame: bytes) -> tuple[int, ...]:
+    """Where the frame goes."""
+    *_, count = COUNTS.unpack_from(frame)
+    return _addresses(count).unpack_from(frame, TARGETS_AT)
+
+
+def decode_control(frame: bytes) -> list[Any]:
+    """What a frame from or to the overseer says."""
+    *_, targets = COUNTS.unpack_from(frame)
+    content: list[Any] = _decode_any(frame[TARGETS_AT + 4 * targets :])
+    return content

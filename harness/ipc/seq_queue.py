@@ -1,0 +1,180 @@
+"""A queue between two processes that no death of either can wedge.
+
+Rules
+* SOCK_SEQPACKET: a packet is sent in one call and arrives whole or not at all; the other end sees EOF when its peer dies.
+* A kernel refuses packets above the socket's buffer, which may be small. A frame that is too long for one packet goes in
+  pieces, and the receiver drops what it has of a frame whose sender died or gave up before the last piece.
+* A dead peer that had unread input shows as ECONNRESET once, *before* what it had sent; reading goes on behind it.
+"""
+
+from __future__ import annotations
+
+import queue
+import select
+import socket
+import struct
+import time
+from itertools import pairwise
+from multiprocessing import context, reduction
+from typing import Any
+
+SOCKET_BUFFER_BYTES = 4 << 20
+"""Asked for; the kernel gives what its settings allow (``net.core.wmem_max``), 425,984 with common ones."""
+KERNEL_BYTES = 32
+"""Of the buffer, for itself: a packet must be so much shorter."""
+MAX_FRAME_BYTES = 131_072
+"""Frames with more than one message stay below."""
+MAX_PACKET_BYTES = MAX_FRAME_BYTES + 4096
+"""What is longer goes in pieces, also where the socket would take more: every receiver keeps a buffer for two of them."""
+LONGEST_BYTES = 128 << 20
+"""No longer frame can be sent. A full list of the longest values fits."""
+PIECE = struct.Struct("<IHH")
+"""Before each piece: number of the frame, place of the piece, number of pieces."""
+
+
+class SeqQueue:
+    """A queue of bytes to and from one peer, with the interface of ``queue.Queue``.
+
+    It may be handed to a child process started by fork, spawn or forkserver.
+    """
+
+    def __init__(self, sock: socket.socket) -> None:
+        sock.setblocking(False)
+        self._socket = sock
+        room = sock.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) - KERNEL_BYTES - PIECE.size
+        self.packet_bytes = min(MAX_PACKET_BYTES, room // 2)
+        """The longest packet that is a whole item; every longer one is a piece. Both ends have buffers of one size."""
+        self.send_packet = sock.send
+        """Sends an item of at most ``packet_bytes``, without waiting; raises the errors of the socket."""
+        self._buffer = memoryview(bytearray(PIECE.size + 2 * self.packet_bytes))
+        self._cut = 0
+        """Number of the last item that was cut into pieces here."""
+        self._begun = 0
+        """Number of the item of which the other end has sent ``_pieces`` so far."""
+        self._pieces: list[bytes] = []
+
+    @classmethod
+    def pair(cls) -> tuple[SeqQueue, SeqQueue]:
+        """Two connected ends."""
+        ends = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        for end in ends:
+            end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SOCKET_BUFFER_BYTES)
+        return cls(ends[0]), cls(ends[1])
+
+    @classmethod
+    def from_fd(cls, fd: int) -> SeqQueue:
+        """Takes over the descriptor of one end."""
+        return cls(socket.socket(fileno=fd))
+
+    def __getstate__(self) -> Any:
+        context.assert_spawning(self)
+        return reduction.DupFd(self._socket.fileno())
+
+    def __setstate__(self, duplicate: Any) -> None:
+        self.__init__(socket.socket(fileno=duplicate.detach()))  # type: ignore[misc]
+
+    def put(self, item: bytes, block: bool = True, timeout: float | None = None) -> None:
+        """Send. Raises queue.Full if there is no room in time, EOFError if the peer is gone, ValueError if it is too long.
+
+        An item that is longer than the socket's buffer has room only while the peer reads; what was sent of it is dropped there
+        if ``put`` gives up."""
+        if not item:
+            raise ValueError("an empty frame would look like the end of the queue")
+        try:
+            self._send_packets(item, _deadline(block, timeout))
+        except BlockingIOError:
+            raise queue.Full from None
+        except (BrokenPipeError, ConnectionResetError):
+            raise EOFError("the other end of the mailbox is gone") from None
+
+    def _send_packets(self, item: bytes, until: float | None) -> None:
+        for packet in self.packets(item):
+            while True:
+                try:
+                    self.send_packet(packet)
+                    break
+                except BlockingIOError:
+                    if not self._wait(select.POLLOUT, until):
+                        raise
+
+    def packets(self, item: bytes) -> list[bytes]:
+        """What is sent for an item, in order: the item itself if it fits, else pieces, each of them longer than any whole item.
+        Raises ValueError if it is too long."""
+        length, whole = len(item), self.packet_bytes
+        if length <= whole:
+            return [item]
+        if length > LONGEST_BYTES:
+            raise ValueError(f"a frame of {length} bytes is too long; at most {LONGEST_BYTES}")
+        count = -(-length // (2 * whole))
+        self._cut = (self._cut + 1) & 0xFFFF_FFFF
+        cuts = [place * length // count for place in range(count + 1)]
+        return [
+            PIECE.pack(self._cut, place, count) + item[start:end] for place, (start, end) in enumerate(pairwise(cuts))
+        ]
+
+    def get(self, block: bool = True, timeout: float | None = None) -> bytes:
+        """Receive. Raises queue.Empty if nothing came in time, EOFError when all was read and the peer is gone."""
+        until = _deadline(block, timeout)
+        while True:
+            try:
+                return self.receive()
+            except BlockingIOError:
+                if not self._wait(select.POLLIN, until):
+                    raise queue.Empty from None
+
+    def receive(self) -> bytes:
+        """The fast way of ``get``: raises BlockingIOError if nothing whole is at hand, EOFError at the end."""
+        # Into a buffer and out again: sock.recv(2 * MAX_PACKET_BYTES) would take several times as long.
+        while True:
+            try:
+                size = self._socket.recv_into(self._buffer)
+            except ConnectionResetError:
+                continue
+            if not size:
+                raise EOFError("the other end of the mailbox is gone")
+            if size <= self.packet_bytes:
+                return bytes(self._buffer[:size])
+            item = self._join(size)
+            if item is not None:
+                return item
+
+    def _join(self, size: int) -> bytes | None:
+        """Take the piece in the buffer; returns the item if that was its last. What an item lacks never comes later."""
+        number, place, count = PIECE.unpack_from(self._buffer)
+        if place == 0:
+            self._begun, self._pieces = number, []
+        if number != self._begun or place != len(self._pieces):
+            return None
+        self._pieces.append(bytes(self._buffer[PIECE.size : size]))
+        if place + 1 < count:
+            return None
+        pieces, self._pieces = self._pieces, []
+        return b"".join(pieces)
+
+    def put_nowait(self, item: bytes) -> None:
+        self.put(item, block=False)
+
+    def get_nowait(self) -> bytes:
+        return self.get(block=False)
+
+    def empty(self) -> bool:
+        return not self._wait(select.POLLIN, _deadline(False, None))
+
+    def fileno(self) -> int:
+        return self._socket.fileno()
+
+    def close(self) -> None:
+        self._socket.close()
+
+    def _wait(self, event: int, until: float | None) -> bool:
+        """``until``: by time.monotonic(); None: without end."""
+        poll = select.poll()
+        poll.register(self._socket, event)
+        return bool(poll.poll(None if until is None else max(0.0, (until - time.monotonic()) * 1000)))
+
+
+def _deadline(block: bool, timeout: float | None) -> float | None:
+    """By time.monotonic(); None: none."""
+    if not block:
+        return 0.0
+    return None if timeout is None else time.monotonic() + timeout
