@@ -57,7 +57,8 @@ class Client:
     def _ask(self, line: str, body: bytes | None = None, wanted: str = "") -> list[str]:
         self._lines.write(line.encode() + b"\r\n" + (b"" if body is None else body + b"\r\n"))
         self._lines.flush()
-        words = self._lines.readline().decode().split()
+        answer = self._lines.readline()
+        words = answer.decode().split() if answer.endswith(b"\r\n") else []
         if not words or words[0] not in wanted.split():
             raise OSError(" ".join(words) or "the server closed the connection")
         return words

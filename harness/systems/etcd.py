@@ -133,6 +133,13 @@ class Client:
         return False, _value(answer["responses"][0]["response_range"])[0]
 
 
+def text_at(address: str, key: str) -> str | None:
+    """The text that another program keeps under a key."""
+    with closing(_connected(address, timeout_s=0.5)) as line:
+        pairs = _ask(line, "kv/range", {"key": _coded(key)}).get("kvs", ())
+    return next((base64.b64decode(pair["value"]).decode() for pair in pairs), None)
+
+
 def _value(found: dict[str, Any]) -> tuple[Any, str]:
     """The value and the revision that last changed it; (None, "0") for no value."""
     for pair in found.get("kvs", ()):

@@ -36,6 +36,7 @@ FOLDER = Path(__file__).parent
 SHIPPED = (
     *("etcd", "redis", "zookeeper", "rabbitmq", "nats", "beanstalkd", "gearmand", "mosquitto", "memcached"),
     *("postgresql", "mariadb", "tarantool", "antietcd", "pysyncobj", "pyraft", "paxos_package", "raft_kv", "maelstrom"),
+    *("mongodb", "patroni", "ovsdb"),
 )
 """The systems that come with the harness: each a file here, with one class."""
 OURS = "multi-paxos"

@@ -10,6 +10,7 @@ from harness.systems.system import Cluster, Node, System
 
 PORT = 4730
 CAN_DO, GRAB_JOB, NO_JOB, JOB_ASSIGN, WORK_COMPLETE, SUBMIT_JOB_BG, JOB_CREATED = 1, 9, 10, 11, 13, 18, 8
+ECHO_REQ, ECHO_RES = 16, 17
 """Packets of its protocol."""
 
 
@@ -56,6 +57,8 @@ class Client:
             return None
         handle, _, value = words
         self._send(WORK_COMPLETE, handle, "")
+        self._send(ECHO_REQ, "done")  # WORK_COMPLETE has no reply: this one shows that the server has processed it
+        self._receive(ECHO_RES)
         return value
 
     def _send(self, kind: int, *words: str) -> None:
@@ -67,7 +70,9 @@ class Client:
         if len(head) < 12:
             raise ConnectionError("the server closed the connection")
         _, kind, size = struct.unpack(">4sII", head)
-        words = self._file.read(size).decode().split("\0")
+        if len(body := self._file.read(size)) < size:
+            raise ConnectionError("the server closed the connection")
+        words = body.decode().split("\0")
         if kind not in wanted:
             raise OSError(f"packet {kind}: {' '.join(words)}")
         return kind, words

@@ -27,7 +27,7 @@ class Mosquitto(System):
     def files(self, node: Node, cluster: Cluster) -> dict[str, str]:
         config = [f"listener {PORT} {node.address}", "allow_anonymous true", "log_dest stderr", "user root"]
         if self.setting("persistence") == "yes":
-            config += ["persistence true", f"persistence_location {node.folder}/"]
+            config += ["persistence true", "persistence_location ./"]
         return {"mosquitto.conf": "\n".join(config) + "\n"}
 
     def connect(self, node: Node, cluster: Cluster) -> Client:

@@ -15,6 +15,8 @@ from harness.systems.system import Cluster, Node, Refused, System
 
 CLIENTS, PEERS = 4222, 6222
 STREAM = "registers"
+NO_RESPONDERS = b"NATS/1.0 503"
+"""The only status that says that a request reached nobody."""
 NOT_FOUND = 10037
 """Error of JetStream: no message of that subject."""
 
@@ -98,8 +100,10 @@ class Client:
             elif kind == "-ERR":
                 raise OSError(" ".join(words))
             elif kind in ("MSG", "HMSG"):
-                body = self._file.read(int(words[-1]) + 2)[:-2]
-                if words[0] == inbox and kind == "HMSG":
+                body = self._file.read(int(words[-1]) + 2)
+                if len(body) < int(words[-1]) + 2:
+                    raise ConnectionError("the server closed the connection")
+                if words[0] == inbox and body.startswith(NO_RESPONDERS):
                     raise Refused("nobody serves that stream now")
                 if words[0] == inbox:
-                    return body
+                    return body[:-2]

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import os
-import shutil
 from pathlib import Path
 from typing import Any, ClassVar
 
+from harness.systems.programs import find_program, search_path
 from harness.systems.system import Cluster, Node, System
 
 PORT = 5432
+TABLE = "CREATE TABLE IF NOT EXISTS registers (key text PRIMARY KEY, value text)"
 PRIMARY = """[ -f "$1/PG_VERSION" ] || initdb --auth=trust --username=torture --no-instructions --pgdata="$1"
 shift; exec postgres "$@" """
 STANDBY = """[ -f "$1/standby.signal" ] || rm -rf "$1"
@@ -18,14 +18,11 @@ until [ -f "$1/standby.signal" ]; do
   rm -rf "$1"; sleep 0.3
 done
 shift 2; exec postgres "$@" """
+POSTGRES = find_program("postgres", "/usr/lib/postgresql/*/bin", "/usr/pgsql-*/bin")
+FOLDER = str(Path(POSTGRES).resolve().parent) if "/" in POSTGRES else ""
+"""Of PostgreSQL's programs, which distributions keep off the PATH."""
 NOT_ROOT = ("unshare", "--user", "--map-user=1000", "--map-group=1000")
-"""PostgreSQL refuses to run as root."""
-
-
-def _program(name: str) -> str:
-    """Debian keeps its programs out of the path."""
-    found = sorted(Path("/usr/lib/postgresql").glob(f"*/bin/{name}"))
-    return shutil.which(name) or (str(found[-1]) if found else name)
+"""For system files that were written before ``refuses_root``."""
 
 
 class PostgreSQL(System):
@@ -35,10 +32,11 @@ class PostgreSQL(System):
     missing = "apt install postgresql"
     packages = ("psycopg",)
     nodes = 2
+    refuses_root = True
     start_timeout_s = 60.0
     recovery_s = 30.0
     failover_s = 0.0
-    version_command = (_program("postgres"), "--version")
+    version_command = (POSTGRES, "--version")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {
         "reads": ("primary", "standby", "fresh-standby"),
         "commit": ("on", "remote_apply", "off"),
@@ -57,13 +55,13 @@ class PostgreSQL(System):
             options += ["-c", f"synchronous_standby_names={len(cluster.nodes) - 1} (*)"]
         start = ["sh", "-c", PRIMARY, "postgresql", data] if node == first else []
         start = start or ["sh", "-c", STANDBY, "postgresql", data, first.address]
-        return [*(NOT_ROOT if os.getuid() == 0 else ()), *start, *options]
+        return [*start, *options]
 
     def files(self, node: Node, cluster: Cluster) -> dict[str, str]:
         return {"hba.conf": "host all all all trust\nhost replication all all trust\n"}
 
     def environment(self, node: Node, cluster: Cluster) -> dict[str, str]:
-        return {"PATH": f"{Path(_program('postgres')).parent}:{os.environ.get('PATH', '')}", "LC_ALL": "C.UTF-8"}
+        return {"PATH": f"{FOLDER}:{search_path()}".lstrip(":"), "LC_ALL": "C.UTF-8"}
 
     def connect(self, node: Node, cluster: Cluster) -> Client:
         primary = cluster.nodes[0]
@@ -80,7 +78,7 @@ class Client:
 
     def __init__(self, primary: str, read_from: str, *, fresh: bool = False) -> None:
         self._line = _connected(primary)
-        self._line.execute("CREATE TABLE IF NOT EXISTS registers (key text PRIMARY KEY, value text)")
+        self._line.execute(TABLE)
         self._reads = self._line if read_from == primary else _connected(read_from)
         if fresh and self._reads.execute("SELECT pg_last_wal_receive_lsn()").fetchone() == (None,):
             self.close()  # it asks the primary for more only when it has replayed what it has
@@ -99,9 +97,24 @@ class Client:
         self._line.execute(change, [key, value])
 
 
-def _connected(address: str) -> Any:
+class PrimaryClient(Client):
+    """A client of whichever node accepts writes. A read writes the value back, so that a deposed primary cannot answer it."""
+
+    def __init__(self, addresses: list[str]) -> None:
+        self._line = self._reads = _connected(",".join(addresses), target_session_attrs="read-write")
+        self._line.execute(TABLE)
+
+    def read(self, key: str) -> str | None:
+        touch = (
+            "INSERT INTO registers VALUES (%s) ON CONFLICT (key) DO UPDATE SET value = registers.value RETURNING value"
+        )
+        value: str | None = self._line.execute(touch, [key]).fetchone()[0]
+        return value
+
+
+def _connected(address: str, **options: Any) -> Any:
     import psycopg
 
     return psycopg.connect(
-        host=address, port=PORT, user="torture", dbname="postgres", autocommit=True, connect_timeout=3
+        host=address, port=PORT, user="torture", dbname="postgres", autocommit=True, connect_timeout=3, **options
     )

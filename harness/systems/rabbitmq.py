@@ -5,9 +5,12 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any, ClassVar
 
+from harness.systems.programs import find_program
 from harness.systems.system import Cluster, Node, System
 
 PORT = 5672
+_CONSUMED: set[str] = set()
+"""Values that the clients of this run have taken. They all live in one process."""
 RUN = '"$0" "$@"; code=$?; epmd -kill >/dev/null 2>&1; exit $code'
 """Erlang leaves its port mapper behind; without that a broker that has ended is seen to have ended."""
 SYNC_CONFIG = """config="$RABBITMQ_MNESIA_BASE/$RABBITMQ_NODENAME/msg_stores/vhosts/628WB79CIFDYO9LJI6DKMI09L/.config"
@@ -38,10 +41,12 @@ class RabbitMQ(System):
     virtual host is synced; else a classic queue may not start."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
-        # The script that Debian puts into the path changes the user.
-        found = sorted(Path("/usr/lib/rabbitmq/lib").glob("rabbitmq_server-*/sbin/rabbitmq-server"))
+        program = find_program("rabbitmq-server")
+        if program == "/usr/sbin/rabbitmq-server":  # the distribution's wrapper, which changes the user
+            found = sorted(Path("/usr/lib/rabbitmq/lib").glob("rabbitmq_server-*/sbin/rabbitmq-server"))
+            program = str(found[-1]) if found else program
         run = SYNC_CONFIG + RUN if self.setting("flags") == "synced" else RUN
-        return ["sh", "-c", run, str(found[-1]) if found else "rabbitmq-server"]
+        return ["sh", "-c", run, program]
 
     def environment(self, node: Node, cluster: Cluster) -> dict[str, str]:
         flags = {"RABBITMQ_FEATURE_FLAGS_FILE": "/tmp/feature_flags"} if self.setting("flags") != "disk" else {}
@@ -111,6 +116,14 @@ class Client:
         self._channel.basic_publish("", queue, value.encode(), properties, mandatory=True)
 
     def dequeue(self, queue: str) -> str | None:
+        """AMQP does not confirm an acknowledgement, so after a crash the broker may deliver a message again. It marks it as
+        redelivered, and a consumer is expected to skip it."""
         self.declare(queue)
-        method, _, body = self._channel.basic_get(queue, auto_ack=True)
-        return None if method is None or body is None else body.decode()
+        while True:
+            method, _, body = self._channel.basic_get(queue, auto_ack=True)
+            if method is None or body is None:
+                return None
+            value: str = body.decode()
+            if not (method.redelivered and value in _CONSUMED):
+                _CONSUMED.add(value)
+                return value

@@ -53,7 +53,7 @@ class Redis(System):
 
     def files(self, node: Node, cluster: Cluster) -> dict[str, str]:
         first = cluster.nodes[0]
-        server = [f"bind {node.address}", f"port {PORT}", "protected-mode no", f"dir {node.folder}"]
+        server = [f"bind {node.address}", f"port {PORT}", "protected-mode no", "dir ."]
         server += [] if node == first else [f"replicaof {first.address} {PORT}"]
         server += ["repl-diskless-sync-delay 0"]  # else a replica waits five seconds for its first copy
         log = self.setting("log")
@@ -65,7 +65,7 @@ class Redis(System):
             f"bind {node.address}",
             f"port {SENTINEL}",
             "protected-mode no",
-            f"dir {node.folder}",
+            "dir .",
             f"sentinel monitor {MASTER} {first.address} {PORT} {len(cluster.nodes) // 2 + 1}",
             f"sentinel down-after-milliseconds {MASTER} 1000",
             f"sentinel failover-timeout {MASTER} 3000",
@@ -137,8 +137,14 @@ class Line:
         if kind == b"*":
             return None if text == "-1" else [self._answer() for _ in range(int(text))]
         if kind == b"$":
-            return None if text == "-1" else self._file.read(int(text) + 2)[:-2].decode()
+            return None if text == "-1" else self._bulk(int(text))
         return text
+
+    def _bulk(self, size: int) -> str:
+        body = self._file.read(size + 2)
+        if len(body) < size + 2:
+            raise ConnectionError("the server closed the connection")
+        return body[:-2].decode()
 
 
 class Client:

@@ -259,7 +259,8 @@ def functions_of(client: object) -> tuple[str, ...]:
 def offers(system: System) -> tuple[str, ...]:
     """What clients of the system offer, as far as ``connect`` tells by the type that it returns; empty: a client must tell."""
     try:
-        returned = typing.get_type_hints(type(system).connect).get("return", object)
+        connect = type(system).connect_cluster if serves_cluster(system) else type(system).connect
+        returned = typing.get_type_hints(connect).get("return", object)
     except (NameError, TypeError, AttributeError):  # an annotation that names nothing is no reason to stop
         return ()
     return functions_of(returned) if isinstance(returned, type) else ()

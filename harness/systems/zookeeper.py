@@ -2,12 +2,24 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any, ClassVar
 
+from harness.systems.programs import find_program
 from harness.systems.system import Cluster, Node, System
 
 CLIENTS, PEERS, ELECTIONS = 2181, 2888, 3888
-JARS = ":".join(f"/usr/share/java/{name}.jar" for name in ("zookeeper", "slf4j-log4j12", "log4j-1.2"))
+
+
+def _jars() -> str:
+    """Those of Apache's distribution if its ``bin`` is on the PATH, else Debian's."""
+    libraries = Path(find_program("zkServer.sh")).resolve().parent.parent / "lib"
+    if any(libraries.glob("zookeeper-*.jar")):
+        return str(libraries / "*")
+    return ":".join(f"/usr/share/java/{name}.jar" for name in ("zookeeper", "slf4j-log4j12", "log4j-1.2"))
+
+
+JARS = _jars()
 
 
 class ZooKeeper(System):

@@ -1,0 +1,45 @@
+"""MongoDB: a replica set, asked through PyMongo. With ``concern=one`` the primary acknowledges a write by itself."""
+
+from importlib import import_module
+
+from harness.systems.system import System
+
+CONCERNS = {"majority": {"w": "majority", "readConcernLevel": "linearizable"}, "one": {"w": "1"}}
+
+
+class MongoDB(System):
+    name, about, missing = "mongodb", "document database in C++, a replica set", "conda install -c conda-forge mongodb"
+    isolated, packages, settings = True, ("pymongo",), {"concern": tuple(CONCERNS)}
+    start_timeout_s, recovery_s, log_events = 90.0, 60.0, {"elected": "Transition to primary complete"}
+
+    def command(self, node, cluster):
+        return ["mongod", "--replSet=rs", "--bind_ip_all", "--dbpath=.", "--wiredTigerCacheSizeGB=0.25", "--quiet"]
+
+    def setup(self, cluster):
+        members = [{"_id": node.number, "host": node.address} for node in cluster.nodes]
+        config = {"_id": "rs", "members": members, "settings": {"electionTimeoutMillis": 2000}}
+        with driver(cluster.nodes[:1], directConnection=True) as first:
+            if "setName" not in first.admin.command("hello"):
+                first.admin.command("replSetInitiate", config)
+        self._watcher = driver(cluster.nodes, replicaSet="rs", heartbeatFrequencyMS=500)
+
+    def leader(self, cluster):
+        return [node.name for node in cluster.nodes if self._watcher.primary == (node.address, 27017)]
+
+    def connect_cluster(self, cluster) -> "Client":
+        return Client(driver(cluster.nodes, replicaSet="rs", retryWrites=False, **CONCERNS[self.setting("concern")]))
+
+
+class Client:
+    def __init__(self, mongo):
+        self._values, self.close = mongo.db.registers, mongo.close
+
+    def read(self, key):
+        return (self._values.find_one({"_id": key}) or {}).get("value")
+
+    def write(self, key, value):
+        self._values.replace_one({"_id": key}, {"value": value}, upsert=True)
+
+
+def driver(nodes, **options):
+    return import_module("pymongo").MongoClient([node.address for node in nodes], timeoutMS=2000, **options)

@@ -1,0 +1,43 @@
+"""ovsdb-server, the database of Open vSwitch, as a Raft cluster. Only a read that also writes is linearizable."""
+
+import json
+import socket
+
+from harness.systems.system import System
+
+
+class Ovsdb(System):
+    name, about, missing = "ovsdb", "database of Open vSwitch in C (Raft)", "apt install openvswitch-switch"
+    isolated, log_events, settings = True, {"elected": "elected leader"}, {"reads": ("writing", "local")}
+
+    def files(self, node, cluster):
+        table = {"isRoot": True, "indexes": [["k"]], "columns": {"k": {"type": "string"}, "v": {"type": "string"}}}
+        return {"schema": json.dumps({"name": "db", "version": "1.0.0", "tables": {"kv": table}})}
+
+    def prepare(self, node, cluster):
+        own, first = f"tcp:{node.address}:6643", f"tcp:{cluster.nodes[0].address}:6643"
+        how = ["join-cluster", "db", "db", own, first] if node.number else ["create-cluster", "db", "schema", own]
+        return [["ovsdb-tool", *how]]
+
+    def command(self, node, cluster):
+        return ["ovsdb-server", "-vsyslog:off", "--unixctl=none", "--remote=ptcp:6640", "./db"]
+
+    def connect(self, node, cluster) -> "Client":
+        return Client(socket.create_connection((node.address, 6640), 5), self.setting("reads") == "writing")
+
+
+class Client:
+    def __init__(self, line, writing):
+        self._line, self._barrier, self.close = line, "barrier" if writing else None, line.close
+
+    def read(self, key):
+        return self.write(self._barrier, "", {"op": "select", "where": [["k", "==", key]]})
+
+    def write(self, key, value, *steps):  # in one transaction, after the steps; returns what they select
+        put = [{"op": "delete", "where": [["k", "==", key]]}, {"op": "insert", "row": {"k": key, "v": value}}]
+        params = ["db", *({"table": "kv"} | step for step in (*steps, *(put if key else ())))]
+        self._line.sendall(json.dumps({"id": 1, "method": "transact", "params": params}).encode())
+        results = json.loads(self._line.recv(65536))["result"]  # all but a whole answer raises: outcome unknown
+        if any("error" in result for result in results):
+            raise OSError(results)
+        return next((row["v"] for row in results[0].get("rows", ())), None)

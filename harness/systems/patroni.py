@@ -1,0 +1,42 @@
+"""Patroni: PostgreSQL with automatic failover, and the etcd it needs, on every node. ``sync=off`` loses writes."""
+
+import json
+import random
+from urllib.request import urlopen
+
+from harness.systems import etcd, postgresql
+from harness.systems.system import System
+
+ACCESS = ["host all all all trust", "host replication all all trust"]
+USERS = {"superuser": {"username": "torture"}, "replication": {"username": "replicator"}}
+
+
+class Patroni(System):
+    name, about = "patroni", "PostgreSQL with automatic failover through etcd"
+    missing = "apt install patroni python3-etcd etcd-server postgresql"
+    isolated, refuses_root, packages, settings = True, True, ("psycopg",), {"sync": ("strict", "off")}
+    start_timeout_s, recovery_s, log_events = 120.0, 90.0, {"promoted": "promoted self to leader"}
+
+    def processes(self, node, cluster):
+        return {"patroni": ["patroni", "patroni.yml"], "etcd": etcd.Etcd().command(node, cluster)}
+
+    def files(self, node, cluster):
+        api, sql = (dict.fromkeys(("listen", "connect_address"), f"{node.address}:{port}") for port in (8008, 5432))
+        sync = dict.fromkeys(("synchronous_mode", "synchronous_mode_strict"), self.setting("sync") == "strict")
+        dcs = {"ttl": 6, "loop_wait": 1, "retry_timeout": 2, "postgresql": {"use_pg_rewind": True}, **sync}
+        paths = {"data_dir": f"{node.folder}/pg", "bin_dir": postgresql.FOLDER, "pgpass": "/tmp/pgpass"}
+        server = {"pg_hba": ACCESS, "authentication": USERS, "parameters": {"unix_socket_directories": "/tmp"}}
+        config = {"scope": "pg", "name": node.name, "restapi": api, "postgresql": {**sql, **paths, **server}}
+        config["bootstrap"] = {"dcs": dcs}
+        config["etcd3"] = {"hosts": [f"{one.address}:{etcd.CLIENTS}" for one in cluster.nodes]}
+        return {"patroni.yml": json.dumps(config)}
+
+    def ready(self, node, cluster):
+        urlopen(f"http://{node.address}:8008/health", timeout=1).close()
+        return super().ready(node, cluster)
+
+    def leader(self, cluster):
+        return etcd.text_at(random.choice(cluster.nodes).address, "/service/pg/leader")
+
+    def connect_cluster(self, cluster) -> postgresql.PrimaryClient:
+        return postgresql.PrimaryClient(random.sample([node.address for node in cluster.nodes], len(cluster.nodes)))
