@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from nemesis.aliases import bound, in_order
 from nemesis.faults import ALL_CLIENTS, KINDS, TARGETS, Fault, Parameter, ParameterSpec
+from nemesis.faults.processes import KINDS_ON_PROCESS
 from nemesis.suggest import did_you_mean
 from nemesis.triggers import FAILOVER, ROLES, SAID, SEEN_FROM_OUTSIDE, SERVED, WATCHABLE, TriggerError, parse_trigger
 
@@ -117,11 +118,21 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
     yield from _members(plan)
     yield from _storm(plan)
     for index, fault in enumerate(plan.faults):
+        yield from _process(f"faults[{index}]", fault, plan)
         yield from _chained(f"faults[{index}]", fault, plan, members)
-        yield from _fault(f"faults[{index}]", _without_aliases(fault, members), plan.duration_ns, members)
+        own_roles = plan.cluster.deployment == "system"
+        yield from _fault(f"faults[{index}]", _without_aliases(fault, members), plan.duration_ns, members, own_roles)
         yield from _seen_there(f"faults[{index}].trigger", fault.trigger, plan.system is not None)
         if fault.params.get("peer") == ALL_CLIENTS and not plan.client_links_faulty:
             yield f"faults[{index}].params.peer: no fault touches the links of clients; set client_links_faulty to true"
+
+
+def _process(where: str, fault: Fault, plan: Plan) -> Iterator[str]:
+    """The names of processes and roles are checked when the system is loaded."""
+    if fault.process and fault.kind not in KINDS_ON_PROCESS:
+        yield f"{where}.process: {fault.kind} hits a whole node; one process can be hit by {_list(KINDS_ON_PROCESS)}"
+    elif fault.process and plan.cluster.deployment != "system":
+        yield f"{where}.process: only a system file can name processes"
 
 
 def _storm(plan: Plan) -> Iterator[str]:
@@ -211,7 +222,7 @@ def _mix(mix: dict[str, float], functions: list[str]) -> Iterator[str]:
         yield "workload.mix: asks for nothing; give one function a positive weight"
 
 
-def _fault(where: str, fault: Fault, plan_ns: int, members: list[tuple[str, str]]) -> Iterator[str]:
+def _fault(where: str, fault: Fault, plan_ns: int, members: list[tuple[str, str]], own_roles: bool) -> Iterator[str]:
     kind = KINDS.get(fault.kind)
     if kind is None:
         yield f"{where}.kind: unknown fault {fault.kind!r}{did_you_mean(fault.kind, KINDS)}; allowed: {_list(KINDS)}"
@@ -234,7 +245,7 @@ def _fault(where: str, fault: Fault, plan_ns: int, members: list[tuple[str, str]
         yield f"{where}.duration_ns: must be at least 0, or -1 (until the final heal), not {fault.duration_ns}"
     elif fault.duration_ns == 0 and kind is not None and kind.lasts:
         yield f"{where}.duration_ns: a {kind.name} of no length does nothing; give a length, or -1 (until the end)"
-    yield from _target(f"{where}.target", fault, members)
+    yield from _target(f"{where}.target", fault, members, own_roles)
     if kind is not None:
         for name, value in fault.params.items():
             spec = kind.params.get(name)
@@ -267,11 +278,11 @@ def _parameter(where: str, spec: ParameterSpec, value: Parameter) -> Iterator[st
         yield f"{where}: must be at most {spec.highest:.15g}, not {value}"
 
 
-def _target(where: str, fault: Fault, members: list[tuple[str, str]]) -> Iterator[str]:
+def _target(where: str, fault: Fault, members: list[tuple[str, str]], own_roles: bool) -> Iterator[str]:
     kind, colon, name = fault.target.partition(":")
     simple = [target for target in TARGETS if ":" not in target]
     if colon and kind == "role":
-        yield from _role(where, name, members)
+        yield from () if own_roles else _role(where, name, members)
     elif colon and kind == "agent":
         for one in name.split(","):
             if one not in dict(members):

@@ -23,7 +23,7 @@ from collections.abc import Callable
 from typing import Literal
 
 from nemesis.draws import Draw, stream
-from nemesis.faults import KINDS, Fault, fault_params, ignores_target
+from nemesis.faults import KINDS, Fault, fault_params, ignores_target, steps_of
 from nemesis.faults.steps import Active as Active
 from nemesis.faults.steps import Nodes
 from nemesis.plan import Plan, fault_key
@@ -118,7 +118,7 @@ class Conductor:
         return bool(hit) and broken.issuperset(hit)
 
     def _of_no_use(self, active: Active) -> list[int]:
-        return KINDS[active.fault.kind].steps.disables(active, self.nodes)
+        return steps_of(active.fault).disables(active, self.nodes)
 
     def broken(self) -> list[int]:
         """Agents that a fault makes useless to the others, the last one hit first."""
@@ -181,7 +181,7 @@ class Conductor:
         if not targets and not ignores_target(fault):
             evidence["nobody"] = f"no agent fits target {fault.target!r}"
         try:
-            evidence |= KINDS[fault.kind].steps.inject(active, self.nodes)
+            evidence |= steps_of(fault).inject(active, self.nodes)
         except NotSupported as reason:
             active.evidence = evidence | {"unsupported": str(reason)}
             self._record("begin", index, fault.kind, names, active.evidence)
@@ -208,7 +208,7 @@ class Conductor:
         if active is None:
             return
         try:
-            evidence = KINDS[active.fault.kind].steps.heal(active, self.nodes)
+            evidence = steps_of(active.fault).heal(active, self.nodes)
         except EndsTheRun:
             raise
         except Exception as error:

@@ -13,6 +13,7 @@ _TARGETS = {
     "majority": "a majority",
     "all": "all agents",
     "leader": "the leader",
+    "leaders": "all leaders",
     "others": "all others",
     "it": "the agent that did it",
 }
@@ -39,6 +40,7 @@ def describe(fault: Fault, index: int, targets: Sequence[str] = ()) -> str:
     if fault.trigger is not None and fault.from_ns:
         when += f" (counted from {human_ns(fault.from_ns)})"
     whom = "" if ignores_target(fault) else ", ".join(targets) or _in_words(fault.target)
+    whom = f"process {fault.process} of {whom}" if fault.process else whom
     shown = {
         name: human_ns(int(value)) if name.endswith("_ns") else value for name, value in fault_params(fault).items()
     }

@@ -68,7 +68,7 @@ def targets(cluster: Cluster, *, it: bool = False) -> st.SearchStrategy[str]:
     """Targets that exist in the cluster; ``it`` only where a trigger makes sense of it."""
     names = [name for name, _ in members(cluster)]
     roles = sorted({role for _, role in members(cluster)})
-    simple = [target for target in TARGETS if ":" not in target and (it or target != "it")]
+    simple = [target for target in TARGETS if ":" not in target and target != "leaders" and (it or target != "it")]
     return st.sampled_from([*simple, *(f"agent:{name}" for name in names), *(f"role:{role}" for role in roles)])
 
 

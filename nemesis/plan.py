@@ -210,6 +210,8 @@ class Storm(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Only these kinds, and each of them at least once. Empty: all that the backend offers, except `corrupt` and `wipe`."""
     scenarios: int = 1
     """The run is extended until this many scenarios are over."""
+    rolling_upgrade: bool = False
+    """Upgrade one node after the other, between the scenarios."""
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

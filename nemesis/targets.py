@@ -38,7 +38,7 @@ def majority_size(voting: int) -> int:
 
 def plays(agent: AgentView, role: str) -> bool:
     """Whether the agent plays that role; a replica plays all of them."""
-    return agent.system_role == role if agent.system_role else agent.role in (role, "replica")
+    return role in (agent.system_role, agent.role) or (agent.role == "replica" and not agent.system_role)
 
 
 def resolve(

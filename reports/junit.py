@@ -24,7 +24,9 @@ def junit_xml(model: RunModel) -> str:
     name = shown(model.name, 80) + (f".{results.world}" if results else "")
     seconds = f"{model.duration_ns / 1e9:.3f}"
     cases = [_case(check, name) for check in results.checks] if results else []
-    if not cases or (results and results.verdict is not worst([check.verdict for check in results.checks])):
+    if not cases or (
+        results and results.verdict is not worst([check.verdict for check in results.checks if not check.not_tested])
+    ):
         cases.append(_whole_run(model, name))
     bad = sum(case.find("failure") is not None for case in cases)
     broken = sum(case.find("error") is not None for case in cases)
@@ -36,7 +38,7 @@ def junit_xml(model: RunModel) -> str:
         tests=str(len(cases)),
         failures=str(bad),
         errors=str(broken),
-        skipped="0",
+        skipped=str(sum(case.find("skipped") is not None for case in cases)),
         time=seconds,
     )
     properties = ET.SubElement(suite, "properties")
@@ -67,6 +69,8 @@ def _case(check: CheckResult, suite: str) -> ET.Element:
             message=shown(first.sentence if first else check.summary, 500),
         )
         failure.text = _text(check)
+    elif check.not_tested:
+        ET.SubElement(case, "skipped", message=shown(check.summary, 500))
     elif check.verdict is not Verdict.PASS:
         ET.SubElement(case, "error", type=str(check.verdict), message=shown(check.summary, 500)).text = _text(check)
     return case

@@ -119,6 +119,7 @@ class Coverage:
     """(kind of fault, how often it landed on each agent)"""
     empty: tuple[str, ...]
     """Kinds used here, with the agents that they never hit."""
+    not_tested: tuple[tuple[str, str], ...]
     unused: tuple[str, ...]
     """Kinds of the vocabulary that this run did not use."""
     checks: tuple[tuple[str, str, str, str], ...]
@@ -163,6 +164,7 @@ def coverage(model: RunModel) -> Coverage:
             (shown(check.name, 60), str(check.verdict), shown(check.summary, 400), shown(check.about, 400))
             for check in (results.checks if results else ())
         ),
+        not_tested=_by_reason(results.not_tested) if results else (),
         counts=tuple(_counts(results.counts))[:KEYS_AT_MOST] if results else (),
         situations=tuple(_situations(results)) if results else (),
     )
@@ -173,6 +175,14 @@ def _situations(results: Results) -> Iterator[str]:
         found = check.stats.get("situations")
         if isinstance(found, (list, tuple)):
             yield from (shown(str(name), 40) for name in found[:KEYS_AT_MOST])
+
+
+def _by_reason(missing: dict[str, str]) -> tuple[tuple[str, str], ...]:
+    """(fault kinds, why they were unavailable)"""
+    return tuple(
+        (shown(", ".join(kind for kind in missing if missing[kind] == why), 200), shown(why, 400))
+        for why in dict.fromkeys(missing.values())
+    )
 
 
 def _inside(model: RunModel, landed: list[FaultResult]) -> int:

@@ -33,10 +33,11 @@ FATAL = re.compile(r'\b(fatal|panic|critical)\b|"s":"F"', re.IGNORECASE)
 ERROR = re.compile(
     FATAL.pattern + r'|(error|exception)\b|\b(err|failed|cannot|denied|invalid|not found)\b|"s":"E"', re.IGNORECASE
 )
+INFO = re.compile(r'\b(INFO|DEBUG)\b|"s":"[ID]\d?"|"level":"(info|debug)"')
 REFUSES_ROOT = re.compile(r'as (the )?(root|superuser)|"root" execution', re.IGNORECASE)
 ERROR_LINES = 200
 """How far back in a log an error is looked for."""
-REPORT_S = 4.0
+REPORT_S = 5.0
 
 
 class SetUp:
@@ -99,7 +100,12 @@ class SetUp:
     def _last_error(self, node: str, process: str = "") -> str:
         """The last line of its logs that looks like an error; empty if there is none."""
         logs = sorted(self.logs.glob(f"{node}.{process}*.log"))
-        lines = [line for log in logs for line in last_lines(log, ERROR_LINES) if ERROR.search(line)]
+        lines = [
+            line
+            for log in logs
+            for line in last_lines(log, ERROR_LINES)
+            if ERROR.search(line) and not INFO.search(line)
+        ]
         fatal = [line for line in lines if FATAL.search(line)]
         return _printable((fatal or lines)[-1].strip()) if lines else ""
 

@@ -13,6 +13,7 @@ from typing import Any
 
 import msgspec
 
+from harness.checkers import not_tested
 from harness.checkers.blackbox import failovers
 from harness.checkers.case import Call, Case
 from harness.checkers.recorded import evidence
@@ -70,7 +71,10 @@ def assemble(
         return evidence.check(case, faults)
 
     checks.append(guarded(evidence.NAME, evidence.ABOUT, weigh, case))
-    verdict = worst([check.verdict for check in checks])
+    missing = not_tested.unavailable(case)
+    checks = not_tested.unticked(checks, missing)
+    counted = [check for check in checks if not check.not_tested]
+    verdict = worst([check.verdict for check in counted])
     if interrupted and verdict is Verdict.PASS:
         verdict = Verdict.INCONCLUSIVE
     started = case.started_ns
@@ -82,7 +86,9 @@ def assemble(
         name=plan.name,
         verdict=verdict,
         exit_code=exit_code,
-        sentence=sentence(verdict, checks, faults, case.calls, interrupted=interrupted),
+        sentence=sentence(verdict, counted, faults, case.calls, interrupted=interrupted)
+        + (not_tested.mention(checks, missing) if verdict is Verdict.PASS else ""),
+        not_tested=missing,
         interrupted=interrupted,
         seed=plan.seed,
         world=world,

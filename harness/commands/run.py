@@ -319,6 +319,7 @@ def summary(results: Results, directory: Path) -> dict[str, Any]:
         "mutant": results.mutant,
         "interrupted": results.interrupted,
         "checks": {check.name: check.verdict for check in results.checks},
+        "not_tested": results.not_tested,
         "violations": [
             {"check": check.name, "rule": violation.rule, "sentence": violation.sentence}
             for check in results.checks

@@ -76,6 +76,8 @@ class CheckResult(msgspec.Struct, frozen=True, omit_defaults=True):
     stats: dict[str, Any] = {}
     about: str = ""
     """One sentence: the property this checker verifies."""
+    not_tested: bool = False
+    """It is INCONCLUSIVE only because a kind of fault was unavailable, and does not count for the run's verdict."""
 
 
 class FaultResult(msgspec.Struct, frozen=True):
@@ -127,6 +129,8 @@ class Results(msgspec.Struct, frozen=True):
     environment: dict[str, Any]
     files: dict[str, str]
     """file of the run directory -> what it is for"""
+    not_tested: dict[str, str] = {}
+    """Kinds of fault that the run would have used, but that were unavailable: kind -> why."""
 
 
 SHRUNK_RUN = "shrunk"

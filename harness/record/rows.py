@@ -128,6 +128,8 @@ class AgentEvent(msgspec.Struct, frozen=True, array_like=True, gc=False):
     extra: Any = None
 
 
+NOT_TESTED = "not_tested"
+"""The kind of the note that lists the faults a run could not use: fault kind -> why."""
 DECIDED_KINDS = frozenset({"chosen", "applied", "installed", "started", "stopped", "state_rotted", "state_damaged"})
 EVENT_KINDS: dict[str, str] = {
     "started": "incarnation begins; extra = {role, commit (slots recovered as applied), promised}",

@@ -14,7 +14,9 @@ from harness.backends.contract import BackendError, BlackBoxBackend
 from harness.backends.output import FIRST_BYTES
 from harness.backends.set_up import SetUp
 from harness.moved import keep_old_names
+from harness.record.rows import NOT_TESTED
 from harness.runs.run import Run
+from harness.runs.scheduling import must_know_targets, unavailable_kinds
 from harness.systems import declared
 from harness.systems.hooks import has_hook
 from harness.systems.resolve import system_of, system_used
@@ -70,6 +72,10 @@ class BlackBoxProcedure:
     def start(self) -> None:
         """Triggers are not watched yet: they do not count what the program does while it starts."""
         self._run.note(declared.NOTE, (), msgspec.to_builtins(declared.declared_by(self._system)))
+        plan = self._run.plan
+        must_know_targets(plan, self._system, self._backend.cluster)
+        if missing := unavailable_kinds(plan, self._system, self._backend.unsupported_kinds()):
+            self._run.note(NOT_TESTED, (), missing)
         try:
             self._backend.start()
         except BackendError as error:

@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from itertools import chain
+from typing import cast
 
-from harness.backends.contract import Backend
+from harness.backends.contract import Backend, BlackBoxBackend
 from harness.errors import UserError
+from harness.systems.incarnation import process_names
 from harness.systems.resolve import system_of
-from harness.systems.system import System, asks_leader
+from harness.systems.system import Cluster, System, asks_leader
 from nemesis.chained_conductor import ChainedConductor
 from nemesis.conductor import Record
 from nemesis.faults import KINDS
+from nemesis.faults.processes import ProcessHost
 from nemesis.patient_conductor import PatientConductor
 from nemesis.plan import SECOND, Plan
 from nemesis.storm.scene import Offer
-from nemesis.storm.scheduler import StormScheduler
+from nemesis.storm.scheduler import ONLY_ON_REQUEST, StormScheduler
 from nemesis.suggest import did_you_mean
+from nemesis.triggers import ROLES
 
 DISK_MOMENTS = ("appended", "synced")
 
@@ -48,6 +53,33 @@ def must_be_possible(plan: Plan, unsupported: Mapping[str, str]) -> None:
         raise UserError("; ".join(f"--faults {kind}: {impossible[kind]}" for kind in plan.storm.kinds))
 
 
+def must_know_targets(plan: Plan, system: System, cluster: Cluster) -> None:
+    """Raises UserError if a fault names a process or a role that the system does not have."""
+    for index, fault in enumerate(plan.faults):
+        role = fault.target.removeprefix("role:")
+        roles = list(dict.fromkeys(node.role for node in cluster.nodes if node.role))
+        if role != fault.target and role not in (roles or ROLES):
+            raise UserError(f"faults[{index}].target: {_unknown('role', role, roles)}")
+        if fault.process:
+            names = list(dict.fromkeys(chain.from_iterable(process_names(system, cluster).values())))
+            if fault.process not in names:
+                raise UserError(f"faults[{index}].process: {_unknown('process', fault.process, names)}")
+
+
+def _unknown(what: str, name: str, known: list[str]) -> str:
+    return f"the system has no {what} {name!r}{did_you_mean(name, known)}; it has {', '.join(known) or 'none'}"
+
+
+def unavailable_kinds(plan: Plan, system: System, unsupported: Mapping[str, str]) -> dict[str, str]:
+    """The kinds of fault that this run would use if the backend had them here, each with the reason why it does not."""
+    wanted = {fault.kind for fault in plan.faults} | ({"power"} if plan.final_power_cut else set())
+    if plan.storm is not None:
+        usual = {name for name, kind in KINDS.items() if kind.device not in ("members", "memory")} - ONLY_ON_REQUEST
+        usual -= {*system.excluded_faults, *impossible_kinds(system, plan.cluster.nodes, {})}
+        wanted |= set(plan.storm.kinds) or usual
+    return {kind: why for kind, why in unsupported.items() if kind in wanted}
+
+
 def impossible_kinds(system: System, nodes: int, unsupported: Mapping[str, str]) -> dict[str, str]:
     """Fault kind -> why it cannot be used on this system. ``unsupported``: the backend's reasons."""
     why = {}
@@ -64,7 +96,12 @@ def impossible_kinds(system: System, nodes: int, unsupported: Mapping[str, str])
 def _offer(plan: Plan, backend: Backend) -> Offer:
     system, unsupported = system_of(plan), backend.unsupported_kinds()
     impossible = impossible_kinds(system, len(backend.agents()), unsupported)
+    if not isinstance(backend, ProcessHost):
+        impossible |= dict.fromkeys(("terminate", "upgrade"), "")
+    cluster = cast(BlackBoxBackend, backend).cluster
+    named = process_names(system, cluster) if isinstance(backend, ProcessHost) else {}
     return Offer(
+        processes=tuple((node, name) for node, names in named.items() if len(names) > 1 for name in names),
         kinds=tuple(kind for kind in KINDS if kind not in impossible),
         moments=getattr(backend, "moments", () if "power" in unsupported else DISK_MOMENTS),
         log_events=tuple(system.log_events),

@@ -106,7 +106,11 @@ def _storm(plan: Plan, asked: Asked) -> Plan:
     )
     return replace(
         plan,
-        storm=Storm(tuple(dict.fromkeys(asked.kinds or ())), 1 if asked.duration_ns else LEAST_SCENARIOS),
+        storm=replace(
+            plan.storm or Storm(),
+            kinds=tuple(dict.fromkeys(asked.kinds or ())),
+            scenarios=1 if asked.duration_ns else LEAST_SCENARIOS,
+        ),
         workload=load,
         duration_ns=asked.duration_ns or (VIRTUAL_NS if asked.virtual else plan.duration_ns),
         final_power_cut=asked.kinds is None or "power" in asked.kinds,

@@ -70,6 +70,16 @@ def incarnation(system: System, node: Node, cluster: Cluster, *, empty_disk: boo
     return Incarnation(processes, files, user, group, system.isolated is True)
 
 
+def process_names(system: System, cluster: Cluster) -> dict[str, tuple[str, ...]]:
+    """Node -> the names of its processes; empty for a system with a single ``command``. Raises SystemMistake."""
+    with blamed(system):
+        return {
+            node.name: tuple(_commands(system, node, cluster))
+            for node in cluster.nodes
+            if has_hook(system, "processes")
+        }
+
+
 def source_name(node: str, process: str) -> str:
     """What logs and notes call a process: ``n1.etcd``, or ``n1`` if it has no name."""
     return f"{node}.{process}" if process else node

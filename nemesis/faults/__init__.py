@@ -21,6 +21,7 @@ from nemesis.faults import (
     partition,
     pause,
     power,
+    processes,
     reorder,
     rot,
     slow_sync,
@@ -32,6 +33,7 @@ from nemesis.faults import (
 from nemesis.faults.fault import Device, Fault, Parameter, ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.messages import ALL_CLIENTS
+from nemesis.faults.steps import Steps
 
 __all__ = ["ALL_CLIENTS", "KINDS", "TARGETS", "Device", "Fault", "Kind", "Parameter", "ParameterSpec"]
 
@@ -60,6 +62,7 @@ KINDS: dict[str, Kind] = {
         rot,
     )
 } | {kind.name: kind for kind in (clients.ACTION, clients.CLIENT_PAUSE, clients.CLIENT_PARTITION)}
+KINDS |= {kind.name: kind for kind in (processes.TERMINATE, processes.UPGRADE)}
 
 TARGETS: dict[str, str] = {
     "one": "one agent at random",
@@ -67,19 +70,24 @@ TARGETS: dict[str, str] = {
     "majority": "a random majority of the voters",
     "all": "every agent",
     "leader": "the agent that leads when the fault begins (one at random if none leads)",
+    "leaders": "every node that leads, in a system with several leaders",
     "others": "all agents except the leader (with a trigger: except the agent that triggered the fault)",
     "it": "the agent that triggered the fault",
-    "role:proposer": "one agent of that role at random (also acceptor, learner, replica)",
+    "role:proposer": "one agent of that role at random (also acceptor, learner, replica, or one of a system's `roles`)",
     "agent:NAME": "that agent, or several: agent:r0,r2",
 }
 
-TARGET_CLASSES = ("one", "minority", "majority", "all", "leader", "others", "it", "role", "agent", "cluster")
+TARGET_CLASSES = ("one", "minority", "majority", "all", "leader", "leaders", "others", "it", "role", "agent", "cluster")
 """What ``target_class`` returns: the targets without names, and ``cluster`` for partitions of the whole cluster."""
 
 
 def fault_params(fault: Fault) -> dict[str, Parameter]:
     """All parameters of the fault; those that it does not give have their defaults."""
     return {name: spec.default for name, spec in KINDS[fault.kind].params.items()} | fault.params
+
+
+def steps_of(fault: Fault) -> Steps:
+    return processes.ON_PROCESS if fault.process else KINDS[fault.kind].steps
 
 
 def target_class(fault: Fault) -> str:

@@ -9,7 +9,7 @@ import msgspec
 from harness.moved import keep_old_names
 from nemesis.port import Parameter as Parameter
 
-Device = Literal["process", "link", "disk", "clock", "members", "memory", "clients"]
+Device = Literal["process", "link", "disk", "clock", "members", "memory", "clients", "lifecycle"]
 LONGEST_NS = 10_000_000_000
 """The highest that a time among the parameters may be."""
 
@@ -41,6 +41,8 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     """If its trigger has not come this long after `from_ns`, the fault is left out. 0: no limit."""
     scenario: str = ""
     """The generated scenario that it belongs to. Such a fault may miss without making the run inconclusive."""
+    process: str = ""
+    """Hit only this one of the system's `processes` on each target. For `kill`, `pause`, `terminate` and `upgrade`."""
 
 
 class ParameterSpec(msgspec.Struct, frozen=True):

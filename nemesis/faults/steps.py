@@ -45,6 +45,8 @@ class Nodes:
         self.down: dict[int, set[int]] = {}
         """Node -> the faults that keep it down."""
         self.paused: dict[int, set[int]] = {}
+        self.processes: dict[tuple[int, str, bool], set[int]] = {}
+        """(node, named process, paused or else down) -> the faults that keep it so."""
         self.damaged: set[int] = set()
         """Nodes whose disk was corrupted or wiped. They may never return, or return without what they knew."""
         self._restarting = restarting

@@ -42,6 +42,8 @@ _DRAWN: dict[str, Callable[[Draw, int], Parameters]] = {
         "jitter_ns": _time(draw, unit / 100, 2 * unit),
     },
     "throttle": lambda draw, unit: {"per_second": int(log_uniform(draw, 20, 400))},
+    # The scheduler waits for the exit, and other faults would last longer meanwhile.
+    "terminate": lambda draw, unit: {"grace_ns": 2 * SECOND},
     "slow_sync": lambda draw, unit: {"delay_ns": _time(draw, 5 * MILLISECOND, min(2 * unit, SECOND))},
     "stutter": lambda draw, unit: {"running": _share(draw, 0.05, 0.5), "period_ns": _time(draw, unit / 10, unit)},
     "clock_jump": lambda draw, unit: {"offset_ns": choice(draw, (-1, 1)) * _time(draw, unit / 2, 10 * SECOND)},

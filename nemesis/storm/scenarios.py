@@ -180,6 +180,16 @@ def client_trouble(scene: Scene) -> None:
         scene.depose(scene.span(0.1, 1), at_ns=scene.span(0.1, 2))
 
 
+def process_trouble(scene: Scene) -> None:
+    """One process dies or stalls while the others on its node go on, often on the leader."""
+    node, process = scene.pick(scene.offer.processes)
+    everywhere = sum(name == process for _, name in scene.offer.processes) == len(scene.nodes)
+    target = scene.node() if everywhere else f"agent:{node}"
+    scene.add(scene.kind("kill", "pause", "terminate"), target, scene.span(0.3, 3), process=process)
+    if scene.followers and scene.chance(0.3):
+        scene.depose(scene.span(0.1, 1), at_ns=scene.span(0.1, 1))
+
+
 def single(scene: Scene, kind: str | None = None, at_ns: int = 0, on: str | None = None) -> None:
     """One fault of any kind. Only kinds that leave the disks intact may hit several nodes."""
     kind = kind or scene.kind()
@@ -238,4 +248,5 @@ SCENARIOS = (
     Scenario(operator_action, 2.0, ("action",), nodes=1),
     Scenario(client_trouble, 0.4, ("client_pause", "client_partition"), nodes=1),
     Scenario(burst, 2.0, nodes=1),
+    Scenario(process_trouble, 4.0, ("kill", "pause", "terminate"), nodes=1),
 )

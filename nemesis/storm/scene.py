@@ -39,6 +39,8 @@ class Offer(msgspec.Struct, frozen=True):
     """The longest that a failover may take; 0: the system does not fail over."""
     excluded: tuple[str, ...] = ()
     """Kinds that the system does not claim to tolerate."""
+    processes: tuple[tuple[str, str], ...] = ()
+    """(node, name) of each process of the nodes that have several."""
 
 
 class Scene:

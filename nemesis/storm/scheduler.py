@@ -22,9 +22,10 @@ from nemesis.chained_conductor import GRID_NS, REPORTED_NS, ChainedConductor, su
 from nemesis.conductor import BEGIN, Record
 from nemesis.draws import choice, sample, stream, weighted
 from nemesis.evidence import landed
+from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.port import World
-from nemesis.storm.scenarios import SCENARIOS, single, slow_down
+from nemesis.storm.scenarios import SCENARIOS, process_trouble, single, slow_down
 from nemesis.storm.scene import CRASHES, OUTAGES, Offer, Scene
 from nemesis.triggers import FAILOVER, SERVED
 
@@ -34,8 +35,8 @@ USUAL_UNIT_NS = 500 * MILLISECOND
 SHORTEST_UNIT_NS = 250 * MILLISECOND
 LONGEST_EXTENSION_NS = 180 * SECOND
 """After the planned time and this, no further scenario starts."""
-ONLY_ON_REQUEST = frozenset({"corrupt", "wipe"})
-"""They destroy acknowledged data, which few systems claim to survive."""
+ONLY_ON_REQUEST = frozenset({"corrupt", "wipe", "upgrade"})
+"""The first two destroy acknowledged data, which few systems claim to survive."""
 WEIGHTS = {"partition": 4.0, "power": 4.0, "kill": 2.0, "pause": 2.0, "delay": 2.0, "hog": 0.2}
 """Of a kind; all others have ``OTHER_WEIGHT``."""
 OTHER_WEIGHT = 0.5
@@ -56,7 +57,9 @@ class StormScheduler(ChainedConductor):
         self._nodes = len(world.agents())
         draw = self._draw = stream(f"{plan.seed}/storm")
         usual = [kind for kind in offer.kinds if kind not in ONLY_ON_REQUEST and kind not in offer.excluded]
-        self._requested = [kind for kind in self._storm.kinds if kind in offer.kinds]
+        self._requested = [kind for kind in self._storm.kinds if kind in offer.kinds and kind != "upgrade"]
+        rolling = self._storm.rolling_upgrade or "upgrade" in self._storm.kinds
+        self._to_upgrade = [view.name for view in world.agents()] if rolling else []
         self._kinds = {
             kind: WEIGHTS.get(kind, OTHER_WEIGHT) * choice(stream(f"{plan.seed}/storm/{kind}"), (0.1, 1.0, 1.0, 3.0))
             for kind in (self._requested if self._storm.kinds else usual)
@@ -65,6 +68,7 @@ class StormScheduler(ChainedConductor):
             scenario: scenario.weight * choice(stream(f"{plan.seed}/storm/{scenario.name}"), (0.3, 1.0, 3.0))
             for scenario in SCENARIOS
             if self._nodes >= scenario.nodes and (not scenario.needs or self._kinds.keys() & scenario.needs)
+            if offer.processes or scenario.write is not process_trouble
         }
         self._gap = choice(draw, (0.2, 0.5, 1.0))
         """Mean quiet between scenarios, in failovers."""
@@ -78,8 +82,8 @@ class StormScheduler(ChainedConductor):
         """Nodes whose answer is no longer waited for."""
         self._took_effect: set[str] = set()
         self._count = self._now_ns = self._tick_ns = 0
-        self._extending = bool(self._kinds)
-        self._steps = self._generate() if self._kinds else iter(())
+        self._extending = bool(self._kinds or self._to_upgrade)
+        self._steps = self._generate() if self._extending else iter(())
         self._awaited: Callable[[], bool] = lambda: self._now_ns >= min(WARM_UP_NS, self._planned_ns // 4)
 
     @property
@@ -122,8 +126,13 @@ class StormScheduler(ChainedConductor):
                 scene = self._scene()
                 single(scene, kind)
                 yield from self._play(scene, "single")
-        while True:
-            self._extending &= self._count < self._storm.scenarios
+        while self._kinds or self._to_upgrade:
+            upgrading = bool(self._to_upgrade)
+            if upgrading:
+                yield from self._upgrade(self._to_upgrade.pop(0))
+            self._extending &= upgrading or self._count < self._storm.scenarios
+            if not self._kinds:
+                continue
             if not self._extending and self._now_ns + 2 * self.unit_ns > self._planned_ns:
                 return
             scene, scenario = self._scene(), weighted(self._draw, self._scenarios)
@@ -132,6 +141,15 @@ class StormScheduler(ChainedConductor):
             if scene.chance(self._slowed) and scene.faults:
                 slow_down(scene)
             yield from self._play(scene, scenario.name)
+        self._extending = False
+
+    def _upgrade(self, node: str) -> Steps:
+        """One step of a rolling upgrade, often with another fault during it. A scenario follows each step."""
+        scene = self._scene()
+        scene.faults.append(Fault("upgrade", f"agent:{node}", at_ns=0, duration_ns=scene.span(0.2, 2)))
+        if self._kinds and scene.chance(0.5):
+            single(scene, at_ns=scene.span(0.05, 2))
+        yield from self._play(scene, "rolling-upgrade")
 
     def _measure_failover(self) -> Steps:
         """A partition comes first, since it also shows what the old leader acknowledges meanwhile. Some systems notice only

@@ -119,6 +119,7 @@ STRATEGIES: dict[str, Strategy] = {
             " life, and so on; with odd seeds at syncs",
             0.0,
         ),
+        ("rolling_upgrade", "for a system file: the default faults, while one node after the other is upgraded", 0.0),
         (
             "lost_disks",
             "for programs that are not ours: one node after the other loses its disk, and a new one takes its place",

@@ -126,7 +126,9 @@ def storm(
     model: Model, seed: int, kinds: tuple[str, ...] = (), offered: Collection[str] = OFFERED, **more: Any
 ) -> Plan:
     plan = plan_of(model.nodes, seed=seed, storm=Storm(kinds), **more)
-    offer = Offer(tuple(offered), ("synced",), (), ("compact",), model.names_leader, 45 * SECOND)
+    offer = Offer(
+        tuple(offered), ("synced",), (), ("compact",), model.names_leader, 45 * SECOND, processes=(("n1", "store"),)
+    )
     return model.run(StormScheduler(plan, model, model.record, offer))
 
 
@@ -143,7 +145,7 @@ def test_the_stored_plan_repeats_the_run(nodes: int, names_leader: bool) -> None
 
 def test_runs_differ_and_use_all_that_is_offered_and_harmless() -> None:
     offered = set(OFFERED) - {"clock_jump"}
-    plans = [storm(Model(), seed, offered=sorted(offered), seconds=30) for seed in range(20)]
+    plans = [storm(Model(), seed, offered=sorted(offered), seconds=30) for seed in range(40)]
     assert {fault.kind for plan in plans for fault in plan.faults} == offered - {"corrupt", "wipe"}
     assert {fault.scenario for plan in plans for fault in plan.faults} >= {one.name for one in SCENARIOS}
 

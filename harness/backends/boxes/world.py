@@ -76,7 +76,7 @@ from nemesis.plan import Plan, members
 from nemesis.port import Evidence, LinkRule, NotSupported
 from nemesis.processes import Tree
 
-NO_CLOCKS = "the clock of a program that is not ours cannot be changed; leave clock faults out of the plan"
+NO_CLOCKS = "boxes cannot change a program's clock; leave clock faults out, or use torture simulate"
 _COUNTERS = {"disk_full": "appends_refused", "sync_error": "syncs_failed", "slow_sync": "syncs_slowed"}
 START_S = 60.0
 DEATH_S = ProcessWorld.death_s
@@ -316,7 +316,11 @@ class BoxedWorld(ProcessWorld[_Member]):
     def _end_if_empty(self, member: _Member) -> None:
         """A node whose named processes have all ended is down, unless a fault is going to start one again."""
         processes = member.processes.values()
-        if processes and member.victim is not None and not any(one.alive or one.kept_down for one in processes):
+        if (
+            processes
+            and member.victim is not None
+            and not any(one.alive or (one.kept_down and not member.expected_to_die) for one in processes)
+        ):
             member.expected_to_die = True
             member.victim.kill()
 
@@ -546,12 +550,15 @@ class BoxedWorld(ProcessWorld[_Member]):
                 if isinstance(parent.victim, Tree):
                     parent.victim.signal_children(psutil.Process.terminate)
             evidence[member.name] = {"signal": "SIGTERM"}
+            self._end_if_empty(member)
         return evidence
 
     def await_exit(self, agents: list[int], within_ns: int, process: str = "") -> Evidence:
         self.listen()
         parts = [(member, part) for member, part in self._parts(agents, process) if part.expected_to_die]
-        with self._disks_released([member for member, part in parts if part.alive]):
+        with self._disks_released(
+            self._members if any(part.alive for _, part in parts) else []
+        ):  # it may need its peers
             self._wait(lambda: not any(part.alive for _, part in parts), within_ns / 1e9, for_system=True)
         late = [member.id for member, part in parts if part.alive]
         evidence = {

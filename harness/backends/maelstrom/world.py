@@ -52,7 +52,7 @@ NOT_HERE = "Maelstrom nodes are ordinary processes: their disks, clocks and memo
 UNSUPPORTED = {
     kind.name: NOT_HERE
     for kind in KINDS.values()
-    if kind.device in ("disk", "clock", "memory", "members") or kind.name == "power"
+    if kind.device in ("disk", "clock", "memory", "members", "lifecycle") or kind.name == "power"
 }
 SILENT = "it has not answered init with init_ok"
 

@@ -71,3 +71,10 @@ def test_without_devices_the_other_faults_go_on(start: Start, monkeypatch: pytes
     with pytest.raises(NotSupported, match="do that"):
         run.world.power_cut([0], "lost", 1)
     run.world.heal_everything()
+
+
+def test_a_closed_device_needs_permissions_also_in_a_container(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(machine, "_in_container", lambda: True)
+    monkeypatch.setattr(machine.os, "access", lambda *_: False)
+    assert "chmod" in machine._device_advice("/dev/null", "null")
+    assert "--device" in machine._device_advice("/dev/absent", "absent")

@@ -1,0 +1,49 @@
+"""What a run could not test because a kind of fault was unavailable. A PASS says so, and dependent checks are not ticked."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from msgspec.structs import replace
+
+from harness.checkers.blackbox.facts import note
+from harness.checkers.case import Case
+from harness.record.results import CheckResult, Verdict
+from harness.record.rows import NOT_TESTED
+from nemesis.faults import KINDS
+
+NEEDS = {"durability": "power"}
+"""Check -> the kind of fault without which it proves little."""
+
+
+def unavailable(case: Case) -> dict[str, str]:
+    return {kind: str(why) for kind, why in note(case, NOT_TESTED).items()}
+
+
+def unticked(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> list[CheckResult]:
+    """A check that holds without the fault it needs becomes INCONCLUSIVE, and does not count for the run's verdict."""
+    return [
+        replace(
+            check,
+            verdict=Verdict.INCONCLUSIVE,
+            not_tested=True,
+            summary=f"not tested against power loss, only against kills: {missing[NEEDS[check.name]]}",
+        )
+        if check.verdict is Verdict.PASS and NEEDS.get(check.name) in missing
+        else check
+        for check in checks
+    ]
+
+
+def mention(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> str:
+    """What the sentence of a PASS ends with."""
+    devices: dict[str, list[str]] = {}
+    for kind in missing:
+        devices.setdefault(KINDS[kind].device if kind in KINDS else kind, []).append(kind)
+    faults = [
+        f"{device} faults" if device in ("link", "disk", "clock") and len(kinds) > 1 else ", ".join(kinds)
+        for device, kinds in devices.items()
+    ]
+    faults = ["power loss" if one == "power" else one for one in faults]
+    names = [*(check.name for check in checks if check.not_tested), *faults]
+    return f" Not tested: {', '.join(names)} (unavailable here)." if names else ""

@@ -1,0 +1,13 @@
+"""For users' systems: the default strategy, during which one node after the other is upgraded."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from nemesis.plan import Plan, Storm
+from nemesis.strategies import storm
+from nemesis.strategies.frame import Frame
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    return replace(storm.generate(seed, frame), strategy="rolling_upgrade", storm=Storm(rolling_upgrade=True))

@@ -1,0 +1,106 @@
+"""The optional hooks of a system file, as every backend sees them. Files that are older than a hook keep their meaning."""
+
+from __future__ import annotations
+
+import os
+import textwrap
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from harness.errors import UserError
+from harness.systems.find import load
+from harness.systems.hooks import client_nodes, default_nodes, has_hook, near_misses
+from harness.systems.incarnation import incarnation, make_cluster
+from harness.systems.programs import find_program
+from harness.systems.system import Cluster, System
+from nemesis.plan import SystemUsed
+
+COMMAND = "def command(self, node, cluster): return ['store', 7000, node.folder, node.incarnation]\n"
+
+
+def system(body: str, *arguments: str) -> System:
+    members = textwrap.indent(textwrap.dedent(body) + "\ndef connect(self, node, cluster): ...\n", "    ")
+    return load(
+        SystemUsed("mine.py", arguments, f"from harness.systems.system import System\nclass Mine(System):\n{members}")
+    )
+
+
+def cluster_of(one: System, nodes: int = 0) -> Cluster:
+    return make_cluster(one, [f"n{n + 1}" for n in range(nodes or default_nodes(one))], str, Path("/data"))
+
+
+def test_roles_are_given_in_order_and_the_first_takes_up_a_change_of_size() -> None:
+    one = system(COMMAND + "roles, client_roles = {'store': 3, 'proxy': 2}, ('proxy',)")
+    assert [node.name for node in client_nodes(one, cluster_of(one))] == ["n4", "n5"]
+    assert len(cluster_of(one, 7).with_role("store")) == 5
+    with pytest.raises(UserError, match="at least 3"):
+        cluster_of(one, 2)
+
+
+def test_a_command_sees_its_incarnation_and_the_node_stays_itself() -> None:
+    one = system(COMMAND, "--flag")
+    cluster = cluster_of(one)
+    later = replace(cluster.nodes[0], incarnation=2)
+    assert later == cluster.nodes[0] != cluster.nodes[1]
+    (process,) = incarnation(one, later, cluster, empty_disk=False).processes
+    assert process.command == ("store", "7000", "/data/n1", "2", "--flag")
+
+
+def test_prepare_runs_only_on_an_empty_disk() -> None:
+    one = system(COMMAND + "def prepare(self, node, cluster): return [['format', 'a b']]")
+    cluster = cluster_of(one)
+    first, later = (incarnation(one, cluster.nodes[0], cluster, empty_disk=empty) for empty in (True, False))
+    assert "format 'a b'" in " ".join(first.processes[0].command)
+    assert later.processes[0].command[0] == "store"
+
+
+@pytest.mark.parametrize(
+    ("body", "named"),
+    [
+        ("def command(self, node, cluster): return 'store --port 1'", "list of words"),
+        ("def command(self, node, cluster): return [node.adress]", "mine.py, line 3"),
+        ("def processes(self, node, cluster): return [['store']]", "names"),
+        (COMMAND + "def setup(self, node, cluster): ...", r"setup\(self, cluster\)"),
+        (COMMAND + "roles = ['store', 'proxy']", "number of nodes"),
+        (COMMAND + "roles, client_roles = {'store': 1}, ('stor',)", "'stor'"),
+    ],
+)
+def test_a_mistake_is_the_users_and_is_named(body: str, named: str) -> None:
+    with pytest.raises(UserError, match=named):
+        one = system(body)
+        incarnation(one, cluster_of(one).nodes[0], cluster_of(one), empty_disk=True)
+
+
+@pytest.mark.parametrize(
+    ("name", "meant"), [("set_up", "setup"), ("proceses", "processes"), ("role", "roles"), ("is_ready", "ready")]
+)
+def test_a_misspelt_hook_gets_a_suggestion(name: str, meant: str) -> None:
+    (remark,) = near_misses(system(COMMAND + f"def {name}(self, cluster): ..."))
+    assert f"did you mean {meant}?" in remark
+
+
+def test_helpers_with_the_names_of_new_hooks_stay_helpers() -> None:
+    one = system(
+        COMMAND
+        + textwrap.dedent("""
+        roles = ["primary", "replica"]
+        def setup(self, node): ...
+        def role(self, node): return self.roles[node.number > 0]
+        def ready(self, node, cluster): return self.setup(node) or self.role(node)
+        """)
+    )
+    assert not has_hook(one, "setup") and default_nodes(one) == 3 and not list(near_misses(one))
+
+
+def test_programs_are_found_on_the_path_first_and_else_in_the_newest_folder(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for folder in ("9", "15", "own"):
+        (tmp_path / folder).mkdir()
+        (tmp_path / folder / "my-server").touch(0o755)
+    assert find_program("my-server") == "my-server"
+    assert find_program("my-server", f"{tmp_path}/[0-9]*") == str(tmp_path / "15" / "my-server")
+    monkeypatch.setenv("PATH", f"{tmp_path / 'own'}:{os.environ['PATH']}")
+    assert find_program("my-server", f"{tmp_path}/[0-9]*") == str(tmp_path / "own" / "my-server")
