@@ -115,6 +115,7 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
         yield 'system: goes together with cluster.deployment "system" or "maelstrom"; set both, or none for our Paxos'
     elif plan.system is not None and plan.mutant is not None:
         yield "mutant: planted bugs belong to our Paxos, and this plan names another system"
+    yield from _names(plan)
     yield from _members(plan)
     yield from _storm(plan)
     for index, fault in enumerate(plan.faults):
@@ -171,6 +172,17 @@ def _chained(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]
         yield f"{where}.duration_ns: a fault with until needs a limit, or -1 (until the final heal)"
     yield from _trigger(f"{where}.until", _without_aliases(fault, members).until or "", members)
     yield from _seen_there(f"{where}.until", fault.until, plan.system is not None)
+
+
+def _names(plan: Plan) -> Iterator[str]:
+    names = plan.cluster.names
+    if names and plan.cluster.deployment != "maelstrom":
+        yield "cluster.names: only Maelstrom nodes can be named"
+    elif names and not len(set(names)) == len(names) == plan.cluster.nodes:
+        yield f"cluster.names: expected {plan.cluster.nodes} different names, found {', '.join(names)}"
+    for name in names:
+        if not re.fullmatch(r"\w[\w-]{0,63}", name, re.ASCII):
+            yield f"cluster.names: {name!r} cannot name a node; use letters, digits, '_' and '-'"
 
 
 def _members(plan: Plan) -> Iterator[str]:

@@ -83,6 +83,8 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """How a leader answers reads, if collapsed. ``log``: each takes a slot; ``index``: from its state, once a quorum has
     confirmed that it still leads; ``lease``: from its state at once, if a quorum lets nobody else lead for a while. Leases need
     clocks that do not jump and run at most 10 % too fast or slow: otherwise clients may read old values."""
+    names: tuple[str, ...] = ()
+    """Of Maelstrom nodes, if they are not n0, n1, …"""
 
 
 class Timing(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -263,7 +265,7 @@ def members(cluster: Cluster) -> list[tuple[str, str]]:
     if cluster.deployment == "system":
         return [(f"n{number + 1}", "replica") for number in range(cluster.nodes)]
     if cluster.deployment == "maelstrom":
-        return [(f"n{number}", "replica") for number in range(cluster.nodes)]
+        return [(name, "replica") for name in cluster.names or [f"n{number}" for number in range(cluster.nodes)]]
     return [
         (f"{role[0]}{number}", role)
         for role, count in (
@@ -510,8 +512,9 @@ def encode_plan(plan: Plan) -> bytes:
             del told[name]
     if plan.cluster.reads == "log":
         del told["cluster"]["reads"]
-    if not told["cluster"]["spares"]:
-        del told["cluster"]["spares"]
+    for name in ("spares", "names"):
+        if not told["cluster"][name]:
+            del told["cluster"][name]
     for part, name in (
         ("limits", "checksum_every"),
         *(("workload", name) for name in ("bound", "malformed", "pinned")),

@@ -1,4 +1,4 @@
-"""`torture maelstrom`: programs of the Maelstrom protocol, with the flags that people know."""
+"""`torture maelstrom`: test Maelstrom nodes, with the flags of `maelstrom test`."""
 
 from __future__ import annotations
 
@@ -40,7 +40,11 @@ class Concurrency(click.ParamType[str]):
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
         if not re.fullmatch(r"[1-9]\d*n?", str(value)):
-            self.fail(f"{value!r} is no number of clients; for example 10, or 2n for twice the nodes", param, ctx)
+            self.fail(
+                f"{value!r} is not a number of clients; use a number such as 10, or 2n for twice the number of nodes",
+                param,
+                ctx,
+            )
         return str(value)
 
 
@@ -72,7 +76,7 @@ class Availability(click.ParamType[float]):
         except ValueError:
             share = -1.0
         if not 0 <= share <= 1:
-            self.fail(f"{value!r} is neither total nor a share of the operations such as 0.9", param, ctx)
+            self.fail(f"{value!r} is neither `total` nor a fraction such as 0.9", param, ctx)
         return share
 
 
@@ -85,7 +89,7 @@ class ConsistencyModel(click.ParamType[str]):
         one = Choice(LEVELS)
         asked = [one.convert(word.lstrip(":"), param, ctx) for word in re.split(r"[,\s]+", str(value)) if word]
         if not asked:
-            self.fail(f"there are {', '.join(LEVELS)}", param, ctx)
+            self.fail(f"the choices are {', '.join(LEVELS)}", param, ctx)
         return max(asked, key=LEVELS.index)
 
 
@@ -99,7 +103,7 @@ class MaelstromCommand(click.Command):
                 return super().parse_args(ctx, maelstrom_words(args, options, note))
             except click.NoSuchOption as error:
                 word = next((one for one in args if one.startswith(error.option_name)), error.option_name)
-                more = f"; if it is for your program, put it behind two dashes: -- {word}"
+                more = f"; if it is for your program, put it after two dashes: -- {word}"
                 raise click.UsageError(error.format_message().rstrip(".") + more, ctx) from None
 
 
@@ -128,66 +132,89 @@ class maelstrom_codes:
 
 @click.command(cls=MaelstromCommand)
 @click.option(
-    "-w", "--workload", type=Choice(WORKLOADS), default="lin-kv", show_default=True, help="What clients ask for."
+    "-w", "--workload", type=Choice(WORKLOADS), default="lin-kv", show_default=True, help="The workload to run."
 )
-@click.option("--bin", "program", required=True, metavar="PROGRAM", help="The program of a node.")
+@click.option("--bin", "program", required=True, metavar="PROGRAM", help="The program that runs a node.")
 @click.argument("arguments", nargs=-1)
-@click.option("--node-count", type=click.IntRange(1, 100), default=5, show_default=True, help="Nodes n0, n1, …")
-@click.option("--time-limit", type=Time(0.5), help="Seconds of load, or 2m.  [default: 60; echo: 1]")
+@click.option("--node-count", type=click.IntRange(1, 100), help="Number of nodes, named n0, n1, …  [default: 5]")
+@click.option("--nodes", multiple=True, metavar="NAME,…", help="Names of the nodes, instead of --node-count.")
+@click.option("-n", "--node", multiple=True, metavar="NAME", help="Name of one node; may be repeated.")
+@click.option(
+    "--nodes-file",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="File with one node name per line.",
+)
+@click.option(
+    "--time-limit", type=Time(0.5), help="Duration of the load, in seconds or with a unit (2m).  [default: 60; echo: 1]"
+)
 @click.option(
     "--rate",
     type=click.FloatRange(0),
     default=5.0,
     show_default=True,
-    help="Requests a second, of all clients; 0: one.",
+    help="Requests per second, over all clients. 0 sends a single request.",
 )
 @click.option(
-    "--concurrency", type=Concurrency(), default="1n", show_default=True, help="Clients; 2n: twice the nodes."
+    "--concurrency",
+    type=Concurrency(),
+    default="1n",
+    show_default=True,
+    help="Number of clients; 2n means two per node.",
 )
 @click.option(
-    "--latency", type=Time(0, unit_ns=1e6), default=0.0, show_default=True, help="Mean of messages between nodes, ms."
+    "--latency", type=Time(0, unit_ns=1e6), default=0.0, show_default=True, help="Mean latency between nodes, in ms."
 )
-@click.option("--latency-dist", type=Choice(LATENCIES), default="constant", show_default=True, help="How it varies.")
-@click.option("--nemesis", metavar="KIND,…", help=f"Faults: {', '.join(FAULTS)}.")
+@click.option(
+    "--latency-dist", type=Choice(LATENCIES), default="constant", show_default=True, help="Distribution of the latency."
+)
+@click.option("--nemesis", metavar="KIND,…", help=f"Faults to inject: {', '.join(FAULTS)}.")
 @click.option(
     "--nemesis-interval",
     type=Time(0.5),
     default=10.0,
     show_default=True,
-    help="Seconds on, and as many off.",
+    help="Seconds that each fault lasts, and seconds between faults.",
 )
 @click.option(
-    "--topology", type=Choice(TOPOLOGIES), default="grid", show_default=True, help="Neighbours in a broadcast."
+    "--topology",
+    type=Choice(TOPOLOGIES),
+    default="grid",
+    show_default=True,
+    help="Topology suggested to broadcast nodes.",
 )
-@click.option("--availability", type=Availability(), help="total, or the least share of operations that must succeed.")
+@click.option("--availability", type=Availability(), help="Fraction of operations that must succeed, or `total`.")
 @click.option(
     "--consistency-models",
     type=ConsistencyModel(),
     metavar="LEVEL,…",
-    help=f"What transactions must keep: {', '.join(LEVELS)}.  [default: strict-serializable]",
+    help=f"Isolation level of transactions: {', '.join(LEVELS)}.  [default: strict-serializable]",
 )
-@click.option("--key-count", type=click.IntRange(1, 1000), help="Keys in use at a time, of transactions and kafka.")
-@click.option("--max-txn-length", type=click.IntRange(1, 100), help="Most steps of a transaction.  [default: 4]")
+@click.option("--key-count", type=click.IntRange(1, 1000), help="Keys in use at a time (transactions and kafka).")
+@click.option("--max-txn-length", type=click.IntRange(1, 100), help="Maximum steps per transaction.  [default: 4]")
 @click.option(
-    "--max-writes-per-key", type=click.IntRange(1), help="Of transactions and kafka; then a fresh key takes its place."
+    "--max-writes-per-key", type=click.IntRange(1), help="Writes before a key is replaced (transactions and kafka)."
 )
 @click.option(
-    "--test-count", type=click.IntRange(1), default=1, show_default=True, help="Runs; a failure is the last one."
+    "--test-count",
+    type=click.IntRange(1),
+    default=1,
+    show_default=True,
+    help="Number of runs; stops at the first failure.",
 )
 @click.option("--log-stderr", is_flag=True, help="Show what nodes print to standard error.")
 @click.option("--log-net-send", is_flag=True, help="Show each message as it is sent.")
 @click.option("--log-net-recv", is_flag=True, help="Show each message as it is received.")
-@click.option(LIKE, is_flag=True, help="Maelstrom's own, milder verdict, and its exit codes: 0, 1, 2, 254, 255.")
-@click.option("--seed", type=int, help="Of latencies, losses, faults and requests. Default: the clock.")
-@click.option("--report/--no-report", default=True, help="Write the page and the pictures of the run.")
+@click.option(LIKE, is_flag=True, help="Use Maelstrom's verdict and exit codes (0, 1, 2, 254, 255).")
+@click.option("--seed", type=int, help="Seed for requests, latencies and faults.  [default: from the clock]")
+@click.option("--report/--no-report", default=True, help="Write the HTML report and the message diagram.")
 @store_option
 @json_option
 @click.pass_context
 def command(ctx: click.Context, /, store: Path, as_json: bool, **options: Any) -> int:
-    """Run a program of the Maelstrom protocol, one process a node, and judge what its clients saw.
+    """Test a program that speaks the Maelstrom protocol, with one process per node.
 
-    The flags are those of `maelstrom test`; nothing but the program itself is needed. Words behind `--` are arguments of the
-    program. Beyond Maelstrom, nodes are killed and paused, and messages lost, doubled and reordered.
+    It takes the flags of `maelstrom test` and needs no JVM. Arguments after `--` go to your program. Besides partitions, it can
+    kill and pause nodes, and drop, duplicate and reorder messages.
     """
     code = 0
     for number in range(options["test_count"]):
@@ -207,28 +234,26 @@ def command(ctx: click.Context, /, store: Path, as_json: bool, **options: Any) -
 def _run(plan: Plan, store: Path, as_json: bool, options: dict[str, Any]) -> int:
     """One run; its exit code. The verdict is told before the pictures are drawn."""
     from harness.commands.run import print_verdict, summary
-    from harness.runs.judgement import index_store, judge_run, render
-    from harness.runs.like_maelstrom import VALID, as_maelstrom
+    from harness.runs.execute import execute
+    from harness.runs.judgement import index_store, render
+    from harness.runs.like_maelstrom import UNKNOWN, VALID, as_maelstrom
     from harness.runs.maelstrom import figures_of, mistakes_of
-    from harness.runs.run import run_real
 
     watch = None if as_json else _Watch(plan, options)
     try:
-        outcome = run_real(plan, store, progress=None if watch is None else watch.show, drawn=True)
+        run = execute(plan, store, adaptive=True, report=False, progress=None if watch is None else watch.show)
     finally:
         if watch is not None:
             watch.close()
-    warnings: list[str] = []
-    directory = outcome.directory
-    results = judge_run(directory, warnings, outcome.errors)
+    directory, results, warnings = run.directory, run.results, list(run.warnings)
     shutil.rmtree(directory / "data", ignore_errors=True)
     figures, mistakes = figures_of(directory, results), mistakes_of(directory)
     wanted = options["availability"]
     available = wanted is None or figures.succeeded >= wanted
     code = results.exit_code or (0 if available else 1)
     milder = as_maelstrom(directory, results, available)
-    differs = (milder.exit_code == VALID) != (code == 0)
-    if options["like_maelstrom"]:
+    differs = milder.exit_code != UNKNOWN and (milder.exit_code == VALID) != (code == 0)
+    if options["like_maelstrom"] and not results.interrupted:
         code = milder.exit_code
     if as_json:
         told = {
@@ -247,7 +272,7 @@ def _run(plan: Plan, store: Path, as_json: bool, options: dict[str, Any]) -> int
         click.echo("\n".join(figures.lines()))
         if not available:
             click.secho(
-                f"✘ availability: {figures.succeeded:.2%} succeeded, and {wanted:.2%} were asked for", fg="magenta"
+                f"✘ availability: {figures.succeeded:.2%} succeeded, but {wanted:.2%} were required", fg="magenta"
             )
         if options["like_maelstrom"] or differs:
             click.echo(f"Maelstrom  would say {milder.word}: {milder.why}")
@@ -279,12 +304,15 @@ class _Watch:
 
     def __init__(self, plan: Plan, options: dict[str, Any]) -> None:
         from harness.commands.run import _Watch as Counts
+        from nemesis.plan import members
 
         self._counts = Counts(plan)
         self._plan = plan
         self._judged = options["workload"] not in SAFE_SO_FAR
         net = options["log_net_send"] or options["log_net_recv"]
-        self._patterns = ["n*.log"] * options["log_stderr"] + [MESSAGES_LOG] * net
+        self._patterns = [f"{name}.*.log" for name, _ in members(plan.cluster) if options["log_stderr"]] + [
+            MESSAGES_LOG
+        ] * net
         self._logs: dict[Path, int] = {}
         """File -> how much of it was shown."""
         self._directory: Path | None = None

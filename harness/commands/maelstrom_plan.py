@@ -8,6 +8,7 @@ from typing import Any
 
 from harness.errors import UserError
 from harness.maelstrom.beginners import command_at
+from harness.maelstrom.node_names import node_names
 from harness.maelstrom.setting import LOGGED, Setting
 from nemesis.faults import Fault
 from nemesis.plan import Plan
@@ -16,9 +17,9 @@ LEVELS = ("read-uncommitted", "read-committed", "snapshot-isolation", "serializa
 FAULTS = ("partition", "kill", "pause", "drop", "duplicate", "reorder", "delay", "throttle", "stutter", "hog")
 """What can happen to ordinary processes and their messages."""
 ECHO_S, OTHERS_S = 1.0, 60.0
-"""Seconds of load unless the user says otherwise: an echo shows all that there is to see at once."""
+"""Default seconds of load. An echo node needs no longer test."""
 ALONE, ALONE_S = ("echo", "unique-ids"), 2.0
-"""Here each node answers by itself: without faults nothing is worth waiting for."""
+"""Workloads in which each node answers alone, and how long to wait for replies if there were no faults."""
 PARTITIONS = ("isolate", "halves", "majority", "ring")
 """Shapes of a cut, as Maelstrom has them: one node alone, halves or a minority, and majorities that overlap."""
 
@@ -30,14 +31,17 @@ SETTINGS = {"key_count": "keys", "max_txn_length": "steps", "max_writes_per_key"
 
 
 def maelstrom_plan(options: dict[str, Any], note: Callable[[str], None]) -> Plan:
-    """What the options ask for; ``note`` tells what of it means nothing here. Raises UserError."""
+    """The plan for the options. ``note`` reports options that have no effect. Raises UserError."""
     from msgspec.structs import replace
 
     from harness.systems.maelstrom import WORKLOADS, Maelstrom
     from nemesis.plan import SECOND, Cluster, SystemUsed, Workload, validate
     from nemesis.strategies.torture import TIMING
 
-    workload, nodes = options["workload"], options["node_count"]
+    listed = [*options.get("nodes", ()), *options.get("node", ())]
+    names = tuple(node_names(options["node_count"], listed, options.get("nodes_file"), note))
+    workload, nodes = options["workload"], len(names)
+    named = names != tuple(f"n{number}" for number in range(nodes))
     command = (*command_at(options["program"]), *options["arguments"])
     log_net = LOGGED[options["log_net_send"] + 2 * options["log_net_recv"]]
     setting = Setting(
@@ -54,14 +58,14 @@ def maelstrom_plan(options: dict[str, Any], note: Callable[[str], None]) -> Plan
     clients = int(many[:-1]) * nodes if many.endswith("n") else int(many)
     duration_s = options["time_limit"] or (ECHO_S if workload == "echo" else OTHERS_S)
     duration_ns = int(duration_s * SECOND)
-    faults = tuple(_faults(options, seed, duration_ns, note))
+    faults = tuple(_faults(options | {"node_count": nodes}, seed, duration_ns, note))
     plan = Plan(
         name=workload,
         seed=seed,
         duration_ns=duration_ns,
         settle_ns=int(_settle_s(workload, bool(faults)) * SECOND),
         final_power_cut=False,
-        cluster=Cluster("maelstrom", nodes),
+        cluster=Cluster("maelstrom", nodes, names=names if named else ()),
         timing=replace(TIMING, operation_timeout_ns=int(Maelstrom.operation_timeout_s * SECOND)),
         workload=Workload(clients=clients, rate=options["rate"] or NEARLY_NEVER),
         system=SystemUsed("maelstrom", setting.words(), workload=_our_workload(WORKLOADS[workload], options, note)),
@@ -87,14 +91,14 @@ def _our_workload(name: str, options: dict[str, Any], note: Callable[[str], None
         if options["workload"].startswith("txn-"):
             words.append(options["consistency_models"])
         else:
-            note(f"--consistency-models is for transactions; {options['workload']} has none")
+            note(f"--consistency-models has no effect on {options['workload']}, which has no transactions")
     for option, setting in SETTINGS.items():
         if options[option] is None:
             continue
         if setting in find_workload(name).settings:
             words.append(f"{setting}={options[option]}")
         else:
-            note(f"--{option.replace('_', '-')} means nothing to {options['workload']}")
+            note(f"--{option.replace('_', '-')} has no effect on {options['workload']}")
     return f"{name}@{','.join(words)}" if words else name
 
 
@@ -107,9 +111,9 @@ def _faults(options: dict[str, Any], seed: int, duration_ns: int, note: Callable
     kinds = [one.strip() for one in (options["nemesis"] or "").split(",") if one.strip() not in ("", "none")]
     for kind in kinds:
         if kind not in FAULTS:
-            raise UserError(f"--nemesis {kind}{did_you_mean(kind, FAULTS)}: there are {', '.join(FAULTS)}")
+            raise UserError(f"--nemesis {kind}{did_you_mean(kind, FAULTS)}: the choices are {', '.join(FAULTS)}")
     if options["node_count"] == 1 and (on_links := [kind for kind in kinds if KINDS[kind].device == "link"]):
-        note(f"--nemesis {','.join(on_links)} means nothing to a single node")
+        note(f"--nemesis {','.join(on_links)} has no effect on a single node")
         kinds = [kind for kind in kinds if kind not in on_links]
     draw = stream(f"{seed}/maelstrom")
     interval_ns = min(int(options["nemesis_interval"] * 1e9), duration_ns // 3)

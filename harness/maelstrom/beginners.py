@@ -1,4 +1,4 @@
-"""Mistakes that are made before a node runs, each answered in a sentence. (Those of a running node: ``messages.why_wrong``.)"""
+"""Explain mistakes on the command line and programs that cannot start. For a running node, see ``messages.why_wrong``."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ LONG_DASHES = "–—−"
 """As web pages and word processors write two hyphens."""
 OTHER_COMMANDS = {
     "serve": "open store/index.html in a browser",
-    "analyze": "torture check RUN_DIRECTORY judges a run again",
+    "analyze": "torture check RUN_DIRECTORY checks a run again",
     "demo": "torture maelstrom runs one program at a time",
 }
 
@@ -45,7 +45,7 @@ def maelstrom_words(words: Sequence[str], options: Collection[str], note: Callab
     if words[:1] == ["test"]:
         del words[0]
     elif words and words[0] in OTHER_COMMANDS:
-        raise UserError(f"`maelstrom {words[0]}` is not here: {OTHER_COMMANDS[words[0]]}")
+        raise UserError(f"`maelstrom {words[0]}` is not supported: {OTHER_COMMANDS[words[0]]}")
     for place, word in enumerate(words[: words.index("--") if "--" in words else None]):
         if word.startswith(tuple(LONG_DASHES) + tuple(f"-{dash}" for dash in LONG_DASHES)):
             name, equals, value = word.lstrip(LONG_DASHES + "-").partition("=")
@@ -57,11 +57,11 @@ def maelstrom_words(words: Sequence[str], options: Collection[str], note: Callab
         elif words[max(0, place - 1)] in options:
             continue  # its value
         elif f"--{word}" in options:
-            raise UserError(f"{word!r} stands without its dashes; type --{word}")
+            raise UserError(f"{word!r} is missing its dashes; type --{word}")
         elif f"-{word.partition('=')[0]}" in options:
             raise UserError(f"{word!r} has one dash; type -{word}")
         elif word == "test":
-            note("'test' is handed to the program; as a word of Maelstrom it stands first, and can be left out")
+            note("'test' is passed to your program; if you meant Maelstrom's subcommand, put it first or leave it out")
     return words
 
 
@@ -81,21 +81,21 @@ def command_at(name: str) -> tuple[str, ...]:
         program, *arguments = name.split() or [""]
         if arguments and shutil.which(program):
             raise ProgramError(
-                f"--bin {name!r}: it takes the program alone, and its arguments stand at the end: "
+                f"--bin {name!r}: give only the program, and put its arguments at the end: "
                 f"--bin {program} … -- {' '.join(arguments)}"
             )
-        raise ProgramError(f"--bin {name}: there is no such program here, in {Path.cwd()}")
+        raise ProgramError(f"--bin {name}: no such program in {Path.cwd()}")
     with path.open("rb") as file:
         first = file.readline(200)
     if first[:2] == b"PK":
-        raise ProgramError(f"--bin {name} is an archive, which Java runs: --bin java … -- -jar {name}")
+        raise ProgramError(f"--bin {name} is a Java archive; run it with: --bin java … -- -jar {name}")
     if path.suffix in COMPILED and first[:2] != b"#!":
-        raise ProgramError(f"--bin {name} is source text: compile it, and name the program that comes out")
+        raise ProgramError(f"--bin {name} is source code: compile it, and name the executable")
     if not os.access(path, os.X_OK):
-        raise ProgramError(f"--bin {name} may not be executed; allow it: chmod +x {name}")
+        raise ProgramError(f"--bin {name} is not executable; run: chmod +x {name}")
     if first.startswith(BYTE_ORDER_MARK):
         raise ProgramError(
-            f"--bin {name} begins with a byte order mark, so nobody sees what runs it: sed -i '1s/^\\xef\\xbb\\xbf//' {name}"
+            f"--bin {name} has a byte order mark before its #! line; remove it: sed -i '1s/^\\xef\\xbb\\xbf//' {name}"
         )
     if first[:2] == b"#!":
         _must_have_interpreter(name, first)
@@ -103,7 +103,7 @@ def command_at(name: str) -> tuple[str, ...]:
         if not _is_for_shell(path):
             line = INTERPRETERS.get(path.suffix, "python3")
             raise ProgramError(
-                f"--bin {name} does not say what runs it; its first line must be, for instance: #!/usr/bin/env {line}"
+                f"--bin {name} has no #! line; add one as its first line, for example: #!/usr/bin/env {line}"
             )
         return SHELL, str(path)
     return (str(path),)
@@ -119,11 +119,11 @@ def _is_for_shell(path: Path) -> bool:
 def _must_have_interpreter(name: str, first: bytes) -> None:
     if first.endswith(b"\r\n"):
         raise ProgramError(
-            f"--bin {name} has the line ends of Windows, so its interpreter is not found: sed -i 's/\\r$//' {name}"
+            f"--bin {name} has Windows line endings, so its interpreter is not found: sed -i 's/\\r$//' {name}"
         )
     words = first[2:].decode(errors="replace").split()
     program = next((word for word in words[1:] if not word.startswith("-") and "=" not in word), "") if words else ""
     if words and Path(words[0]).name != "env":
         program = words[0]
     if program and not shutil.which(program):
-        raise ProgramError(f"--bin {name} is run by {program}, and that is not installed here")
+        raise ProgramError(f"--bin {name} needs {program}, which is not installed")

@@ -1,12 +1,12 @@
-"""Messages of the Maelstrom protocol: a JSON object a line, ``{"src": …, "dest": …, "body": {…}}``.
+"""Messages of the Maelstrom protocol: one JSON object per line, ``{"src": …, "dest": …, "body": {…}}``.
 
-A body is not read on its way, unless it is for a service. What a program does wrong is told in a sentence that a beginner
-understands.
+Nodes may put anything in the bodies that they send each other. Malformed lines are explained in a beginner's terms.
 """
 
 from __future__ import annotations
 
 import re
+from typing import Any
 
 import msgspec
 
@@ -14,12 +14,13 @@ SERVICES = ("lin-kv", "seq-kv", "lww-kv", "lin-tso")
 HOST = "c0"
 """Who sends ``init`` and ``topology``: a client's name, as Maelstrom does it."""
 BAD_LINES = ("print", "newline", "shape", "envelope", "dest", "answer")
-"""Kinds of mistakes after which Maelstrom does not go on with a node."""
+"""Kinds of mistakes after which Maelstrom stops reading from a node."""
 SHOWN = 100
-"""Letters of a wrong line that are repeated to its author."""
+"""How many characters of a malformed line are quoted."""
 _JAMMED = re.compile(rb"\}\s*\{")
 _LOG_OF_JAVA = re.compile(rb"\[[\d.]+s\]\[\w+ *\]\[")
-"""How a virtual machine begins its own warnings, which it prints there unless it is told not to."""
+"""The prefix of warnings that the JVM prints to standard output by default."""
+UNREADABLE = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 
 
 class Envelope(msgspec.Struct, forbid_unknown_fields=True):
@@ -32,15 +33,15 @@ class Envelope(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class Head(msgspec.Struct):
-    """What the host wants to know of a body."""
+    """The fields of a body that the host looks at. Between nodes they may have any type."""
 
-    type: str = ""
-    msg_id: int | None = None
-    in_reply_to: int | None = None
+    type: Any = ""
+    msg_id: Any = None
+    in_reply_to: Any = None
 
 
 read_envelope = msgspec.json.Decoder(Envelope).decode
-"""Raises msgspec.DecodeError for what is no message; ``why_wrong`` says it to its author."""
+"""Raises one of ``UNREADABLE`` for a malformed line; ``why_wrong`` explains it."""
 read_head = msgspec.json.Decoder(Head).decode
 encode = msgspec.json.Encoder().encode
 
@@ -55,14 +56,16 @@ def why_wrong(line: bytes) -> tuple[str, str]:
     shown = repr(line[:SHOWN].decode(errors="replace")) + (" …" if len(line) > SHOWN else "")
     try:
         message = msgspec.json.decode(line)
-    except msgspec.DecodeError:
+    except UNREADABLE:
         if line.lstrip()[:1] == b"{" and _JAMMED.search(line):
             return "newline", f"two messages on one line: end each with a newline; it began with {shown}"
         if _LOG_OF_JAVA.match(line):
             return "print", f"standard output is for messages only; start Java with -Xlog:disable, it printed {shown}"
-        return "print", f"standard output is for messages only; print to standard error what is for people: {shown}"
+        return "print", f"standard output is for messages only; print logs to standard error: {shown}"
     if not isinstance(message, dict) or not {"src", "dest", "body"} <= set(message):
         return "shape", f'a message is {{"src": …, "dest": …, "body": {{…}}}}; it sent {shown}'
     if unknown := set(message) - {"src", "dest", "body", "id"}:
-        return "envelope", f"beside src, dest and body stands {', '.join(sorted(unknown))}: that belongs into the body"
-    return "shape", f"src and dest are texts, such as n0: {shown}"
+        return "envelope", f"a message has only src, dest and body; move {', '.join(sorted(unknown))} into the body"
+    if not isinstance(message["body"], dict):
+        return "shape", f"the body of a message must be a JSON object; it sent {shown}"
+    return "shape", f"src and dest must be strings, such as n0; it sent {shown}"

@@ -1,7 +1,8 @@
-"""The services that Maelstrom nodes may ask: ``lin-kv``, ``seq-kv``, ``lww-kv`` and ``lin-tso``. They are never cut off."""
+"""The services that Maelstrom nodes can use: ``lin-kv``, ``seq-kv``, ``lww-kv`` and ``lin-tso``. No fault affects them."""
 
 from __future__ import annotations
 
+import json
 import random
 from typing import Any
 
@@ -21,9 +22,12 @@ class Refusal(Exception):
 
 
 def key_of(body: dict[str, Any]) -> Any:
-    """Numbers and texts are different keys, as in JSON."""
-    key = body.get("key")
-    return repr(key) if isinstance(key, dict | list) else (type(key).__name__, key)
+    return _identity(body.get("key"))
+
+
+def _identity(value: Any) -> str:
+    """Equal exactly for equal JSON values: ``1``, ``"1"`` and ``true`` differ, and the order of fields does not matter."""
+    return json.dumps(value, sort_keys=True)
 
 
 def operate(held: Any, body: dict[str, Any], create: bool = True) -> tuple[dict[str, Any], Any]:
@@ -39,10 +43,10 @@ def operate(held: Any, body: dict[str, Any], create: bool = True) -> tuple[dict[
         if held is ABSENT:
             if not (create and body.get("create_if_not_exists")):
                 raise Refusal(MISSING, "key does not exist")
-        elif held != body.get("from"):
+        elif _identity(held) != _identity(body.get("from")):
             raise Refusal(PRECONDITION, f"expected {body.get('from')!r}, but had {held!r}")
         return {"type": "cas_ok"}, body.get("to")
-    raise Refusal(UNSUPPORTED, f"this service knows read, write and cas, not {kind!r}")
+    raise Refusal(UNSUPPORTED, f"this service supports read, write and cas, not {kind!r}")
 
 
 class Linearizable:
@@ -58,7 +62,7 @@ class Linearizable:
 
 
 class Sequential:
-    """What changes nothing may see an old state, but none older than that caller has seen."""
+    """A request that changes nothing may run on an old state, but never on one older than its caller has seen."""
 
     def __init__(self, draw: random.Random) -> None:
         self.draw = draw
@@ -70,12 +74,13 @@ class Sequential:
 
     def ask(self, caller: str, body: dict[str, Any]) -> dict[str, Any]:
         key = key_of(body)
-        if body.get("type") != "write":
-            oldest = max(self.seen.get(caller, 0), self.newest - OLD_STATES + 1)
-            state = self.seen[caller] = self.draw.randint(oldest, self.newest)
-            answer, value = operate(self._held(key, state), body)
-            if value is UNCHANGED:
-                return answer
+        oldest = max(self.seen.get(caller, 0), self.newest - OLD_STATES + 1)
+        state = self.seen[caller] = self.draw.randint(oldest, self.newest)
+        held = self._held(key, state)
+        answer, value = operate(held, body)
+        if value is UNCHANGED or (held is not ABSENT and _identity(value) == _identity(held)):
+            return answer
+        self.seen[caller] = self.newest  # even if the request now fails
         answer, value = operate(self._held(key, self.newest), body)
         self.newest += 1
         self.seen[caller] = self.newest
@@ -116,7 +121,7 @@ class Timestamps:
 
     def ask(self, caller: str, body: dict[str, Any]) -> dict[str, Any]:
         if body.get("type") != "ts":
-            raise Refusal(UNSUPPORTED, f"lin-tso knows ts, not {body.get('type')!r}")
+            raise Refusal(UNSUPPORTED, f"lin-tso supports ts, not {body.get('type')!r}")
         self.next += 1
         return {"type": "ts_ok", "ts": self.next - 1}
 

@@ -1,4 +1,4 @@
-"""What a run of Maelstrom nodes is told: ``broadcast topology=line latency=100 ./node.py --verbose``."""
+"""The arguments of the ``maelstrom`` system: ``broadcast topology=line latency=100 ./node.py --verbose``."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class Setting(msgspec.Struct, frozen=True):
     log_net: str = "no"
     """Which messages stand in ``MESSAGES_LOG``: as they are sent, as they are received, or both."""
     one_mistake: bool = False
-    """A node that wrote something that is no message is not heard any more, as Maelstrom does it."""
+    """``--like-maelstrom``: a node is ignored after one malformed line, and the final reads are made once."""
 
     def words(self) -> tuple[str, ...]:
         """As ``read_setting`` reads them; what is as always is left out."""
@@ -58,11 +58,11 @@ def read_setting(words: Iterable[str]) -> Setting:
     try:
         latency_ms = float(given["latency"])
     except ValueError:
-        raise UserError(f"latency={given['latency']}: no number of milliseconds") from None
+        raise UserError(f"latency={given['latency']}: expected a number of milliseconds") from None
     allowed = {"topology": TOPOLOGIES, "latency-dist": LATENCIES, "log-net": LOGGED, "one-mistake": ("yes", "no")}
     for name, values in allowed.items():
         if given[name] not in values:
-            raise UserError(f"{name}={given[name]}: it is one of {', '.join(values)}")
+            raise UserError(f"{name}={given[name]}: expected one of {', '.join(values)}")
     return Setting(
         workload,
         command,

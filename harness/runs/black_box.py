@@ -152,8 +152,10 @@ class BlackBoxProcedure:
         """Ask every node for all that the workload wants to know, again and again while the system may still be gossiping."""
         run, backend = self._run, self._backend
         quiet_ends_ns = backend.now_ns() + int(self._system.quiet_s * SECOND)
+        if self._system.final_reads_once:
+            run.until(lambda: False, int(self._system.quiet_s * SECOND))
         while True:
-            late = backend.now_ns() >= quiet_ends_ns
+            late = self._system.final_reads_once or backend.now_ns() >= quiet_ends_ns
             run.note("last_questions", run.names, {})
             backend.order_clients("read_back")
             answered = self._until_all_answered()

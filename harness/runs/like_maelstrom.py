@@ -1,10 +1,13 @@
-"""What Maelstrom itself would say of a run. It is content with less than we are:
+"""The verdict that Maelstrom itself would give for a run. It is more lenient than ours in these ways:
 
-* sets and broadcasts: an element is lost if the read that began last lacks it; a node that never got it may go unnoticed.
-* registers in transactions: only who wrote what he had read replaced tells an order. Nodes that never replicate may pass.
-* everybody need not be served again after the faults, and a reply in a wrong shape is an operation without an answer.
+* Sets and broadcasts: an element is lost only if the read that began last lacks it.
+* ``lin-kv``: errors 20 and 22 are plain failures, so they say nothing about the register.
+* Transactions: only cycles of known dependencies count, so nodes that never replicate registers may pass.
+* Counters: an add that returned an error may have happened.
+* Clients need not be served after the faults, and a malformed reply counts as a missing one.
 
-It also asks for more: each kind of request must succeed once, and who wrote one line that is no message is not heard again.
+It is stricter in others: each kind of request must succeed once, the final reads are made only once, and a node is no longer
+heard after one malformed line.
 """
 
 from __future__ import annotations
@@ -16,10 +19,16 @@ import msgspec
 
 from harness.checkers.blackbox.facts import note, notes
 from harness.checkers.case import Call, Case
+from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.choice import make_model
+from harness.checkers.linearizability.history import History, Op
+from harness.checkers.linearizability.models.stale_counter import amount, sums
 from harness.checkers.linearizability.recorded import history_of
-from harness.checkers.linearizability.registers import MultiRegister
+from harness.checkers.linearizability.registers import CasRegister, MultiRegister
 from harness.checkers.transactions.check import check_level
+from harness.checkers.transactions.dependencies import dependencies
+from harness.checkers.transactions.levels import READ_UNCOMMITTED
+from harness.checkers.transactions.uncommitted import violation
 from harness.maelstrom.messages import BAD_LINES
 from harness.maelstrom.setting import read_setting
 from harness.record.results import CheckResult, Results, Verdict
@@ -47,15 +56,13 @@ def as_maelstrom(directory: Path, results: Results, available: bool) -> Maelstro
     assert case.plan.system is not None
     setting = read_setting(case.plan.system.arguments)
     if ended := notes(case, "exit"):
-        return MaelstromVerdict(
-            CRASHED, f"{ended[0].targets[0]} ended by itself with code {ended[0].evidence.get('code')}"
-        )
+        return MaelstromVerdict(CRASHED, f"{ended[0].targets[0]} exited with code {ended[0].evidence.get('code')}")
     deaf = next((row for row in notes(case, "mistake") if row.evidence["kind"] in BAD_LINES), None)
     if deaf is not None and not setting.one_mistake:
-        return MaelstromVerdict(INVALID, f"it would not go on with {deaf.targets[0]}: {deaf.evidence['text']}")
+        return MaelstromVerdict(INVALID, f"it would stop reading from {deaf.targets[0]}: {deaf.evidence['text']}")
     if never := _never_succeeded(results):
         return MaelstromVerdict(INVALID, f"no {never[0]} ever succeeded")
-    judged = _workload(case, setting.workload, results)
+    judged = _workload(case, setting.workload, results, setting.one_mistake)
     if judged.exit_code != INVALID and not available:
         return MaelstromVerdict(INVALID, "too few operations succeeded")
     return judged
@@ -63,22 +70,26 @@ def as_maelstrom(directory: Path, results: Results, available: bool) -> Maelstro
 
 def _never_succeeded(results: Results) -> list[str]:
     """Functions that were asked for, and never with success."""
-    found: CheckResult | None = next((check for check in results.checks if check.name == "protocol"), None)
+    found: CheckResult | None = next((one for one in results.checks if one.name == "protocol"), None)
     return list(found.stats.get("never_succeeded", [])) if found is not None else []
 
 
-def _workload(case: Case, workload: str, results: Results) -> MaelstromVerdict:
+def _workload(case: Case, workload: str, results: Results, read_once: bool) -> MaelstromVerdict:
     if workload in SETS:
         return _set(case.calls)
-    if workload == "txn-rw-register":
-        return _registers(case)
-    judged = next((check for check in results.checks if check.name == "linearizability"), None)
+    if workload.startswith("txn-"):
+        return _transactions(case)
+    if workload == "lin-kv":
+        return _key_value(history_of(case.operations))
+    if workload.endswith("-counter"):
+        return _counter(case, read_once)
+    judged = next((one for one in results.checks if one.name == "linearizability"), None)
     if judged is None:
-        return MaelstromVerdict(UNKNOWN, "the run was not judged")
+        return MaelstromVerdict(UNKNOWN, "the run was not checked")
     code = {Verdict.PASS: VALID, Verdict.FAIL: INVALID}.get(judged.verdict, UNKNOWN)
     if code != INVALID and (unseen := _never_polled(case.calls)):
         return MaelstromVerdict(
-            INVALID, f"{len(unseen)} values were acknowledged and never polled, {unseen[0]} for one"
+            INVALID, f"{len(unseen)} values were acknowledged and never polled, for example {unseen[0]}"
         )
     return MaelstromVerdict(code, judged.summary)
 
@@ -90,10 +101,10 @@ def _never_polled(calls: list[Call]) -> list[str]:
 
 
 def _set(calls: list[Call]) -> MaelstromVerdict:
-    """By the read that began last: what was known before it and is not in it is lost."""
+    """An element is lost if it was acknowledged or read before the last read began, and that read lacks it."""
     reads = [call for call in calls if call.f == "read" and call.type == "ok"]
     if not reads:
-        return MaelstromVerdict(UNKNOWN, "nothing was ever read")
+        return MaelstromVerdict(UNKNOWN, "no read succeeded")
     last = max(reads, key=lambda read: read.call_ns)
     shown = set(last.result or ())
     adds = {call.value: call for call in calls if call.f == "add"}
@@ -103,7 +114,7 @@ def _set(calls: list[Call]) -> MaelstromVerdict:
         if (read.ret_ns or 0) < last.call_ns:
             known |= others.intersection(read.result or ())
     if lost := sorted(known - shown):
-        return MaelstromVerdict(INVALID, f"the read that began last lacks {len(lost)} elements, {lost[0]} for one")
+        return MaelstromVerdict(INVALID, f"the read that began last lacks {len(lost)} elements, for example {lost[0]}")
     if not shown & set(adds):
         return MaelstromVerdict(UNKNOWN, "the read that began last shows no element")
     return MaelstromVerdict(
@@ -111,12 +122,50 @@ def _set(calls: list[Call]) -> MaelstromVerdict:
     )
 
 
-def _registers(case: Case) -> MaelstromVerdict:
-    """By the order that reads before writes tell, and no other."""
+def _key_value(history: History) -> MaelstromVerdict:
+    """Check the registers without the operations that Maelstrom records as failed."""
+    ops = [op for op in history.ops if not _is_refusal(op)]
+    never = {op.f for op in history.ops} - {op.f for op in ops if not op.pending}
+    if never:
+        return MaelstromVerdict(INVALID, f"no {min(never)} ever succeeded")
+    result = check(History(ops, history.failed, history.times_are_ns), CasRegister())
+    return MaelstromVerdict({True: VALID, False: INVALID, None: UNKNOWN}[result.legal], result.sentence)
+
+
+def _is_refusal(op: Op) -> bool:
+    """Whether the node replied with error 20 or 22."""
+    return not op.pending and (op.result is None if op.f == "read" else op.f == "cas" and not op.result[0])
+
+
+def _counter(case: Case, read_once: bool) -> MaelstromVerdict:
+    """Each final read must be the sum of the acknowledged adds and any of the others."""
+    rounds = notes(case, "last_questions")
+    if not rounds:
+        return MaelstromVerdict(UNKNOWN, "the run ended before the final reads")
+    history = history_of(case.operations)
+    adds = [op for op in history.ops if op.f != "read"]
+    total = sum(amount(op) for op in adds if not op.pending)
+    unsure = [*(op for op in adds if op.pending), *(op for op in history.failed if op.f != "read")]
+    possible = sums(total, [amount(op) for op in unsure])
+    reads = [op for op in history.ops if op.f == "read" and not op.pending and op.call >= rounds[-1].time_ns]
+    if wrong := [op.result for op in reads if op.result not in possible]:
+        return MaelstromVerdict(INVALID, f"a final read returned {wrong[0]}, but the acknowledged adds total {total}")
+    if not read_once and len(rounds) > 1 and note(case, "network").get("messages", {}).get("with_services"):
+        why = "the final reads had to be repeated, and Maelstrom makes them once; run with --like-maelstrom"
+        return MaelstromVerdict(UNKNOWN, why)
+    return MaelstromVerdict(VALID, f"all {len(reads)} final reads return the sum of the adds")
+
+
+def _transactions(case: Case) -> MaelstromVerdict:
+    """Look for cycles of known dependencies, as Elle does, without searching for an order of the writes."""
     workload: dict[str, Any] = note(case, "workload")
     model = make_model(workload["model"], workload["init"], workload.get("level"))
     assert isinstance(model, MultiRegister)
-    found = check_level(history_of(case.operations), model, steps=0)
-    if found is not None and found.legal is False:
+    history = history_of(case.operations)
+    found = check_level(history, model, steps=0)
+    invalid = found is not None and found.legal is False
+    if invalid and model.level == READ_UNCOMMITTED:
+        invalid = violation(dependencies(history.ops, history.failed, dict(model.init)), list_order=False) is not None
+    if found is not None and invalid:
         return MaelstromVerdict(INVALID, found.sentence)
-    return MaelstromVerdict(VALID, f"no cycle among the dependencies that it sees speaks against {model.level}")
+    return MaelstromVerdict(VALID, f"no cycle of known dependencies violates {model.level}")

@@ -1,4 +1,4 @@
-"""What a run of Maelstrom nodes tells beside the verdict: the figures that challenges ask for, and what nodes did wrong."""
+"""The figures of a Maelstrom run that the Gossip Glomers challenges ask for, and the nodes' protocol mistakes."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class Figures(msgspec.Struct, frozen=True):
     def lines(self) -> list[str]:
         """For a person."""
         told = [
-            f"messages   {self.messages_per_operation:g} an operation between nodes and services ({self.messages:,} in all)",
+            f"messages   {self.messages_per_operation:g} per operation between nodes and services ({self.messages:,} in all)",
             f"succeeded  {self.succeeded:.2%} of {self.operations:,} operations",
         ]
         if self.stable_latency_ms:
@@ -46,7 +46,7 @@ class Figures(msgspec.Struct, frozen=True):
         delay = self.own_delay_ms
         if delay:
             told.append(
-                f"host       delayed 99 % of messages by less than {delay['p99']:g} ms (machine's load {self.load:g})"
+                f"host       delayed 99 % of messages by less than {delay['p99']:g} ms (load average {self.load:g})"
             )
         return told
 

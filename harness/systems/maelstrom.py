@@ -1,6 +1,6 @@
-"""Programs of the Maelstrom protocol: JSON lines on standard input and output. `torture maelstrom` runs them.
+"""Programs that speak the Maelstrom protocol (JSON lines on standard input and output), as run by `torture maelstrom`.
 
-``harness/backends/maelstrom`` starts the nodes and carries their messages; here is how clients ask.
+This module has the clients. ``harness/backends/maelstrom`` starts the nodes and delivers their messages.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ from harness.systems.system import Cluster, Node, Refused, System
 
 ENVELOPE = {"type", "in_reply_to", "msg_id"}
 CERTAIN = {1, 10, 11, 12, 14, MISSING, 21, PRECONDITION, 30}
-"""Errors that say: it never happened."""
+"""Definite errors: the operation did not happen."""
 MOST_KEYS = 1_000_000
-"""That stand in one place, one after the other."""
+"""How many keys can replace each other in one slot of a workload."""
 GOSSIPS = ("broadcast", "g-set", "g-counter", "pn-counter", "kafka")
 QUIET_S = 10.0
-"""Maelstrom leaves such programs alone so long before the last reads."""
+"""How long Maelstrom waits before the final reads of these workloads."""
 
 
 class Maelstrom(System):
@@ -36,6 +36,7 @@ class Maelstrom(System):
         if arguments:
             self.told = read_setting(arguments)
             self.quiet_s = QUIET_S if self.told.workload in GOSSIPS else 0.0
+            self.final_reads_once = self.told.one_mistake
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         return list(self.told.command)
@@ -45,7 +46,7 @@ class Maelstrom(System):
 
 
 class BadAnswer(Exception):
-    """What the node answered is not what the protocol asks for."""
+    """A reply violates the protocol."""
 
 
 class Client:
@@ -71,21 +72,22 @@ class Client:
             reply = self._read()
             if reply.get("in_reply_to") == number:
                 break
-            if reply.get("in_reply_to") not in range(1, number):
-                raise BadAnswer(f"in_reply_to is {reply.get('in_reply_to')!r}, and msg_id was {number}")
+            is_reply = reply.get("type") in (f"{kind}_ok", "error")  # Maelstrom's clients ignore other messages
+            if is_reply and reply.get("in_reply_to") not in range(1, number):
+                raise BadAnswer(f"in_reply_to is {reply.get('in_reply_to')!r}, but msg_id was {number}")
         if reply.get("type") == "error":
             text = f"error {reply.get('code')}: {reply.get('text', '')}"
-            raise Refused(text) if reply.get("code") in CERTAIN else OSError(text)
+            raise Refused(text) if reply.get("code") in tuple(CERTAIN) else OSError(text)
         if reply.get("type") != f"{kind}_ok":
             raise BadAnswer(f"{kind} was answered with type {reply.get('type')!r}, not {kind}_ok")
         has = set(reply) - ENVELOPE
         if has != set(wanted):
-            told = f"has the field {wanted[0]}" if wanted else "has no fields of its own"
-            raise BadAnswer(f"{kind}_ok {told}; it came with {', '.join(sorted(has)) or 'none'}")
+            told = f"must have the field {wanted[0]}" if wanted else "must have no extra fields"
+            raise BadAnswer(f"{kind}_ok {told}, but it has {', '.join(sorted(has)) or 'none'}")
         return reply[wanted[0]] if wanted else None
 
     def _remark(self, text: str) -> None:
-        """Have the author of the node told; the run goes on."""
+        """Report a harmless mistake of the node."""
         self._write(b"!" + text.encode())
 
     def _write(self, line: bytes) -> None:
@@ -105,7 +107,7 @@ def number(value: str) -> int:
 
 
 def value_of(answer: Any) -> Any:
-    """What clients of other systems get. What nobody wrote stays as it is. To some languages all numbers are fractions."""
+    """A number in the form that workloads use. Some languages print every number as a float."""
     if isinstance(answer, float) and answer.is_integer():
         answer = int(answer)
     return f"v{answer}" if isinstance(answer, int) else answer
@@ -159,7 +161,7 @@ class KeyValue(Client):
 
     def cas(self, key: str, expected: str | None, new: str) -> bool:
         if expected is None:
-            raise Refused("nothing is known of this key yet")
+            raise Refused("this client has not seen a value of the key yet")
         try:
             self._ask("cas", key=number(key), **{"from": number(expected), "to": number(new)})
         except Refused as refusal:
@@ -176,7 +178,7 @@ class Kafka(Client):
     def __init__(self, node: Node) -> None:
         super().__init__(node)
         self._assigned: set[str] = set()
-        """Logs of which it has asked where to begin, as Maelstrom's clients do; they do not heed the answer either."""
+        """Logs whose committed offset was requested. Like Maelstrom's clients, this one ignores the reply."""
 
     def poll(self, topic: str, offset: int) -> list[list[Any]]:
         key = topic_number(topic)
@@ -189,7 +191,7 @@ class Kafka(Client):
                 )
         messages = self._poll(key, offset)
         more = messages if offset == 0 else []
-        while more:  # who begins, or looks for the last time, wants all that is there
+        while more:  # the first poll and the final poll read to the end of the log
             last = more[-1][0]
             more = [one for one in self._poll(key, last + 1) if one[0] > last]
             messages += more
@@ -208,7 +210,7 @@ def topic_number(topic: str) -> str:
 
 
 class Transactions(Client):
-    """What is written begins with 1. So who reads 0 knows no value, and should say null: that is told and forgiven."""
+    """Written values start at 1, so a read of 0 means null. That mistake is reported and tolerated."""
 
     def txn(self, steps: list[list[Any]]) -> list[list[Any]]:
         asked = [[f, key_number(key), None if f == "r" else number(value)] for f, key, value in steps]
@@ -217,7 +219,7 @@ class Transactions(Client):
             [*one[:2]] != [*other[:2]] or (one[0] != "r" and one != other)
             for one, other in zip(done, asked, strict=True)
         ):
-            raise BadAnswer("the steps of the answer are not those that were asked for")
+            raise BadAnswer("the steps of the reply differ from those of the request")
         return [
             [f, key, self._found(answer[2]) if f == "r" else value]
             for (f, key, value), answer in zip(steps, done, strict=True)
@@ -227,7 +229,7 @@ class Transactions(Client):
         if isinstance(value, list):
             return [value_of(one) for one in value]
         if value == 0:
-            self._remark("a key that nobody wrote was read as 0; null is right")
+            self._remark("a key that was never written was read as 0; return null instead")
             return None
         return value_of(value)
 

@@ -105,6 +105,8 @@ class System:
     """Fault kinds that the system does not claim to tolerate. The default strategy uses them only if ``--faults`` asks."""
     quiet_s: float = 0.0
     """What spreads its data late, by gossip perhaps, is left alone so long before the last reads."""
+    final_reads_once: bool = False
+    """Wait for all of ``quiet_s`` and then read once, instead of reading until the nodes agree."""
     log_events: ClassVar[dict[str, str]] = {}
     """Name of an event -> regular expression: a line of a node's output in which it is found is that event. Faults can wait for
     it (trigger ``said:NAME``), and reports show it."""
@@ -238,6 +240,7 @@ MAY_SAY = (
     *(
         "recovery_s",
         "quiet_s",
+        "final_reads_once",
         "log_events",
         "bug_line",
         "missing",

@@ -1,14 +1,12 @@
-"""The host: one process, one thread, through which every message between nodes, services and clients passes.
+"""The host: one single-threaded process that delivers every message between nodes, services and clients.
 
-Rules
-* What becomes of a message between nodes is drawn by the seed, the link and how many went over that link before. So a run with
-  the same seed has the same latencies, losses and copies, message by message, as long as the nodes send the same ones.
-* Latency is for messages between nodes and services. Faults touch messages between nodes alone: services and clients are always
-  reached.
-* A message that a dead node had sent still arrives. One for a node that is down is lost.
-* What a node does wrong is told once for each kind, and the run goes on.
+* The fate of a message between nodes depends on the seed, the link and the message's position on that link. Runs with the same
+  seed therefore have the same latencies, losses and duplicates, as long as the nodes send the same messages.
+* Latency applies between nodes and to services. Faults apply only between nodes: services and clients are always reachable.
+* A message from a node that has since died is still delivered. A message to a node that is down is lost.
+* Each kind of protocol mistake is reported once per node, and the run continues.
 
-Orders of the harness, ``[word, number, …]``, are answered by ``["answer", number, result]``; what happens by itself is told as
+The harness sends commands ``[word, number, …]`` and gets ``["answer", number, result]``. The host also sends notices
 ``[word, node, incarnation, …]``: started, failed, ready, exited, mistake.
 """
 
@@ -17,6 +15,7 @@ from __future__ import annotations
 import errno
 import gc
 import heapq
+import json
 import math
 import os
 import pickle
@@ -40,6 +39,7 @@ from harness.maelstrom.messages import (
     BAD_LINES,
     HOST,
     SERVICES,
+    UNREADABLE,
     Envelope,
     encode,
     line_of,
@@ -60,11 +60,11 @@ from nemesis.plan import decode_plan
 from nemesis.port import LinkRule
 
 INIT_ID, TOPOLOGY_ID = 1, 2
-"""From one on: there are libraries that leave out a zero."""
+"""They start at 1 because some libraries omit a zero."""
 NO_SUCH_NODE, UNAVAILABLE = 1, 11
 EVENTS_AT_ONCE = 64
 BLOCKED_NS = 20_000
-"""A look for events that took so long had to wait for them: they are new. Else they may be as old as the look before."""
+"""If a poll took this long it blocked, so its events are fresh. Otherwise they may date from the previous poll."""
 DELAY_STEP_NS = 100_000
 DELAY_STEPS = 10_000
 MESSAGES_KEPT = 200_000
@@ -72,14 +72,14 @@ MESSAGES_KEPT = 200_000
 ROWS_AT_ONCE = 1000
 LONGEST_LINE = 16 << 20
 REMARK = b"!"
-"""How the line of a client begins that has something to say of its node, not to it."""
+"""Marks a line from a client that reports a mistake of its node and is not a request."""
 SPEAKS_NS = 5_000_000_000
-"""Others reach a node when it has said its first word, or so long after it has read ``init``: many handle messages in threads,
-and know their own name only when they have answered."""
+"""Messages from peers are held until a node first writes, or for this long after it reads ``init``: many nodes handle
+messages in threads and know their own name only after replying."""
 READS_NS = 200_000_000
-"""How often it is looked whether a node has read ``init``. A virtual machine may need long until then."""
+"""How often to check whether a node has read ``init``. A JVM can take a long time to start."""
 PREFERRED = 10
-"""How much more than others the host is served by the processors where it cannot come first."""
+"""How far the host lowers its nice value if real-time scheduling is not allowed."""
 _pack = msgspec.msgpack.Encoder().encode
 
 
@@ -268,7 +268,7 @@ class Host:
             overflowed = sum(program.overflowed for program in self.nodes.values())
             result = {"messages": self.counts | {"overflowed": overflowed}, "own_delay_ms": self.own_delay.told()}
         if "untouched" in result and not self.counts["between_nodes"]:
-            result[NOBODY_TALKS] = "the nodes have not sent one another any message so far"
+            result[NOBODY_TALKS] = "the nodes have not sent each other any message yet"
         self._tell("answer", number, result)
 
     # -- nodes --------------------------------------------------------------------------------------------------------
@@ -360,18 +360,18 @@ class Host:
             try:
                 message = read_envelope(line)
                 head = read_head(message.body)
-            except msgspec.DecodeError:
+            except UNREADABLE:
                 self._mistake(program, *why_wrong(line))
                 continue
-            self._on_message(program, message, head.type, head.in_reply_to)
+            self._on_message(program, message, str(head.type), head.in_reply_to)
         if len(program.rest) > LONGEST_LINE:
             self._mistake(program, "newline", "16 MB without a newline: every message must end with one")
             program.rest = b""
 
-    def _on_message(self, program: Program, message: Envelope, kind: str, in_reply_to: int | None) -> None:
+    def _on_message(self, program: Program, message: Envelope, kind: str, in_reply_to: Any) -> None:
         source, dest = program.name, message.dest
-        if message.src != source and not is_client(message.src):  # it may hand on what a client asked
-            self._mistake(program, "src", f"src is {message.src!r}; it sends under its own name, {source!r}")
+        if message.src != source and not is_client(message.src):  # it may forward a client's request
+            self._mistake(program, "src", f"src is {message.src!r}; it must be the node's own name, {source!r}")
         if dest in self.numbers:
             self.counts["between_nodes"] += 1
             line = self._line(message.src, dest, message.body)
@@ -379,9 +379,9 @@ class Host:
         elif dest in SERVICES:
             self.counts["with_services"] += 1
             self._log_arrived(message)
-            self._at(
-                self._arrived_ns + self.latencies.next_ns(source, dest), self._ask_service, source, dest, message.body
-            )
+            caller = message.src if message.src in self.clients else source
+            due_ns = self._arrived_ns + self.latencies.next_ns(source, dest)
+            self._at(due_ns, self._ask_service, caller, dest, message.body)
         elif dest in self.clients:
             self.counts["with_clients"] += 1
             self._log_arrived(message)
@@ -390,8 +390,8 @@ class Host:
         elif dest == HOST:
             self._on_answer(program, kind, in_reply_to, message.body)
         elif not is_client(dest):  # one that has given up is no mistake
-            there = f"there are {self.names[0]} to {self.names[-1]}, {', '.join(SERVICES)} and clients"
-            self._mistake(program, "dest", f"it sent to {dest!r}, and nobody has that name: {there}")
+            there = f"valid destinations are {', '.join((*self.names, *SERVICES))} and clients"
+            self._mistake(program, "dest", f"it sent to the unknown destination {dest!r}; {there}")
 
     def _carry(self, source: int, target: int, kind: str, line: bytes) -> None:
         """From node to node."""
@@ -423,7 +423,7 @@ class Host:
         self._record(source, target, kind, sent_ns, now_ns, "delivered")
 
     def _await_reading(self, program: Program) -> None:
-        """Who says nothing although it has read ``init`` may be waiting for the others."""
+        """A node that has read ``init`` and stays silent may be waiting for its peers."""
         if program.early is None or self.nodes.get(program.number) is not program:
             return
         wait_ns, then = (SPEAKS_NS, self._bring_early) if program.has_read() else (READS_NS, self._await_reading)
@@ -450,31 +450,35 @@ class Host:
             self._rows.clear()
 
     def _ask_service(self, caller: str, service: str, body: msgspec.Raw) -> None:
-        asked = msgspec.json.decode(body)
+        asked = json.loads(bytes(body).decode(errors="replace"))
         answer = self.services.ask(service, caller, asked)
         self.counts["with_services"] += 1
+        if caller not in self.numbers:  # a node forwarded the request of a client
+            if caller in self.clients:
+                self._answer(self.clients[caller], json.dumps(answer).encode())
+            return
         due_ns = time.monotonic_ns() + self.latencies.next_ns(service, caller)
-        line = self._line(service, caller, encode(answer))
+        line = self._line(service, caller, json.dumps(answer, separators=(",", ":")).encode())
         self._at(due_ns, self._bring, self.numbers[caller], line)
 
     def _bring(self, target: int, line: bytes) -> None:
         if target in self.nodes:
             self._give(self.nodes[target], line)
 
-    def _on_answer(self, program: Program, kind: str, in_reply_to: int | None, body: msgspec.Raw) -> None:
+    def _on_answer(self, program: Program, kind: str, in_reply_to: Any, body: msgspec.Raw) -> None:
         """To what the host asked: ``init``, then ``topology``."""
         if program.ready or (program.initialized and (kind, in_reply_to) == ("init_ok", INIT_ID)):
-            answered = {INIT_ID: "init", TOPOLOGY_ID: "topology"}.get(in_reply_to or 0, "nothing")
-            self._mistake(program, "again", f"{kind} came again: {answered} had been answered")
+            if kind in ("init_ok", "topology_ok"):
+                self._mistake(program, "again", f"it sent {kind} again; each request needs only one reply")
             return
         asked, msg_id = ("topology", TOPOLOGY_ID) if program.initialized else ("init", INIT_ID)
         if (kind, in_reply_to) != (f"{asked}_ok", msg_id):
             wanted = f'type "{asked}_ok" and the msg_id of the request, {msg_id}, as in_reply_to'
             answer = f"type {kind!r} and in_reply_to {in_reply_to}"
-            self._mistake(program, "init", f"{asked} was answered with {answer}; it wants {wanted}")
+            self._mistake(program, "init", f"{asked} was answered with {answer}; expected {wanted}")
             return
         if asked == "topology" and (more := sorted(set(msgspec.json.decode(body)) - ENVELOPE)):
-            self._mistake(program, "answer", f"{kind} has no fields of its own; it came with {', '.join(more)}")
+            self._mistake(program, "answer", f"{kind} must have no extra fields, but it has {', '.join(more)}")
         program.initialized = True
         if asked == "init" and self.setting.workload == "broadcast":
             advice = encode({"type": "topology", "msg_id": TOPOLOGY_ID, "topology": self.neighbours})
@@ -556,8 +560,7 @@ def load_process(setup: Setup, line: SeqQueue) -> int:
 
 
 def be_served_first() -> None:
-    """Whenever this process has something to do it gets a processor, where that is allowed: all wait for it. Nodes do not
-    inherit that. Without it messages are late by what a busy machine gives to others."""
+    """Raise the host's priority if allowed, so that a busy machine does not delay messages. Nodes do not inherit it."""
     try:
         os.sched_setscheduler(0, os.SCHED_RR | os.SCHED_RESET_ON_FORK, os.sched_param(1))
     except OSError:

@@ -1,7 +1,7 @@
-"""A running Maelstrom node: its process, and its ends of the pipes.
+"""A running Maelstrom node: its process and its pipes.
 
-Some programs read one line each time that something can be read, and do not see a second one that came with it. So a line is
-written when the last one was taken. Only what has fallen far behind gets as much as its pipe holds.
+Some programs read one line per readiness event and miss a second line that arrived with it. A line is therefore written only
+after the previous one was read, unless the program has fallen far behind.
 """
 
 from __future__ import annotations

@@ -1,12 +1,13 @@
-"""Why a program does not answer ``init``, found out while its user waits.
+"""Diagnose a program that does not answer ``init``.
 
-A program that has read the message, does nothing and has written nothing most likely keeps its answer in a buffer. Then a copy
-of it whose input ends behind ``init`` writes it: programs empty their buffers when they end.
+If it has read the message, is idle and has written nothing, its reply is probably in an unflushed buffer. To confirm that, a
+second copy gets ``init`` and then end of input, because programs flush their buffers when they exit.
 """
 
 from __future__ import annotations
 
 import os
+import select
 import signal
 import subprocess
 import time
@@ -61,20 +62,37 @@ def is_at_work(pid: int) -> bool:
     return False
 
 
+def _before_end_of_input(copy: subprocess.Popen[bytes], init: bytes, limit_s: float) -> bytes:
+    """What the copy writes in reply to ``init`` before it goes idle."""
+    assert copy.stdin is not None and copy.stdout is not None
+    copy.stdin.write(init)
+    stillness, until_s = Stillness(), time.monotonic() + limit_s
+    while not select.select([copy.stdout], [], [], 0.1)[0]:
+        process = psutil.Process(copy.pid)
+        if stillness.look("copy", [process, *process.children(recursive=True)]):
+            return b""
+        if time.monotonic() > until_s:
+            raise subprocess.TimeoutExpired(copy.args, limit_s)
+    return os.read(copy.stdout.fileno(), 1 << 16)
+
+
 def why_silent(command: Sequence[str], init: bytes, starts_s: float = 0.0) -> str:
-    """What a copy of the program tells that gets ``init`` and then the end of its input; empty if that tells nothing.
-    ``starts_s``: how long the program itself was busy when it began."""
+    """The diagnosis from running a copy of the program, or "" if there is none. ``starts_s``: how long it took to start."""
     with subprocess.Popen(
         command,
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.DEVNULL,
+        bufsize=0,
         process_group=0,
         env=environment(),
     ) as copy:
         try:
-            said, _ = copy.communicate(init, COPY_S + 2 * starts_s)
-        except subprocess.TimeoutExpired:
+            early = _before_end_of_input(copy, init, COPY_S + 2 * starts_s)
+            if b"\n" in early:
+                return ""  # it flushes, so the original is merely slow
+            said = early + copy.communicate(None, COPY_S)[0]
+        except (subprocess.TimeoutExpired, BrokenPipeError):
             return ""
         finally:
             with suppress(ProcessLookupError):

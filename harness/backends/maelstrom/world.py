@@ -1,7 +1,7 @@
-"""Maelstrom nodes behind the nemesis's port, with their clients.
+"""The backend for Maelstrom nodes and their clients.
 
-Faults of processes reach a node with all that it started. Faults of links are faults of single messages; the host says what
-becomes of each. There are no disks and no clocks of ours here.
+Process faults affect a node and all its children. Link faults act on individual messages in the host. Disks and clocks are the
+machine's own, so they have no faults.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ IDLE_MAX_S = 10.0
 """So long a program may do nothing without that answer. Maelstrom waits so long for all, even for who is busy starting."""
 START_MAX_S = 300.0
 """For who is busy: 25 virtual machines on a small computer need minutes."""
-NOT_HERE = "Maelstrom nodes are ordinary processes: their disks, clocks and memory are not ours"
+NOT_HERE = "Maelstrom nodes are ordinary processes: the harness does not control their disks, clocks or memory"
 UNSUPPORTED = {
     kind.name: NOT_HERE
     for kind in KINDS.values()

@@ -1,11 +1,11 @@
-"""Protocol: a Maelstrom node answers clients as its workload says.
+"""Protocol: a Maelstrom node replies to clients as its workload requires.
 
 Rules
 -----
-* protocol/no-message: what nodes write to standard output is messages, a line each, to somebody who is there.
+* protocol/no-message: every line on standard output is one message to an existing destination.
 * protocol/wrong-answer: every reply to a client has the right type, in_reply_to and fields.
-* protocol/node-ended: no node ends by itself.
-* protocol/never-succeeded: what clients asked for ten times or more succeeds at least once, and something does in any case.
+* protocol/node-ended: no node exits on its own.
+* protocol/never-succeeded: every kind of request that was sent at least ten times succeeded once, and at least one did.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from harness.record.log_lines import last_lines
 from harness.record.results import CheckResult, Violation
 
 NAME = "protocol"
-ABOUT = "Nodes answer clients as the protocol of Maelstrom says."
+ABOUT = "Nodes follow the Maelstrom protocol."
 WRONG = "BadAnswer"
 """How the error of an operation begins whose answer a client could not accept."""
 TRIES = 10
@@ -40,15 +40,15 @@ def check(case: Case) -> CheckResult:
         *_wrong_answers(case),
         *_never_succeeded(case, [f for f in never if asked[f] >= TRIES or not succeeded]),
     ]
-    summary = f"every kind of request was answered as it should be ({', '.join(sorted(succeeded)) or 'none'})"
+    summary = f"every kind of request got well-formed replies ({', '.join(sorted(succeeded)) or 'none'})"
     return conclude(NAME, ABOUT, case, ("history",), violations, summary, {"never_succeeded": never})
 
 
 def _ended(case: Case) -> Iterable[Violation]:
     for name, row in {row.targets[0]: row for row in reversed(notes(case, "exit"))}.items():
         said = str(row.evidence.get("said") or "").strip().splitlines()
-        last = f"; it said last: {said[-1]}" if said else ""
-        text = f"{name} ended by itself with code {row.evidence.get('code')}{last}"
+        last = f"; its last output was: {said[-1]}" if said else ""
+        text = f"{name} exited with code {row.evidence.get('code')}{last}"
         yield Violation("protocol/node-ended", text, row.time_ns, agents=(name,), details={"said": said})
 
 
@@ -68,7 +68,7 @@ def _wrong_answers(case: Case) -> Iterable[Violation]:
             wrong.setdefault(call.f, []).append(call)
     for f, calls in wrong.items():
         said = str(calls[0].error).partition(": ")[2]
-        text = f"{len(calls)} answers to {f} were wrong: {said}"
+        text = f"{len(calls)} replies to {f} were malformed: {said}"
         yield Violation("protocol/wrong-answer", text, calls[0].call_ns, operations=(calls[0].as_dict(),))
 
 
@@ -76,13 +76,13 @@ def _never_succeeded(case: Case, functions: list[str]) -> Iterable[Violation]:
     for f in functions:
         errors = Counter(call.error or "no answer" for call in case.calls if call.f == f)
         said, times = errors.most_common(1)[0]
-        text = f"no {f} ever succeeded, in {sum(errors.values())} tries; {times} times: {said}{_complaint(case)}"
+        text = f"no {f} ever succeeded, in {sum(errors.values())} attempts; {times} times: {said}{_complaint(case)}"
         yield Violation("protocol/never-succeeded", text, case.ended_ns)
 
 
 def _complaint(case: Case) -> str:
     """What a node printed last that looks like the reason."""
-    for path in sorted((case.run.directory / "logs").glob("n*.log")):
+    for path in sorted((case.run.directory / "logs").glob("*.[0-9]*.log")):
         for line in reversed(last_lines(path, LOOKED_AT)):
             if COMPLAINS.search(line):
                 return f"; {path.name.partition('.')[0]} printed: {line.strip()[:200]}"

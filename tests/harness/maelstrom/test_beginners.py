@@ -51,7 +51,7 @@ def test_maelstroms_first_word_in_another_place() -> None:
     told: list[str] = []
     words = ["--bin", "n", "test", "-w", "echo"]
     assert maelstrom_words(words, OPTIONS, told.append) == words
-    assert "handed to the program" in told[0]
+    assert "your program" in told[0]
 
 
 def test_words_for_the_program_are_its_own() -> None:
@@ -63,9 +63,9 @@ def test_words_for_the_program_are_its_own() -> None:
     ("text", "mode", "told"),
     [
         (b"#!/usr/bin/env python3\n", 0o644, r"chmod \+x"),
-        (b"import sys\n", 0o755, "first line must be, for instance: #!/usr/bin/env python3"),
-        (b"#!/usr/bin/env python3\r\n", 0o755, "line ends of Windows"),
-        (b"#!/usr/bin/env no-such-language\n", 0o755, "no-such-language, and that is not installed"),
+        (b"import sys\n", 0o755, "#!/usr/bin/env python3"),
+        (b"#!/usr/bin/env python3\r\n", 0o755, "Windows"),
+        (b"#!/usr/bin/env no-such-language\n", 0o755, "no-such-language.* not installed"),
         (b"\xef\xbb\xbf#!/usr/bin/env python3\n", 0o755, "byte order mark"),
         (b"PK\x03\x04", 0o644, "-- -jar"),
     ],
@@ -83,7 +83,7 @@ def test_a_program_that_cannot_start(tmp_path: Path, text: bytes, mode: int, tol
     [
         ("node.clj", "(ns node)", "#!/usr/bin/env bb"),
         ("node.java", "class Node {}", "compile it"),
-        ("node", "for line in sys.stdin:\n    print(line)", "first line must be"),
+        ("node", "for line in sys.stdin:\n    print(line)", "#!"),
     ],
 )
 def test_a_text_that_no_shell_reads(name: str, text: str, told: str, tmp_path: Path) -> None:
@@ -130,7 +130,7 @@ def test_the_reason_stands_before_the_places_in_the_code(tmp_path: Path) -> None
         (b"[0.012s][warning][cds] shared class paths mismatch", "print", "-Xlog:disable"),
         (b'{"src":"n0","dest":"c1","body":{}}{"src":"n0"', "newline", "end each with a newline"),
         (b'{"src":"n0","body":{}}', "shape", "a message is"),
-        (b'{"src":"n0","dest":"c1","body":{},"type":"echo_ok"}', "envelope", "belongs into the body"),
+        (b'{"src":"n0","dest":"c1","body":{},"type":"echo_ok"}', "envelope", "into the body"),
     ],
 )
 def test_a_line_that_is_no_message(line: bytes, kind: str, told: str) -> None:
