@@ -182,7 +182,7 @@ class ForeignClients:
             "progressed": sum(now > before for now, before in zip(self.ok_counts, self.marked, strict=True)),
             "lost": self.lost,
             "paused": self.paused,
-            **{f"answers {node}": count for node, count in enumerate(self._answers)},
+            **{f"answers {self.nodes[place].number}": count for place, count in enumerate(self._answers)},
         }
 
     def mark(self) -> None:

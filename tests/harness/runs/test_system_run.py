@@ -228,7 +228,7 @@ def test_a_flood_of_output_is_cut_and_mentioned(tmp_path: Path) -> None:
 
 def test_a_client_that_hangs_is_given_up_and_replaced(tmp_path: Path) -> None:
     hangs = "def write(self, key, value):\n        import time; time.sleep(60)"
-    results = run(tmp_path, file=FILE.replace("def write(self, key, value):", hangs))
+    results = run(tmp_path, file=FILE.replace("def write(self, key, value):", hangs), duration_ns=2 * SECOND)
     assert results.counts["errors"]["timeout"] > 2
     assert results.counts["by_type"]["ok"] > 2
     assert results.verdict is Verdict.INCONCLUSIVE
