@@ -15,7 +15,7 @@ from nemesis.faults import KINDS
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.scene import CRASHES, OUTAGES, Scene
-from nemesis.triggers import ordinal
+from nemesis.triggers import SAID, ordinal
 
 SLOWING = ("delay", "slow_sync", "stutter", "throttle", "hold", "starve")
 
@@ -86,7 +86,9 @@ def crash_at_event(scene: Scene) -> None:
     """A node crashes at a file operation, a message or a log event, and the others may have to rely on it afterwards."""
     trigger = scene.event()
     scene.crash("it", on=trigger, after_ns=scene.instant() if scene.chance(0.3) else 0, at_ns=scene.span(0.1, 1))
-    if scene.followers and scene.chance(0.5):
+    if trigger and trigger.startswith(SAID):
+        scene.take_away(LEADER, scene.span(1, 4))  # a quiet cluster logs little
+    elif scene.followers and scene.chance(0.5):
         scene.depose(scene.span(0.1, 1), on=trigger)
 
 
@@ -211,7 +213,7 @@ def burst(scene: Scene) -> None:
 
 def slow_down(scene: Scene) -> None:
     """Added to other scenarios: slow links or disks widen the windows between the steps of a protocol."""
-    length_ns = scene.span(4, 8)
+    length_ns = scene.span(3, 7)
     if scene.followers and scene.chance(0.75):
         scene.add("delay", "all", length_ns, params={"delay_ns": min(scene.span(0.02, 0.12), 10**8), "way": "both"})
     else:

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from nemesis.aliases import LEADER
 from nemesis.chained_conductor import GRID_NS, REPORTED_NS, ChainedConductor, successes
-from nemesis.conductor import BEGIN, Record
+from nemesis.conductor import Record
 from nemesis.draws import choice, sample, stream, weighted
 from nemesis.evidence import landed
 from nemesis.faults import Fault
@@ -80,6 +80,8 @@ class StormScheduler(ChainedConductor):
         """The longest that all nodes have needed to answer again."""
         self._silent: set[int] = set()
         """Nodes whose answer is no longer waited for."""
+        self._background: set[int] = set()
+        """Faults that only slow things down. The next scenario does not wait for their end."""
         self._took_effect: set[str] = set()
         self._count = self._now_ns = self._tick_ns = 0
         self._extending = bool(self._kinds or self._to_upgrade)
@@ -138,8 +140,10 @@ class StormScheduler(ChainedConductor):
             scene, scenario = self._scene(), weighted(self._draw, self._scenarios)
             self._scenarios[scenario] /= 2  # the others' turn comes sooner
             scenario.write(scene)
-            if scene.chance(self._slowed) and scene.faults:
+            if scene.chance(self._slowed) and scene.faults and not self._background & self._active.keys():
+                before = len(self.plan.faults) + len(scene.faults)
                 slow_down(scene)
+                self._background.update(range(before, len(self.plan.faults) + len(scene.faults)))
             yield from self._play(scene, scenario.name)
         self._extending = False
 
@@ -208,8 +212,8 @@ class StormScheduler(ChainedConductor):
 
     def _play(self, scene: Scene, name: str) -> Steps:
         first, start_ns = len(self.plan.faults), self._append(scene, name)
-        # A scenario of triggers alone has not begun yet when nothing is active.
-        yield lambda: self._now_ns > start_ns and (self._active != {} or not self._waits(first))
+        own = set(range(first, len(self.plan.faults))) - self._background
+        yield lambda: self._now_ns > start_ns and not (own and own <= set(self._triggers.waiting()))
         yield self._idle
         if name == "isolated-leader" and first in self.waited_ns:
             self._failovers_ns.append(self.waited_ns[first])
@@ -218,13 +222,9 @@ class StormScheduler(ChainedConductor):
         quiet_until_ns = self._now_ns + 2 * scene.draw() * self._gap * min(self.unit_ns, 2 * SECOND)
         yield lambda: self._now_ns >= quiet_until_ns and self._idle()
 
-    def _waits(self, first: int) -> bool:
-        waiting = [*self._triggers.waiting(), *(index for _, edge, index in self._due if edge == BEGIN)]
-        return sum(index >= first for index in waiting) == len(self.plan.faults) - first > 0
-
     def _idle(self) -> bool:
         """No fault is active or due. Some may still wait for their triggers."""
-        return not self._active and not self._due
+        return self._background >= {*self._active, *(index for _, _, index in self._due)}
 
     def _recovery(self) -> Steps:
         """Wait until changes succeed, however long that takes: further faults could hide that the system is stuck. Then wait
