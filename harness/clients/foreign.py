@@ -135,7 +135,8 @@ class ForeignClients:
         for index in range(roaming):
             self._add_client(index, index, "roaming")
         for node in range(len(self.nodes)):
-            if self._pinned and self.workload.stateless_clients:
+            # Clients of the whole cluster have no node, but one that is relieved in time still keeps the load going.
+            if self.plan.workload.pinned and self.workload.stateless_clients and (self._pinned or not node):
                 self._add_client(roaming + node, node, "pinned")
             if self._reader_rate:
                 self._add_client(roaming + len(self.nodes) + node, node, "reader")

@@ -57,19 +57,21 @@ def bare_quorum(scene: Scene) -> None:
     away_ns = scene.span(0.1, 3)
     scene.take_away(",".join(scene.followers[:minority]), away_ns)
     if (witnesses := scene.followers[minority:]) and scene.chance(0.8):
-        scene.crash(",".join(witnesses), at_ns=away_ns)
+        scene.crash(",".join(witnesses), scene.span(0.02, 1), at_ns=away_ns)
     scene.depose(scene.span(0.1, 1), at_ns=away_ns)
 
 
 def followers_crash(scene: Scene) -> None:
     """All followers crash at once, and must go on without the leader from what is on their disks."""
-    scene.crash(FOLLOWERS)
-    scene.depose(scene.span(0.1, 1))
+    trigger = scene.moment(scene.followers[0], 10) if scene.chance(0.6) else None  # while a write is under way
+    after_ns = scene.instant() // 4
+    scene.crash(FOLLOWERS, scene.span(0.02, 1), on=trigger, after_ns=after_ns)
+    scene.depose(scene.span(0.1, 1), on=trigger, after_ns=after_ns)
 
 
 def blackout(scene: Scene) -> None:
     """All nodes crash at once, perhaps in the middle of a file operation, and return in any order."""
-    kind, trigger = scene.kind(*CRASHES), scene.moment(None, 60) if scene.chance(0.5) else None
+    kind, trigger = scene.crash_kind(), scene.moment(None, 60) if scene.chance(0.5) else None
     if scene.chance(0.4) and scene.followers:
         scene.take_away(scene.node(), scene.span(1, 3))  # so that the logs differ
         at_ns, trigger = scene.span(0.3, 2), None

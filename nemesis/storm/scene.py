@@ -137,8 +137,12 @@ class Scene:
         target = f"agent:{target}" if target.startswith("@") else target
         self.faults.append(Fault(kind, target, duration_ns=length_ns, params=drawn, **fields))
 
+    def crash_kind(self) -> str | None:
+        """A power cut shows most of what a kill shows, and more, so every run favours it."""
+        return "power" if "power" in self.kinds and self.chance(0.5) else self.kind(*CRASHES)
+
     def crash(self, target: str, length_ns: int | None = None, **when: Any) -> None:
-        self.add(self.kind(*CRASHES), target, self.downtime() if length_ns is None else length_ns, **when)
+        self.add(self.crash_kind(), target, self.downtime() if length_ns is None else length_ns, **when)
 
     def take_away(self, target: str, length_ns: int, kind: str | None = None, **when: Any) -> None:
         """Make the target useless to the others, by any kind that can."""
