@@ -20,8 +20,9 @@ from harness.backends.contract import Note as Note
 from harness.backends.contract import WatchedEvent as WatchedEvent
 from harness.backends.link_proxy import Line
 from harness.errors import HarnessFault
-from nemesis.faults import Parameter
+from nemesis.faults import Parameter, steps_of
 from nemesis.faults.members import MemberChange
+from nemesis.faults.steps import Slowdown
 from nemesis.plan import MILLISECOND, SECOND
 from nemesis.port import AgentView, Evidence, LinkRule, NotSupported
 from nemesis.processes import ProcessFaults, Victim
@@ -198,13 +199,10 @@ class ProcessWorld(Generic[AnyMember]):
         return self._faults.resume(self._victims(agents))
 
     def slow(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
-        victims = self._victims(agents)
-        if kind == "stutter":
-            return self._faults.stutter(fault, victims, float(params["running"]), int(params["period_ns"]))
-        return self._faults.hog(fault, victims, int(params["hogs"]))
+        return steps_of(kind, Slowdown).begin(self._faults, fault, self._victims(agents), params)
 
     def unslow(self, fault: int, kind: str, agents: list[int]) -> Evidence:
-        return self._faults.end_stutter(fault) if kind == "stutter" else self._faults.end_hog(fault)
+        return steps_of(kind, Slowdown).end(self._faults, fault)
 
     def damage_memory(self, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         raise NotSupported(NO_MEMORY)

@@ -6,6 +6,9 @@ Each kind is a file of this folder, with its inject and heal steps (``steps.py``
 
 from __future__ import annotations
 
+from collections.abc import Collection
+from typing import TypeVar
+
 from nemesis.faults import (
     clients,
     clock_drift,
@@ -30,10 +33,12 @@ from nemesis.faults import (
     throttle,
     wipe,
 )
+from nemesis.faults.disks import DiskSteps
 from nemesis.faults.fault import Device, Fault, Parameter, ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.messages import ALL_CLIENTS
 from nemesis.faults.steps import Steps
+from nemesis.port import NotSupported
 
 __all__ = ["ALL_CLIENTS", "KINDS", "TARGETS", "Device", "Fault", "Kind", "Parameter", "ParameterSpec"]
 
@@ -79,6 +84,27 @@ TARGETS: dict[str, str] = {
 
 TARGET_CLASSES = ("one", "minority", "majority", "all", "leader", "leaders", "others", "it", "role", "agent", "cluster")
 """What ``target_class`` returns: the targets without names, and ``cluster`` for partitions of the whole cluster."""
+
+
+Family = TypeVar("Family", bound=Steps)
+
+
+def steps_of(kind: str, family: type[Family]) -> Family:
+    """For a backend that is asked to inject ``kind`` with a primitive of this family. Raises NotSupported if it is none
+    of them."""
+    steps = KINDS[kind].steps if kind in KINDS else None
+    if not isinstance(steps, family):
+        raise NotSupported(f"this backend has no way to inject the fault {kind!r}")
+    return steps
+
+
+def beyond_disks(operations: Collection[str]) -> dict[str, str]:
+    """Kind -> reason, for the disk faults that need an operation other than these."""
+    return {
+        kind.name: f"this backend's disks have no operation {kind.steps.operation!r}"
+        for kind in KINDS.values()
+        if isinstance(kind.steps, DiskSteps) and kind.steps.operation not in operations
+    }
 
 
 def fault_params(fault: Fault) -> dict[str, Parameter]:

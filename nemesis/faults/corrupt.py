@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from nemesis.faults.disks import DiskDamage
 from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind
-from nemesis.faults.steps import DiskDamage
 
 KIND = Kind(
     "corrupt",
@@ -20,5 +20,5 @@ KIND = Kind(
     },
     lasts=False,
     leaves="down",
-    steps=DiskDamage(),
+    steps=DiskDamage("corrupt"),
 )

@@ -2,9 +2,30 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
 from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.steps import Slowdown
+from nemesis.port import Evidence, Parameter
+
+if TYPE_CHECKING:
+    from nemesis.processes import ProcessFaults, Victim
+
+
+class Hog(Slowdown):
+    def share(self, params: Mapping[str, Parameter]) -> float:
+        return 1.0 / (1.0 + float(params["hogs"]))
+
+    def begin(
+        self, faults: ProcessFaults, fault: int, victims: list[Victim], params: Mapping[str, Parameter]
+    ) -> Evidence:
+        return faults.hog(fault, victims, int(params["hogs"]))
+
+    def end(self, faults: ProcessFaults, fault: int) -> Evidence:
+        return faults.end_hog(fault)
+
 
 KIND = Kind(
     "hog",
@@ -12,5 +33,5 @@ KIND = Kind(
     "The process shares one core with busy loops.",
     "make {targets} share a core with {hogs} busy loops",
     {"hogs": ParameterSpec(2, 1, 16, about="busy loops on that core")},
-    steps=Slowdown(),
+    steps=Hog(),
 )

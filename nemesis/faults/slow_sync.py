@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from nemesis.faults.disks import DiskCondition
 from nemesis.faults.fault import LONGEST_NS, ParameterSpec
 from nemesis.faults.kind import Kind
-from nemesis.faults.steps import OnDisk
 
 KIND = Kind(
     "slow_sync",
@@ -12,5 +12,5 @@ KIND = Kind(
     "Every sync takes longer.",
     "slow the syncs of {targets} by {delay_ns}",
     {"delay_ns": ParameterSpec(50_000_000, 0, LONGEST_NS, about="added to each sync, ns")},
-    steps=OnDisk(),
+    steps=DiskCondition("slow_sync", "syncs_slowed", amount="delay_ns"),
 )

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
 from nemesis.draws import Draw, below
 from nemesis.faults.fault import Fault
 from nemesis.port import AgentView, Evidence, NotSupported, Parameter, World
+
+if TYPE_CHECKING:
+    from nemesis.processes import ProcessFaults, Victim
 
 
 class Active(msgspec.Struct):
@@ -135,6 +138,21 @@ class Crash(Steps):
 
 
 class Slowdown(Steps):
+    """Takes processor time away. A backend calls back the method for the kind of process that it has."""
+
+    def share(self, params: Mapping[str, Parameter]) -> float:
+        """For simulated processes: the share of the processor that is left to them."""
+        raise NotImplementedError
+
+    def begin(
+        self, faults: ProcessFaults, fault: int, victims: list[Victim], params: Mapping[str, Parameter]
+    ) -> Evidence:
+        """For real processes."""
+        raise NotImplementedError
+
+    def end(self, faults: ProcessFaults, fault: int) -> Evidence:
+        raise NotImplementedError
+
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         return nodes.backend.slow(active.index, active.fault.kind, active.targets, active.params)
 
@@ -143,33 +161,10 @@ class Slowdown(Steps):
 
 
 class OnClock(Steps):
+    """A backend reads the parameters ``offset_ns`` (a jump) and ``rate`` (a drift)."""
+
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         return nodes.backend.clock_fault(active.index, active.fault.kind, active.targets, active.params)
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         return nodes.backend.heal_clock(active.index, active.fault.kind, active.targets)
-
-
-class OnDisk(Steps):
-    """The disk misbehaves while the node runs. A node that a disk error stopped restarts when the disk works again."""
-
-    def inject(self, active: Active, nodes: Nodes) -> Evidence:
-        return nodes.backend.disk_fault(active.index, active.fault.kind, active.targets, active.params, active.seed())
-
-    def heal(self, active: Active, nodes: Nodes) -> Evidence:
-        evidence = nodes.backend.heal_disk(active.index, active.fault.kind, active.targets)
-        stopped = [view.id for view in nodes.backend.agents() if view.id in active.targets and not view.up]
-        return evidence | nodes.restart([one for one in stopped if not nodes.down.get(one)], active)
-
-
-class DiskDamage(Crash):
-    """Kills the targets and damages what their disks hold."""
-
-    def inject(self, active: Active, nodes: Nodes) -> Evidence:
-        evidence = super().inject(active, nodes)
-        nodes.damaged.update(active.targets)
-        kind = active.fault.kind
-        return evidence | nodes.backend.disk_fault(active.index, kind, active.targets, active.params, active.seed())
-
-    def disables(self, active: Active, nodes: Nodes) -> list[int]:
-        return []

@@ -2,9 +2,30 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
 from nemesis.faults.fault import LONGEST_NS, ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.steps import Slowdown
+from nemesis.port import Evidence, Parameter
+
+if TYPE_CHECKING:
+    from nemesis.processes import ProcessFaults, Victim
+
+
+class Stutter(Slowdown):
+    def share(self, params: Mapping[str, Parameter]) -> float:
+        return float(params["running"])
+
+    def begin(
+        self, faults: ProcessFaults, fault: int, victims: list[Victim], params: Mapping[str, Parameter]
+    ) -> Evidence:
+        return faults.stutter(fault, victims, float(params["running"]), int(params["period_ns"]))
+
+    def end(self, faults: ProcessFaults, fault: int) -> Evidence:
+        return faults.end_stutter(fault)
+
 
 KIND = Kind(
     "stutter",
@@ -17,5 +38,5 @@ KIND = Kind(
             40_000_000, 1_000_000, LONGEST_NS, about="length of one stop and one run together, ns"
         ),
     },
-    steps=Slowdown(),
+    steps=Stutter(),
 )

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from nemesis.faults.disks import DiskDamage
 from nemesis.faults.kind import Kind
-from nemesis.faults.steps import DiskDamage
 
 KIND = Kind(
     "wipe",
@@ -13,5 +13,5 @@ KIND = Kind(
     "wipe the disk of {targets}",
     lasts=False,
     leaves="down",
-    steps=DiskDamage(),
+    steps=DiskDamage("wipe"),
 )

@@ -30,6 +30,7 @@ import psutil
 
 from harness.backends.boxes.disk.control import CLOSE_S, MOMENTS, DiskControl
 from harness.backends.boxes.disk.plain_folder import STORE
+from harness.backends.boxes.disk.server import OPERATIONS
 from harness.backends.boxes.folders import Folders
 from harness.backends.boxes.machine import abilities
 from harness.backends.boxes.network import NODES_MAX, node_address
@@ -71,13 +72,14 @@ from harness.ipc.seq_queue import SeqQueue
 from harness.record import assertions
 from harness.systems.incarnation import Process, incarnation, make_cluster, source_name
 from harness.systems.system import Node, System
-from nemesis.faults import KINDS, Parameter
+from nemesis.faults import KINDS, Parameter, beyond_disks, steps_of
+from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
 from nemesis.plan import Plan, members
 from nemesis.port import Evidence, LinkRule, NotSupported
 from nemesis.processes import Tree
 
 NO_CLOCKS = "boxes cannot change a program's clock; leave clock faults out, or use torture simulate"
-_COUNTERS = {"disk_full": "appends_refused", "sync_error": "syncs_failed", "slow_sync": "syncs_slowed"}
+_COUNTERS = [kind.steps.counter for kind in KINDS.values() if isinstance(kind.steps, DiskCondition)]
 START_S = 60.0
 DEATH_S = ProcessWorld.death_s
 STOP_S = 2.0
@@ -110,8 +112,7 @@ class _Member(Member):
         self.failure = ""
         """Why its program could not be started."""
         self.disk: DiskControl | None = None
-        self.disk_faults: dict[int, tuple[str, int]] = {}
-        """Fault -> its kind and delay."""
+        self.conditions = Conditions()
         self.wiped = False
         """Its disk is empty: the system's files are written again before the next start."""
         self.boots = 0
@@ -625,44 +626,34 @@ class BoxedWorld(ProcessWorld[_Member]):
 
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         self._must_support(kind)
+        steps = steps_of(kind, DiskSteps)
         evidence: Evidence = {}
-        for one in agents:
-            member = self._members[one]
+        for member in (self._members[one] for one in agents):
             disk = self._disk(member)
-            if kind == "corrupt":
-                evidence[member.name] = disk.corrupt(f"{seed}/{member.name}", newest=params.get("record") == "newest")
-            elif kind == "wipe":
+            if isinstance(steps, DiskCondition):
+                evidence[member.name] = {"armed": kind, "so_far": disk.counts()[steps.counter]}
+                member.conditions.add(fault, steps, params)
+                disk.ask(steps.operation, member.conditions.total(steps.operation))
+            elif steps.operation == "wipe":
                 evidence[member.name] = disk.wipe()
                 member.wiped = True
                 member.boots += 1
             else:
-                evidence[member.name] = {"armed": kind, "so_far": disk.counts()[_COUNTERS[kind]]}
-                member.disk_faults[fault] = (kind, int(params.get("delay_ns", 0)))
-                self._set_disk(member, kind)
+                evidence[member.name] = disk.ask(
+                    steps.operation, f"{seed}/{member.name}", params.get("record") == "newest"
+                )
         return evidence
 
     def heal_disk(self, fault: int, kind: str, agents: list[int]) -> Evidence:
         evidence: Evidence = {}
-        for one in agents:
-            member = self._members[one]
+        for member in (self._members[one] for one in agents):
             if member.disk is None:
                 continue
-            if member.disk_faults.pop(fault, None) is not None:
-                self._set_disk(member, kind)
+            if operation := member.conditions.remove(fault):
+                member.disk.ask(operation, member.conditions.total(operation))
             counts = member.disk.counts()
-            evidence[member.name] = {name: counts[name] for name in _COUNTERS.values()}
+            evidence[member.name] = {name: counts[name] for name in _COUNTERS if name in counts}
         return evidence
-
-    def _set_disk(self, member: _Member, kind: str) -> None:
-        """What the disk does now that faults of that kind have come or gone."""
-        disk = self._disk(member)
-        delays_ns = [delay_ns for one, delay_ns in member.disk_faults.values() if one == kind]
-        if kind == "disk_full":
-            disk.set_full(bool(delays_ns))
-        elif kind == "sync_error":
-            disk.sync_error(bool(delays_ns))
-        else:
-            disk.slow_sync(sum(delays_ns))
 
     def clock_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
         raise NotSupported(NO_CLOCKS)
@@ -676,8 +667,8 @@ class BoxedWorld(ProcessWorld[_Member]):
 
     def _heal_devices(self, step: Step) -> None:
         for member in self._members:
-            for fault, (kind, _) in list(member.disk_faults.items()):
-                step(f"disk of {member.name}", partial(self.heal_disk, fault, kind, [member.id]))
+            for fault in list(member.conditions.faults):
+                step(f"disk of {member.name}", partial(self.heal_disk, fault, "", [member.id]))
 
 
 def _begin(part: Member) -> None:
@@ -712,4 +703,4 @@ def unsupported() -> dict[str, str]:
         "members": NO_OPERATOR,
     }
     kinds = {kind.name: missing.get(kind.device, "") for kind in KINDS.values()} | {"power": found.disks}
-    return {kind: why for kind, why in kinds.items() if why}
+    return beyond_disks(OPERATIONS) | {kind: why for kind, why in kinds.items() if why}

@@ -95,23 +95,23 @@ class DiskControl:
 
     def watch(self, kinds: Iterable[str]) -> None:
         """Report these moments from now on, and no others; words that are no moments of a disk are passed over."""
-        self._ask("watch", [kind for kind in MOMENTS if kind in frozenset(kinds)])
+        self.ask("watch", [kind for kind in MOMENTS if kind in frozenset(kinds)])
 
     def ping(self) -> None:
         """Returns when the server has answered."""
-        self._ask("ping")
+        self.ask("ping")
 
     def go_on(self, kind: str = "", number: int = 0) -> None:
         """Release the request that is held at this event, or at any if none is named. No effect if it is not held any more."""
-        self._ask("go_on", kind, number)
+        self.ask("go_on", kind, number)
 
     def let_go(self) -> None:
         """Answer all that waits (an operation held at a watched moment, slow syncs), so that a killed program can die."""
-        self._ask("let_go")
+        self.ask("let_go")
 
     def power_off(self) -> None:
         """From now on nothing changes the disk: every operation fails with EIO, until ``power_cut`` or ``wipe``."""
-        self._ask("power_off")
+        self.ask("power_off")
 
     def power_cut(self, unsynced: str, seed: str) -> Evidence:
         """Take back what was not synced, as ``unsynced`` says (lost, torn, garbled, scattered, kept); then the power is on."""
@@ -127,28 +127,28 @@ class DiskControl:
 
     def set_full(self, on: bool) -> None:
         """What needs more room fails with ENOSPC."""
-        self._ask("set_full", on)
+        self.ask("set_full", on)
 
     def sync_error(self, on: bool) -> None:
         """The next sync fails with EIO, and the bytes it covered are lost. Every other descriptor that is open on the file gets
         the error at its next sync; later syncs succeed. (ext4 and xfs may keep the lost bytes readable for a while.)"""
-        self._ask("sync_error", on)
+        self.ask("sync_error", on)
 
     def slow_sync(self, delay_ns: int) -> None:
         """Every sync takes so much longer; 0 = as usual."""
-        self._ask("slow_sync", delay_ns)
+        self.ask("slow_sync", delay_ns)
 
     def counts(self) -> dict[str, int]:
         """Since the server began: writes, written_bytes, syncs, appends_refused, syncs_failed, syncs_slowed, holds_expired;
         and now: unsynced_bytes, unsynced_names."""
-        counts: dict[str, int] = self._ask("counts")
+        counts: dict[str, int] = self.ask("counts")
         return counts
 
     def close(self, within_s: float = CLOSE_S) -> bool:
         """End the server. Returns whether its files have their names back in the backing folder: not if the server is gone, or
         does not react ``within_s``."""
         try:
-            self._ask("close", within_s=within_s)
+            self.ask("close", within_s=within_s)
             self._answer("close", ANSWER_S)
         except DiskGone:
             return False
@@ -157,10 +157,11 @@ class DiskControl:
         return True
 
     def _treat(self, name: str, *arguments: Any) -> Evidence:
-        evidence: Evidence = self._ask(name, *arguments)
+        evidence: Evidence = self.ask(name, *arguments)
         return evidence
 
-    def _ask(self, name: str, *arguments: Any, within_s: float = ANSWER_S) -> Any:
+    def ask(self, name: str, *arguments: Any, within_s: float = ANSWER_S) -> Any:
+        """Carry out one of ``server.OPERATIONS``. Raises DiskGone."""
         try:
             self._socket.send(encode(Order(name, list(arguments))))
         except OSError as error:

@@ -364,10 +364,10 @@ class Server:
                     raise
 
     def set_full(self, on: bool) -> None:
-        self.volume.full = on
+        self.volume.full = bool(on)
 
     def sync_error(self, on: bool) -> None:
-        self.fail_sync = on
+        self.fail_sync = bool(on)
 
     def slow_sync(self, delay_ns: int) -> None:
         self.slow_sync_ns = delay_ns
@@ -401,3 +401,7 @@ class Server:
         "counts": count,
         "close": close,
     }
+
+
+OPERATIONS = frozenset(Server._orders)
+"""What the harness can ask of a disk."""

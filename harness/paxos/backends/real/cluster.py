@@ -29,10 +29,11 @@ from harness.paxos.backends.real.orders import Exited, Failed, Setup, Started
 from harness.paxos.backends.real.power import cut_power, flip_byte, wipe
 from harness.paxos.system import agent_specs, agents_playing
 from nemesis.draws import stream
-from nemesis.faults import KINDS, Parameter
+from nemesis.faults import KINDS, Parameter, beyond_disks, steps_of
+from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
 from nemesis.faults.members import MemberChange
 from nemesis.plan import Plan, encode_plan
-from nemesis.port import Evidence
+from nemesis.port import Evidence, NotSupported
 from nemesis.processes import Victim
 from nemesis.triggers import FORESEEN
 from paxos_impl.marker import FIRST_MARKER
@@ -45,6 +46,7 @@ START_S = 60.0
 DEATH_S = ProcessWorld.death_s
 OPERATOR_S = 30.0
 """Longest wait for the operator to obey."""
+DISK_OPERATIONS = ("set_full", "sync_error", "slow_sync", "wipe", "corrupt")
 CLIENT_PROCESSES_MAX = 2
 CLIENTS_PER_PROCESS = 64
 
@@ -57,7 +59,10 @@ def client_processes(plan: Plan) -> int:
 class _Member(Member):
     """``ready``: it has reported in."""
 
-    ready = False
+    def __init__(self, id_: int, name: str, role: str) -> None:
+        super().__init__(id_, name, role)
+        self.ready = False
+        self.conditions = Conditions()
 
     @property
     def up(self) -> bool:
@@ -82,7 +87,6 @@ class RealWorld(ProcessWorld[_Member]):
         self._founders = agents_playing(plan, "acceptor")
         self._watched = 0
         self._clocks: dict[int, dict[int, tuple[int, float]]] = {}
-        self._disks: dict[int, dict[int, tuple[str, int]]] = {}
         self._damaged: set[int] = set()
         """Agents whose disk was corrupted."""
         self._clients_alive: set[int] = set()
@@ -100,7 +104,9 @@ class RealWorld(ProcessWorld[_Member]):
 
     @staticmethod
     def unsupported_kinds() -> dict[str, str]:
-        return {kind.name: NO_MEMORY for kind in KINDS.values() if kind.device == "memory"}
+        return beyond_disks(DISK_OPERATIONS) | {
+            kind.name: NO_MEMORY for kind in KINDS.values() if kind.device == "memory"
+        }
 
     def _root_pid(self) -> int | None:
         launcher = self._launcher
@@ -358,35 +364,31 @@ class RealWorld(ProcessWorld[_Member]):
     # -- disks --------------------------------------------------------------------------------------------------------
 
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
+        if why := beyond_disks(DISK_OPERATIONS).get(kind):
+            raise NotSupported(why)
+        steps = steps_of(kind, DiskSteps)
         evidence: Evidence = {}
         for one in agents:
             member, panel = self._members[one], self._panels[one]
-            if kind == "corrupt":
+            if isinstance(steps, DiskCondition):
+                member.conditions.add(fault, steps, params)
+                evidence[member.name] = {"armed": kind, "so_far": panel.words[getattr(Word, steps.counter.upper())]}
+                if steps.operation == "sync_error":
+                    panel.words[Word.FAIL_SYNCS] = panel.words[Word.SYNCS_FAILED] + 1
+                self._set_disk(one)
+            elif steps.operation == "wipe":
+                evidence[member.name] = wipe(self.data / member.name, panel)
+            elif steps.operation == "corrupt":
                 self._damaged.add(one)
                 draw, newest = stream(f"{seed}/{member.name}"), params["record"] == "newest"
                 evidence[member.name] = flip_byte(self.data / member.name, panel, draw, newest)
-                continue
-            if kind == "wipe":
-                evidence[member.name] = wipe(self.data / member.name, panel)
-                continue
-            words = panel.words
-            counter = {
-                "disk_full": Word.APPENDS_REFUSED,
-                "sync_error": Word.SYNCS_FAILED,
-                "slow_sync": Word.SYNCS_SLOWED,
-            }[kind]
-            self._disks.setdefault(one, {})[fault] = (kind, int(params.get("delay_ns", 0)))
-            evidence[member.name] = {"armed": kind, "so_far": words[counter]}
-            if kind == "sync_error":
-                words[Word.FAIL_SYNCS] = words[Word.SYNCS_FAILED] + 1
-            self._set_disk(one)
         return evidence
 
     def heal_disk(self, fault: int, kind: str, agents: list[int]) -> Evidence:
         evidence: Evidence = {}
         for one in agents:
             words = self._panels[one].words
-            self._disks.get(one, {}).pop(fault, None)
+            self._members[one].conditions.remove(fault)
             self._set_disk(one)
             evidence[self._members[one].name] = {
                 "appends_refused": words[Word.APPENDS_REFUSED],
@@ -397,17 +399,17 @@ class RealWorld(ProcessWorld[_Member]):
         return evidence
 
     def _set_disk(self, agent: int) -> None:
-        words, faults = self._panels[agent].words, self._disks.get(agent, {}).values()
-        words[Word.DISK_FULL] = any(kind == "disk_full" for kind, _ in faults)
-        words[Word.SLOW_SYNC_NS] = sum(delay_ns for kind, delay_ns in faults if kind == "slow_sync")
-        if not any(kind == "sync_error" for kind, _ in faults):
+        words, conditions = self._panels[agent].words, self._members[agent].conditions
+        words[Word.DISK_FULL] = conditions.total("set_full") > 0
+        words[Word.SLOW_SYNC_NS] = conditions.total("slow_sync")
+        if not conditions.total("sync_error"):
             words[Word.FAIL_SYNCS] = words[Word.SYNCS_FAILED]
 
     # -- clocks -------------------------------------------------------------------------------------------------------
 
     def clock_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
-        jump_ns = int(params.get("offset_ns", 0)) if kind == "clock_jump" else 0
-        rate = float(params.get("rate", 1.0)) if kind == "clock_drift" else 1.0
+        jump_ns = int(params.get("offset_ns", 0))
+        rate = float(params.get("rate", 1.0))
         evidence: Evidence = {}
         for one in agents:
             self._clocks.setdefault(one, {})[fault] = (jump_ns, rate)
@@ -435,7 +437,7 @@ class RealWorld(ProcessWorld[_Member]):
 
     def _heal_devices(self, step: Step) -> None:
         for agent in range(len(self._members)):
-            self._disks.pop(agent, None)
+            self._members[agent].conditions = Conditions()
             self._set_disk(agent)
             for fault in list(self._clocks.get(agent, {})):
                 self.heal_clock(fault, "clock", [agent])

@@ -14,7 +14,9 @@ from harness.paxos.backends.simulated.operator import OperatedCluster
 from harness.paxos.backends.simulated.process import Died, SimulatedProcess
 from harness.record.rows import FaultEvent
 from nemesis.conductor import Conductor
-from nemesis.faults import Parameter, fault_params
+from nemesis.faults import Parameter, fault_params, steps_of
+from nemesis.faults.disks import DiskSteps
+from nemesis.faults.steps import Slowdown
 from nemesis.plan import Plan
 from nemesis.port import AgentView, Evidence, LinkRule, NotSupported
 from paxos_impl.messages import (
@@ -118,7 +120,7 @@ class FaultyCluster(OperatedCluster):
         return {"missed_events": missed}
 
     def slow(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
-        share = float(params["running"]) if kind == "stutter" else 1.0 / (1.0 + float(params["hogs"]))
+        share = steps_of(kind, Slowdown).share(params)
         cost_ns = int(1_000_000 * (1.0 - share) / share)
         for agent in agents:
             self.processes[agent].step_costs_ns[fault] = cost_ns
@@ -151,22 +153,23 @@ class FaultyCluster(OperatedCluster):
 
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         evidence: Evidence = {"agents": len(agents)}
+        operation = steps_of(kind, DiskSteps).operation
         for agent in agents:
             process = self.processes[agent]
-            if kind == "slow_sync":
+            if operation == "slow_sync":
                 process.sync_extras_ns[fault] = int(params["delay_ns"])
                 continue
-            if kind in ("disk_full", "sync_error"):  # the others leave a disk that works
+            if operation in ("set_full", "sync_error"):  # the others leave a disk that works
                 self._disk_faults.setdefault(agent, set()).add(fault)
-            if kind == "disk_full":
+            if operation == "set_full":
                 process.disk.full = True
-            elif kind == "sync_error":
+            elif operation == "sync_error":
                 process.disk.fail_next_sync = True
-            elif kind == "corrupt":
+            elif operation == "corrupt":
                 self._damage(process)
                 draw = Random(f"{seed}/corrupt/{agent}").random
                 evidence[process.name] = process.disk.corrupt(draw, newest=params["record"] == "newest")
-            elif kind == "wipe":
+            elif operation == "wipe":
                 self._damage(process)
                 self._on_power_lost(agent, process.incarnation, self.loop.now_ns, NO_BALLOT, 0, None, None)
                 evidence[process.name] = process.disk.wipe()
@@ -181,8 +184,7 @@ class FaultyCluster(OperatedCluster):
     def heal_disk(self, fault: int, kind: str, agents: list[int]) -> Evidence:
         for agent in agents:
             process = self.processes[agent]
-            if kind == "slow_sync":
-                process.sync_extras_ns.pop(fault, None)
+            if process.sync_extras_ns.pop(fault, None) is not None:
                 continue
             holds = self._disk_faults.get(agent, set())
             holds.discard(fault)
@@ -193,7 +195,7 @@ class FaultyCluster(OperatedCluster):
     def clock_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
         for agent in agents:
             process = self.processes[agent]
-            if kind == "clock_jump":
+            if "offset_ns" in params:
                 process.clock.set(self.loop.now_ns, jump_ns=int(params["offset_ns"]))
             else:
                 process.drifts[fault] = float(params["rate"])
@@ -213,9 +215,9 @@ class FaultyCluster(OperatedCluster):
     def heal_clock(self, fault: int, kind: str, agents: list[int]) -> Evidence:
         for agent in agents:
             process = self.processes[agent]
-            if kind == "clock_jump":
-                jump_ns = int(fault_params(self.plan.faults[fault])["offset_ns"])
-                process.clock.set(self.loop.now_ns, jump_ns=-jump_ns)
+            params = fault_params(self.plan.faults[fault])
+            if "offset_ns" in params:
+                process.clock.set(self.loop.now_ns, jump_ns=-int(params["offset_ns"]))
             else:
                 process.drifts.pop(fault, None)
                 process.clock.set(self.loop.now_ns, rate=math.prod(process.drifts.values()))

@@ -1,0 +1,67 @@
+"""The steps of disk faults. Each names the *operation* that it needs of a disk; a backend supports the kinds whose operations
+its disks offer."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from nemesis.faults.steps import Active, Crash, Nodes, Steps
+from nemesis.port import Evidence, Parameter
+
+
+class DiskSteps(Steps):
+    operation: str
+
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        return nodes.backend.disk_fault(active.index, active.fault.kind, active.targets, active.params, active.seed())
+
+
+class DiskCondition(DiskSteps):
+    """The disk misbehaves while the node runs. A node that a disk error stopped restarts when the disk works again.
+
+    The operation gets the sum over the active faults: of their parameter ``amount``, or else of 1 each. ``counter`` names the
+    disk's count of the requests that it has affected.
+    """
+
+    def __init__(self, operation: str, counter: str, amount: str = "") -> None:
+        self.operation = operation
+        self.counter = counter
+        self.amount = amount
+
+    def heal(self, active: Active, nodes: Nodes) -> Evidence:
+        evidence = nodes.backend.heal_disk(active.index, active.fault.kind, active.targets)
+        stopped = [view.id for view in nodes.backend.agents() if view.id in active.targets and not view.up]
+        return evidence | nodes.restart([one for one in stopped if not nodes.down.get(one)], active)
+
+
+class DiskDamage(DiskSteps):
+    """Kills the targets, damages what their disks hold, and restarts them when the fault ends."""
+
+    def __init__(self, operation: str) -> None:
+        self.operation = operation
+
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        evidence = Crash().inject(active, nodes)
+        nodes.damaged.update(active.targets)
+        return evidence | super().inject(active, nodes)
+
+    def heal(self, active: Active, nodes: Nodes) -> Evidence:
+        return Crash().heal(active, nodes)
+
+
+class Conditions:
+    """For backends: the conditions that are active on one disk."""
+
+    def __init__(self) -> None:
+        self.faults: dict[int, tuple[str, int]] = {}
+        """Fault -> (operation, amount)."""
+
+    def add(self, fault: int, steps: DiskCondition, params: Mapping[str, Parameter]) -> None:
+        self.faults[fault] = (steps.operation, int(params[steps.amount]) if steps.amount else 1)
+
+    def remove(self, fault: int) -> str | None:
+        """Returns its operation, if it was active."""
+        return self.faults.pop(fault, (None, 0))[0]
+
+    def total(self, operation: str) -> int:
+        return sum(amount for one, amount in self.faults.values() if one == operation)
