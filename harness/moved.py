@@ -314,6 +314,7 @@ MOVED = {
     "harness.checkers.outside.set_up": "harness.checkers.blackbox.set_up",
     "harness.checkers.outside.whole": "harness.checkers.blackbox.whole",
     "harness.runs.system_run": "harness.runs.black_box",
+    "harness.checkers.misled": "harness.paxos.checkers.misled",
 }
 """Old path -> where the module is now."""
 
@@ -364,6 +365,11 @@ def names_of(module: str) -> Callable[[str], Any]:
 
 
 RENAMED = {
+    "harness.checkers.registry": {
+        name: f"harness.paxos.checkers.registry:{name}" for name in ("MODULES", "CHECKERS", "SIMULATED")
+    },
+    "harness.histories.edn": {"events": "harness.histories.jepsen_edn:client_events"},
+    "harness.histories.events": {name: f"harness.histories.pairing:{name}" for name in ("collect", "of_one_client")},
     "nemesis.faults.fault": {"Kind": "nemesis.faults.kind:Kind"},
     "harness.runs.run": {
         "BOXED": "harness.backends.registry:BOXED",

@@ -84,7 +84,7 @@ class Line:
             try:
                 frame = self.queue.get(timeout=max(0.0, until - time.monotonic()))
             except queue.Empty:
-                raise TimeoutError(f"the switchboard did not answer {word!r} within {timeout_s:g} s") from None
+                raise TimeoutError(f"the message proxy did not answer {word!r} within {timeout_s:g} s") from None
             source, content = self._take(frame)
             if source == SWITCHBOARD_ADDRESS and content[1] == self._number:
                 return content[2]

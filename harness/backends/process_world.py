@@ -5,6 +5,7 @@ Each of them adds how its processes start, and which other faults it can inject.
 
 from __future__ import annotations
 
+import queue
 import time
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -20,7 +21,7 @@ from harness.backends.contract import Note as Note
 from harness.backends.contract import WatchedEvent as WatchedEvent
 from harness.backends.link_proxy import Line
 from harness.errors import HarnessFault
-from nemesis.faults import Parameter, steps_of
+from nemesis.faults import Parameter, steps_as
 from nemesis.faults.members import MemberChange
 from nemesis.faults.steps import Slowdown
 from nemesis.plan import MILLISECOND, SECOND
@@ -199,10 +200,10 @@ class ProcessWorld(Generic[AnyMember]):
         return self._faults.resume(self._victims(agents))
 
     def slow(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
-        return steps_of(kind, Slowdown).begin(self._faults, fault, self._victims(agents), params)
+        return steps_as(kind, Slowdown).begin(self._faults, fault, self._victims(agents), params)
 
     def unslow(self, fault: int, kind: str, agents: list[int]) -> Evidence:
-        return steps_of(kind, Slowdown).end(self._faults, fault)
+        return steps_as(kind, Slowdown).end(self._faults, fault)
 
     def damage_memory(self, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         raise NotSupported(NO_MEMORY)
@@ -246,7 +247,7 @@ class ProcessWorld(Generic[AnyMember]):
         assert self._line is not None
         try:
             answer: Evidence = self._line.call(word, *arguments)
-        except (TimeoutError, EOFError) as error:
+        except (TimeoutError, EOFError, queue.Full) as error:
             raise WorldError(f"{error}; see {self.directory / 'logs' / self.switch_log}") from error
         return answer
 

@@ -11,16 +11,17 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
+from pkgutil import resolve_name
 from typing import Any, Literal, get_args
 
 import msgspec
 
-from harness.checkers.misled import misled
 from harness.checkers.model import EFFECTS, KNOWN, LOCAL_READ, KeyValueModel, Outcome, shown
 from harness.checkers.roster import Roster, roster_of
 from harness.record.log_lines import Logs
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.rows import AgentEvent, Ballot, Command, FaultEvent, Operation, RecordedRun, client_name
+from harness.systems.resolve import profile_of
 from nemesis.plan import Plan
 
 Part = Literal["end", "history", "decided", "trace", "faults"]
@@ -349,7 +350,8 @@ class Case:
     @cached_property
     def misled(self) -> frozenset[int]:
         """Indexes of the calls whose wrong answers are those of an entry that a fault has damaged, and nothing else."""
-        return misled(self) if any(fault.kind == "rot" for fault in self.plan.faults) else frozenset()
+        excused = profile_of(self.plan).excused
+        return frozenset(resolve_name(excused)(self) if excused else ())
 
     @cached_property
     def replay(self) -> Replay:

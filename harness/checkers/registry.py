@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import traceback
 from collections.abc import Callable, Iterable
-from importlib import import_module
+from pkgutil import resolve_name
 from types import ModuleType
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from harness.checkers.anomalies.naming import explained
 from harness.checkers.blackbox import (
@@ -30,9 +30,10 @@ from harness.checkers.case import Case
 from harness.checkers.recorded import (
     availability,
 )
+from harness.moved import keep_old_names
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import RecordedRun
-from harness.systems.resolve import BUILT_IN, profile_of
+from harness.systems.resolve import profile_of
 from nemesis.plan import Plan
 
 Check = Callable[[Case], CheckResult]
@@ -44,7 +45,6 @@ EVERY_SYSTEM: tuple[ModuleType, ...] = (
 """Checkers of every run: users' systems, bundled systems and the built-in Paxos."""
 BLACK_BOX = (whole, set_up, lost_writes, consistency, log_agreement, assertions, crashes, recovery, failovers)
 """Checkers of every system but the built-in Paxos. The record check is first because it notes what the others would miss."""
-_PAXOS = "harness.paxos.checkers.registry"
 
 
 def entries(modules: Iterable[ModuleType]) -> list[tuple[str, str, Check]]:
@@ -57,27 +57,22 @@ OF_MAELSTROM = (protocol.NAME, protocol.ABOUT, protocol.check)
 """Also runs if the program speaks Maelstrom's protocol."""
 
 
-def __getattr__(name: str) -> Any:
-    """The lists of the built-in Paxos were released in this module."""
-    if name in ("MODULES", "CHECKERS", "SIMULATED"):
-        return getattr(import_module(_PAXOS), name)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-
-
 def judge(run: RecordedRun, plan: Plan) -> tuple[CheckResult, ...]:
     """Run every checker on a recorded run. Nothing in the record makes this raise."""
     return judge_case(Case(run, plan))
 
 
 def judge_case(case: Case) -> tuple[CheckResult, ...]:
-    if profile_of(case.plan) is BUILT_IN:
-        return tuple(_run(import_module(_PAXOS).CHECKERS, case))
-    results = _run([*OUTSIDE, OF_MAELSTROM] if case.plan.cluster.deployment == "maelstrom" else OUTSIDE, case)
+    return tuple(resolve_name(profile_of(case.plan).checks)(case))
+
+
+def check_black_box(case: Case) -> tuple[CheckResult, ...]:
+    results = run_all([*OUTSIDE, OF_MAELSTROM] if case.plan.cluster.deployment == "maelstrom" else OUTSIDE, case)
     results += user_checkers.check_all(case, taken=[result.name for result in results])
     return tuple(explained(case, results))
 
 
-def _run(checkers: Iterable[tuple[str, str, Check]], case: Case) -> list[CheckResult]:
+def run_all(checkers: Iterable[tuple[str, str, Check]], case: Case) -> list[CheckResult]:
     results = (guarded(name, about, check, case) for name, about, check in checkers)
     return [result for result in results if result is not None]
 
@@ -89,3 +84,6 @@ def guarded(name: str, about: str, check: Callable[[Case], Result], case: Case) 
     except Exception as error:
         summary = f"the checker raised {type(error).__name__}: {error}"
         return CheckResult(name, Verdict.ERROR, summary, (), {"traceback": traceback.format_exc()}, about)
+
+
+keep_old_names(__name__)

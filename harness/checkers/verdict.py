@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from pkgutil import resolve_name
 from typing import Any
 
 import msgspec
@@ -31,6 +32,7 @@ from harness.record.results import (
     worst,
 )
 from harness.record.rows import RecordedRun
+from harness.systems.resolve import profile_of, system_name
 from nemesis.plan import Plan
 
 QUANTILES = (0.5, 0.9, 0.99, 0.999, 1.0)
@@ -92,7 +94,7 @@ def assemble(
         interrupted=interrupted,
         seed=plan.seed,
         world=world,
-        deployment=plan.cluster.deployment if plan.system is None else plan.system.name,
+        deployment=system_name(plan),
         mutant=None if plan.mutant is None else plan.mutant.id,
         started_ns=started,
         duration_ns=case.ended_ns - started,
@@ -163,9 +165,6 @@ def _counted(number: int, what: str) -> str:
 
 def counts(case: Case) -> dict[str, Any]:
     calls = case.calls
-    incarnations: dict[str, int] = {}
-    for name, _ in case.decided:
-        incarnations[name] = incarnations.get(name, 0) + 1
     seen_by_clients = {
         "operations": len(calls),
         "by_type": dict(Counter(call.type for call in calls)),
@@ -173,17 +172,8 @@ def counts(case: Case) -> dict[str, Any]:
         "errors": dict(Counter(call.error for call in calls if call.error).most_common(10)),
         "clients": len({call.process for call in calls}),
     }
-    if case.plan.system is not None:
-        return seen_by_clients | {"torn_files": len(case.run.torn)}
-    return seen_by_clients | {
-        "slots": len(case.log),
-        "commands": sum(len(chosen.value) for chosen in case.log.values()),
-        "no_ops": sum(not chosen.value for chosen in case.log.values()),
-        "executed": len(case.executions),
-        "incarnations": dict(sorted(incarnations.items())),
-        "leaders": sum(row.kind == "leader" for rows in case.trace.values() for row in rows),
-        "torn_files": len(case.run.torn),
-    }
+    more = profile_of(case.plan).counts
+    return {**seen_by_clients, **(resolve_name(more)(case) if more else {}), "torn_files": len(case.run.torn)}
 
 
 def metrics(

@@ -26,8 +26,9 @@ from harness.clients.last_reads import LastReads
 from harness.ipc.seq_queue import SeqQueue
 from harness.record.rows import Operation, RowWriter
 from harness.systems.awaiting import awaited
-from harness.systems.find import describe_error, file_of, load
+from harness.systems.find import describe_error, file_of
 from harness.systems.hooks import SETUP, SETUP_IS_WRONG, client_nodes, has_hook
+from harness.systems.resolve import system_of
 from harness.systems.system import Cluster, Node, System, asks_leader, functions_of
 from harness.workloads.catalogue import find_workload
 from nemesis.draws import stream
@@ -49,8 +50,7 @@ _encode = msgspec.msgpack.Encoder().encode
 
 def opened(plan_text: bytes) -> tuple[Plan, System]:
     plan = decode_plan(plan_text)
-    assert plan.system is not None
-    system = load(plan.system)
+    system = system_of(plan)
     for package in system.packages:  # here, or the first operations would wait for it, each in its thread
         importlib.import_module(package)
     return plan, system

@@ -15,7 +15,8 @@ from pathlib import Path
 from typing import Any, BinaryIO
 
 from harness.checkers.linearizability.history import Truth, freeze
-from harness.histories.events import NEMESIS, Event, FormatError
+from harness.histories.events import FormatError
+from harness.moved import keep_old_names
 
 PIECE = 1 << 20
 MOST_SHAPES = 8
@@ -303,9 +304,4 @@ def _open_string(token: str) -> bool:
     return len(token) < 2 or token[-1] != '"' or (len(token) - 1 - len(token[:-1].rstrip("\\"))) % 2 == 1
 
 
-def events(file: BinaryIO, path: Path | str, notes: list[str], key_field: str | None = None) -> Iterator[Event]:
-    """The operations of clients in an EDN history. ``key_field``: which field holds the key, if any."""
-    from harness.histories import jepsen_edn
-
-    for block in jepsen_edn.of_file(file, path, notes, key_field=key_field):
-        yield from (event for event in block.lined() if event.process != NEMESIS)
+keep_old_names(__name__)

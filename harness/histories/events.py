@@ -5,16 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 from unicodedata import normalize
 
 import msgspec
 
 from harness.checkers.linearizability.history import UNKNOWN, freeze
-
-if TYPE_CHECKING:
-    from harness.histories.pairing import collect as collect
-    from harness.histories.pairing import of_one_client as of_one_client
+from harness.moved import keep_old_names
 
 Fails = Literal["did-not-happen", "differed", "unknown"]
 """What a failed compare-and-set means: it did not run, it ran and found another value, or it may have taken effect."""
@@ -158,10 +155,4 @@ def frozen(value: Any) -> Any:
     return value if value is None or type(value) in (int, str) else freeze(value)
 
 
-def __getattr__(name: str) -> Any:
-    """``collect`` and ``of_one_client`` stood here before they got a file of their own."""
-    if name in ("collect", "of_one_client"):
-        from harness.histories import pairing
-
-        return getattr(pairing, name)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+keep_old_names(__name__)

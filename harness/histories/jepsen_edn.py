@@ -414,3 +414,9 @@ def _numbers(tokens: tuple[str, ...]) -> list[int] | None:
 
 def _to_int(token: str) -> int | None:
     return int(token) if token.isdecimal() else None
+
+
+def client_events(file: BinaryIO, path: Path | str, notes: list[str], key_field: str | None = None) -> Iterator[Event]:
+    """The operations of clients in an EDN history. ``key_field``: which field holds the key, if any."""
+    for block in of_file(file, path, notes, key_field=key_field):
+        yield from (event for event in block.lined() if event.process != NEMESIS)

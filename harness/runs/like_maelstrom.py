@@ -33,6 +33,7 @@ from harness.maelstrom.messages import BAD_LINES
 from harness.maelstrom.setting import read_setting
 from harness.record.results import CheckResult, Results, Verdict
 from harness.record.rows import RecordedRun
+from harness.systems.resolve import system_used
 from nemesis.plan import load_plan
 
 VALID, INVALID, UNKNOWN, BAD_ARGUMENTS, CRASHED = 0, 1, 2, 254, 255
@@ -53,8 +54,7 @@ class MaelstromVerdict(msgspec.Struct, frozen=True):
 def as_maelstrom(directory: Path, results: Results, available: bool) -> MaelstromVerdict:
     """``available``: whether as many operations succeeded as were asked for."""
     case = Case(RecordedRun(directory), load_plan(directory / "plan.json"))
-    assert case.plan.system is not None
-    setting = read_setting(case.plan.system.arguments)
+    setting = read_setting(system_used(case.plan).arguments)
     if ended := notes(case, "exit"):
         return MaelstromVerdict(CRASHED, f"{ended[0].targets[0]} exited with code {ended[0].evidence.get('code')}")
     deaf = next((row for row in notes(case, "mistake") if row.evidence["kind"] in BAD_LINES), None)

@@ -15,14 +15,33 @@ class Profile(msgspec.Struct, frozen=True):
 
     procedure: str
     """A ``harness.runs.run.Procedure``."""
+    checks: str
+    """A function from a ``Case`` to the results of its checkers."""
+    counts: str = ""
+    """A function from a ``Case`` to further counts for results.json."""
+    excused: str = ""
+    """A function from a ``Case`` to the indexes of the calls whose wrong answers a fault explains."""
 
 
-BLACK_BOX = Profile(procedure="harness.runs.black_box:BlackBoxProcedure")
-BUILT_IN = Profile(procedure="harness.paxos.procedure:PaxosProcedure")
+BLACK_BOX = Profile(
+    procedure="harness.runs.black_box:BlackBoxProcedure",
+    checks="harness.checkers.registry:check_black_box",
+)
+BUILT_IN = Profile(
+    procedure="harness.paxos.procedure:PaxosProcedure",
+    checks="harness.paxos.checkers.registry:check_all",
+    counts="harness.paxos.checkers.registry:counts",
+    excused="harness.paxos.checkers.misled:misled",
+)
 
 
 def profile_of(plan: Plan) -> Profile:
     return BUILT_IN if plan.system is None else BLACK_BOX
+
+
+def system_name(plan: Plan) -> str:
+    """What results call the system; the built-in Paxos goes by its deployment."""
+    return plan.cluster.deployment if plan.system is None else plan.system.name
 
 
 def system_used(plan: Plan) -> SystemUsed:

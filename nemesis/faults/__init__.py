@@ -89,7 +89,7 @@ TARGET_CLASSES = ("one", "minority", "majority", "all", "leader", "leaders", "ot
 Family = TypeVar("Family", bound=Steps)
 
 
-def steps_of(kind: str, family: type[Family]) -> Family:
+def steps_as(kind: str, family: type[Family]) -> Family:
     """For a backend that is asked to inject ``kind`` with a primitive of this family. Raises NotSupported if it is none
     of them."""
     steps = KINDS[kind].steps if kind in KINDS else None

@@ -72,7 +72,7 @@ from harness.ipc.seq_queue import SeqQueue
 from harness.record import assertions
 from harness.systems.incarnation import Process, incarnation, make_cluster, source_name
 from harness.systems.system import Node, System
-from nemesis.faults import KINDS, Parameter, beyond_disks, steps_of
+from nemesis.faults import KINDS, Parameter, beyond_disks, steps_as
 from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
 from nemesis.plan import Plan, members
 from nemesis.port import Evidence, LinkRule, NotSupported
@@ -626,7 +626,7 @@ class BoxedWorld(ProcessWorld[_Member]):
 
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         self._must_support(kind)
-        steps = steps_of(kind, DiskSteps)
+        steps = steps_as(kind, DiskSteps)
         evidence: Evidence = {}
         for member in (self._members[one] for one in agents):
             disk = self._disk(member)

@@ -32,8 +32,10 @@ from typing import Any
 import msgspec
 
 from harness.backends.boxes.namespaces import die_with_parent, name_this_process
+from harness.backends.link_proxy import LinkProxy, answer_frames
 from harness.backends.maelstrom.program import LAST_WORDS, Program
 from harness.clients.foreign_process import carry_load
+from harness.ipc.frames import CONTROL_ADDRESS, decode_control, encode_frames
 from harness.ipc.seq_queue import SeqQueue
 from harness.maelstrom.messages import (
     BAD_LINES,
@@ -52,12 +54,12 @@ from harness.maelstrom.setting import MESSAGES_LOG, Setting, read_setting
 from harness.maelstrom.topology import neighbours
 from harness.record.rows import AgentEvent, RowWriter
 from harness.systems.maelstrom import ENVELOPE
+from harness.systems.resolve import system_used
 from harness.systems.system import Cluster
 from nemesis.draws import Draw, stream
 from nemesis.evidence import NOBODY_TALKS
-from nemesis.links import UNTOUCHED, Links
+from nemesis.links import UNTOUCHED
 from nemesis.plan import decode_plan
-from nemesis.port import LinkRule
 
 INIT_ID, TOPOLOGY_ID = 1, 2
 """They start at 1 because some libraries omit a zero."""
@@ -80,7 +82,6 @@ READS_NS = 200_000_000
 """How often to check whether a node has read ``init``. A JVM can take a long time to start."""
 PREFERRED = 10
 """How far the host lowers its nice value if real-time scheduling is not allowed."""
-_pack = msgspec.msgpack.Encoder().encode
 
 
 class Setup(msgspec.Struct, frozen=True):
@@ -163,9 +164,8 @@ class Host:
 
     def __init__(self, line: SeqQueue, setup: Setup) -> None:
         plan = decode_plan(setup.plan)
-        assert plan.system is not None
         self.line, self.setup = line, setup
-        self.setting = read_setting(plan.system.arguments)
+        self.setting = read_setting(system_used(plan).arguments)
         self.names = [node.name for node in setup.cluster.nodes]
         self.numbers = {name: number for number, name in enumerate(self.names)}
         self.neighbours = neighbours(self.setting.topology, self.names)
@@ -173,7 +173,9 @@ class Host:
         """Those that run."""
         self.clients: dict[str, Client] = {}
         self.services = Services(plan.seed)
-        self.links = Links(plan.seed)
+        orders: dict[str, Callable[..., Any]] = {"start": self._start, "began": self._began, "counters": self._counters}
+        self._proxy: LinkProxy[None] = LinkProxy(plan.seed, orders)
+        self.links = self._proxy.links
         self.latencies = Latencies(self.setting, plan.seed)
         self.own_delay = OwnDelay()
         self.counts = {"between_nodes": 0, "with_services": 0, "with_clients": 0, "lost": 0, "undeliverable": 0}
@@ -248,28 +250,24 @@ class Host:
     # -- orders -------------------------------------------------------------------------------------------------------
 
     def _tell(self, *notice: Any) -> None:
-        self.line.put(_pack(notice))
+        for frame in encode_frames(0, 0, (CONTROL_ADDRESS,), notice):
+            self.line.put(frame)
 
     def _on_orders(self) -> None:
-        word, number, *rest = msgspec.msgpack.decode(self.line.get())
-        result: Any = {}
-        if word == "start":
-            self._start(*rest)
-        elif word == "began":
-            for program in self.nodes.values():
-                program.log.started_ns = rest[0]
-        elif word == "add_links":
-            result = self.links.add(msgspec.convert(rest[0], list[LinkRule]))
-        elif word == "remove_links":
-            result = self.links.remove(rest[0])
-        elif word == "links_so_far":
-            result = self.links.so_far(rest[0])
-        elif word == "counters":
-            overflowed = sum(program.overflowed for program in self.nodes.values())
-            result = {"messages": self.counts | {"overflowed": overflowed}, "own_delay_ms": self.own_delay.told()}
+        word, number, *rest = decode_control(self.line.get())
+        result = self._proxy.obey(word, *rest)
         if "untouched" in result and not self.counts["between_nodes"]:
             result[NOBODY_TALKS] = "the nodes have not sent each other any message yet"
-        self._tell("answer", number, result)
+        for frame in answer_frames(number, result):
+            self.line.put(frame)
+
+    def _began(self, started_ns: int) -> None:
+        for program in self.nodes.values():
+            program.log.started_ns = started_ns
+
+    def _counters(self) -> dict[str, Any]:
+        overflowed = sum(program.overflowed for program in self.nodes.values())
+        return {"messages": self.counts | {"overflowed": overflowed}, "own_delay_ms": self.own_delay.told()}
 
     # -- nodes --------------------------------------------------------------------------------------------------------
 

@@ -7,27 +7,26 @@ machine's own, so they have no faults.
 from __future__ import annotations
 
 import pickle
-import queue
 import select
 import shutil
 import subprocess
 import tempfile
 import time
-from collections import deque
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Self
 
-import msgspec
 import psutil
 
+from harness.backends.link_proxy import Line
 from harness.backends.maelstrom.host import Setup, init_body
 from harness.backends.maelstrom.program import said_last
 from harness.backends.maelstrom.silence import Stillness, why_silent
 from harness.backends.process_world import Member, Note, ProcessWorld, WatchedEvent, WorldError
 from harness.backends.same_code import python
 from harness.backends.with_load import Helper, WithLoad
+from harness.ipc.children import wait_or_kill
 from harness.ipc.seq_queue import SeqQueue
 from harness.maelstrom.messages import BAD_LINES, HOST, line_of
 from harness.maelstrom.setting import read_setting
@@ -89,9 +88,6 @@ class MaelstromWorld(WithLoad, ProcessWorld[Member]):
         """Node -> ready, or why it is not."""
         self._watched: frozenset[str] = frozenset()
         self._host: subprocess.Popen[bytes] | None = None
-        self._control: SeqQueue | None = None
-        self._calls = 0
-        self._heard: deque[list[Any]] = deque()
 
     @classmethod
     def open(cls, plan: Plan, directory: Path, data: Path, note: Note) -> Self:
@@ -121,7 +117,7 @@ class MaelstromWorld(WithLoad, ProcessWorld[Member]):
             )
         far.close()
         far_load.close()
-        self._control, self._load = near, Helper(0, load)
+        self._line, self._load = Line(near), Helper(0, load)
         clients = self.cluster.nodes[0].address
         setup = Setup(encode_plan(self.plan), str(self.directory), clients, self.cluster, self.started_ns)
         near.put(pickle.dumps(setup), timeout=ANSWER_S)
@@ -171,18 +167,14 @@ class MaelstromWorld(WithLoad, ProcessWorld[Member]):
         for member in self._members:
             if member.victim is not None:
                 member.victim.kill()
-        if self._control is not None:
-            self._control.close()  # the host ends, and what it started
-            self._control = None
+        if self._line is not None:
+            self._line.queue.close()  # the host ends, and what it started
+            self._line = None
         if self._load is not None:
             self._load.queue.close()
             self._load = None
         if self._host is not None:
-            try:
-                self._host.wait(DEATH_S)
-            except subprocess.TimeoutExpired:
-                self._host.kill()
-                self._host.wait()
+            wait_or_kill(self._host, DEATH_S)
             self._host = None
         shutil.rmtree(self._place, ignore_errors=True)
 
@@ -205,45 +197,23 @@ class MaelstromWorld(WithLoad, ProcessWorld[Member]):
     @started_ns.setter
     def started_ns(self, value: int) -> None:
         self._started_ns = value
-        if getattr(self, "_control", None) is not None:
+        if getattr(self, "_line", None) is not None:
             self._call("began", value)
 
     # -- the host -----------------------------------------------------------------------------------------------------
 
-    def _call(self, word: str, *arguments: Any) -> Evidence:
-        """An order to the host, answered. Raises WorldError."""
-        self._calls += 1
-        until_s = time.monotonic() + ANSWER_S
-        assert self._control is not None
-        try:
-            self._control.put(msgspec.msgpack.encode([word, self._calls, *arguments]), timeout=ANSWER_S)
-            while True:
-                notice = msgspec.msgpack.decode(self._control.get(timeout=max(0.0, until_s - time.monotonic())))
-                if notice[0] == "answer":
-                    result: Evidence = notice[2]
-                    return result
-                self._heard.append(notice)
-        except (queue.Empty, queue.Full, EOFError):
-            log = self.directory / "logs" / self.switch_log
-            raise WorldError(f"the host of the nodes is gone or stuck; see {log}") from None
-
     def listen(self, timeout_s: float = 0.0) -> None:
-        if self._control is None:
+        if self._line is None:
             return
-        sources = [self._control] if self._load is None else [self._control, self._load.queue]
-        if not self._heard:
-            select.select(sources, [], [], timeout_s)
+        if not self._line.heard:
+            select.select([self._line.queue, *([self._load.queue] if self._load else [])], [], [], timeout_s)
         try:
-            while True:
-                self._heard.append(msgspec.msgpack.decode(self._control.get(block=False)))
-        except queue.Empty:
-            pass
+            self._line.listen()
         except EOFError:
-            raise WorldError(
-                f"the host of the nodes has died; see {self.directory / 'logs' / self.switch_log}"
-            ) from None
-        while self._heard:
-            self._on_notice(*self._heard.popleft())
+            log = self.directory / "logs" / self.switch_log
+            raise WorldError(f"the host of the nodes has died; see {log}") from None
+        while self._line.heard:
+            self._on_notice(*self._line.heard.popleft()[2])
         self.hear_load()
 
     def _on_notice(self, word: str, number: int, incarnation: int, *rest: Any) -> None:

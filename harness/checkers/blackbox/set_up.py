@@ -12,8 +12,8 @@ from collections.abc import Iterable, Iterator
 
 from harness.checkers.blackbox.facts import note, notes
 from harness.checkers.case import Call, Case
-from harness.paxos.checkers.liveness import TIMED_OUT
 from harness.record.results import CheckResult, Verdict
+from harness.record.rows import TIMED_OUT
 
 NAME = "set-up"
 ABOUT = "Clients are served, and the program keeps its files where power cuts reach them."

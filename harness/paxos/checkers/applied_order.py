@@ -17,7 +17,7 @@ from __future__ import annotations
 from typing import Any
 
 from harness.checkers.case import Case, Learner, brief, conclude, skipped
-from harness.checkers.misled import RottenTimes
+from harness.paxos.checkers.misled import RottenTimes
 from harness.record.results import CheckResult, Violation
 from harness.record.rows import AgentEvent
 

@@ -6,8 +6,12 @@ gives the reason in ``NOT_SIMULATED``.
 
 from __future__ import annotations
 
+from collections import Counter
+from typing import Any
+
+from harness.checkers.case import Case
 from harness.checkers.recorded import linearizable
-from harness.checkers.registry import EVERY_SYSTEM, Check, entries
+from harness.checkers.registry import EVERY_SYSTEM, Check, entries, run_all
 from harness.paxos.checkers import (
     agreement,
     applied_order,
@@ -22,6 +26,7 @@ from harness.paxos.checkers import (
     validity,
     witness,
 )
+from harness.record.results import CheckResult
 
 MODULES = (
     completeness,
@@ -42,3 +47,18 @@ MODULES = (
 CHECKERS = entries(MODULES)
 SIMULATED: tuple[Check, ...] = tuple(module.check for module in MODULES if not hasattr(module, "NOT_SIMULATED"))
 """The checkers that also run at the end of a simulated run."""
+
+
+def check_all(case: Case) -> list[CheckResult]:
+    return run_all(CHECKERS, case)
+
+
+def counts(case: Case) -> dict[str, Any]:
+    return {
+        "slots": len(case.log),
+        "commands": sum(len(chosen.value) for chosen in case.log.values()),
+        "no_ops": sum(not chosen.value for chosen in case.log.values()),
+        "executed": len(case.executions),
+        "incarnations": dict(sorted(Counter(name for name, _ in case.decided).items())),
+        "leaders": sum(row.kind == "leader" for rows in case.trace.values() for row in rows),
+    }

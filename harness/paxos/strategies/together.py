@@ -9,6 +9,8 @@ The portfolio draws this for a part of its plans.
 
 from __future__ import annotations
 
+from pkgutil import resolve_name
+
 from msgspec.structs import replace
 
 from harness.paxos.strategies.checksums import can_compare, with_checksums
@@ -29,8 +31,8 @@ _WAYS: tuple[Reads, ...] = ("log", "index", "lease")
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    from harness.paxos.strategies.portfolio import plain  # which imports this module
-
+    """The portfolio builds on this module, so it is reached by name, as other strategies reach it."""
+    plain = resolve_name("harness.paxos.strategies.portfolio:plain")
     frame = replace(frame, deployment=frame.deployment or "collapsed")
     return replace(with_several(plain(seed, frame), frame), strategy="together")
 

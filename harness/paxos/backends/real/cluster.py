@@ -29,7 +29,7 @@ from harness.paxos.backends.real.orders import Exited, Failed, Setup, Started
 from harness.paxos.backends.real.power import cut_power, flip_byte, wipe
 from harness.paxos.system import agent_specs, agents_playing
 from nemesis.draws import stream
-from nemesis.faults import KINDS, Parameter, beyond_disks, steps_of
+from nemesis.faults import KINDS, Parameter, beyond_disks, steps_as
 from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
 from nemesis.faults.members import MemberChange
 from nemesis.plan import Plan, encode_plan
@@ -366,7 +366,7 @@ class RealWorld(ProcessWorld[_Member]):
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         if why := beyond_disks(DISK_OPERATIONS).get(kind):
             raise NotSupported(why)
-        steps = steps_of(kind, DiskSteps)
+        steps = steps_as(kind, DiskSteps)
         evidence: Evidence = {}
         for one in agents:
             member, panel = self._members[one], self._panels[one]

@@ -14,7 +14,7 @@ from harness.paxos.backends.simulated.operator import OperatedCluster
 from harness.paxos.backends.simulated.process import Died, SimulatedProcess
 from harness.record.rows import FaultEvent
 from nemesis.conductor import Conductor
-from nemesis.faults import Parameter, fault_params, steps_of
+from nemesis.faults import Parameter, fault_params, steps_as
 from nemesis.faults.disks import DiskSteps
 from nemesis.faults.steps import Slowdown
 from nemesis.plan import Plan
@@ -120,7 +120,7 @@ class FaultyCluster(OperatedCluster):
         return {"missed_events": missed}
 
     def slow(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
-        share = steps_of(kind, Slowdown).share(params)
+        share = steps_as(kind, Slowdown).share(params)
         cost_ns = int(1_000_000 * (1.0 - share) / share)
         for agent in agents:
             self.processes[agent].step_costs_ns[fault] = cost_ns
@@ -153,7 +153,7 @@ class FaultyCluster(OperatedCluster):
 
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         evidence: Evidence = {"agents": len(agents)}
-        operation = steps_of(kind, DiskSteps).operation
+        operation = steps_as(kind, DiskSteps).operation
         for agent in agents:
             process = self.processes[agent]
             if operation == "slow_sync":

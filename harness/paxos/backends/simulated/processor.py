@@ -9,8 +9,9 @@ and checksums; a slow machine; other programs on the core. Does not inject: work
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
+from harness.paxos.backends.simulated.disk import SimulatedDisk
 from nemesis.plan import Costs
 from paxos_impl.agent import Trace
 from paxos_impl.learner import Learner
@@ -19,7 +20,6 @@ from paxos_impl.replica import Replica
 from paxos_impl.sessions import StateMachine
 
 if TYPE_CHECKING:
-    from harness.paxos.backends.simulated.process import SimulatedProcess
     from paxos_impl.node import Node
 
 KB = 1000
@@ -28,10 +28,15 @@ USUAL_STEP_NS = 1_000_000
 """``step_costs_ns`` of a slowed agent count for work of this length."""
 
 
+class _Process(Protocol):
+    disk: SimulatedDisk
+    step_costs_ns: dict[int, int]
+
+
 class Processor:
     """``free_ns``: when the core will be done with what it has begun."""
 
-    def __init__(self, costs: Costs, process: SimulatedProcess) -> None:
+    def __init__(self, costs: Costs, process: _Process) -> None:
         self.costs = costs
         self.process = process
         self.free_ns = 0

@@ -13,13 +13,11 @@ So whatever else is wrong with an answer stays a violation. That the damage is n
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from harness.checkers.case import Call, Case, Learner
 from harness.checkers.model import KNOWN, KeyValueModel, Outcome, difference
-
-if TYPE_CHECKING:
-    from harness.checkers.case import Call, Case, Learner
-    from harness.record.rows import AgentEvent
+from harness.record.rows import AgentEvent
 
 CURED = frozenset({"state_damaged", "installed"})
 """Steps with which an agent has another state than the damaged one."""
