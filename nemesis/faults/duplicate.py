@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from nemesis.faults.fault import Parameter
 from nemesis.faults.kind import Kind
-from nemesis.faults.messages import JITTER, PROBABILITY, WHICH_MESSAGES, OnLinks, OnMessages
+from nemesis.faults.messages import JITTER, PROBABILITY, WHICH_MESSAGES, OnMessages
 
 
 class Duplicate(OnMessages):
@@ -29,5 +29,4 @@ KIND = Kind(
     "duplicate {probability:.0%} of the messages of {targets}, the copy up to {jitter_ns} later,",
     {"probability": PROBABILITY, "jitter_ns": JITTER, **WHICH_MESSAGES},
     on_messages=Duplicate,
-    steps=OnLinks(Duplicate),
 )

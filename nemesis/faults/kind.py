@@ -7,7 +7,7 @@ from typing import Literal
 import msgspec
 
 from nemesis.faults.fault import Device, ParameterSpec
-from nemesis.faults.messages import OnMessages
+from nemesis.faults.messages import OnLinks, OnMessages
 from nemesis.faults.steps import Steps
 
 
@@ -28,4 +28,8 @@ class Kind(msgspec.Struct, frozen=True):
     on_messages: type[OnMessages] | None = None
     """Of a link fault: what it does to a message."""
     steps: Steps = Steps()
-    """How it is injected and healed. The default cannot be injected."""
+    """How it is injected and healed. A link fault needs none; any other kind without steps is never injected."""
+
+    def __post_init__(self) -> None:
+        if self.on_messages is not None and type(self.steps) is Steps:
+            msgspec.structs.force_setattr(self, "steps", OnLinks(self.on_messages))

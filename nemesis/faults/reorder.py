@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from nemesis.faults.fault import LONGEST_NS, Parameter, ParameterSpec
 from nemesis.faults.kind import Kind
-from nemesis.faults.messages import PROBABILITY, WHICH_MESSAGES, OnLinks, OnMessages
+from nemesis.faults.messages import PROBABILITY, WHICH_MESSAGES, OnMessages
 
 
 class Reorder(OnMessages):
@@ -33,5 +33,4 @@ KIND = Kind(
         **WHICH_MESSAGES,
     },
     on_messages=Reorder,
-    steps=OnLinks(Reorder),
 )

@@ -62,6 +62,9 @@ def test_released_rule_ids_are_still_documented() -> None:
 def test_what_moved_is_one_module_under_two_names() -> None:
     for old, new in MOVED.items():
         assert import_module(old) is import_module(new)
+    for path in RELEASED:
+        module = import_module(path)
+        assert not module.__name__.startswith(tuple(f"{old}." for old in MOVED)), "a second copy was loaded"
 
 
 def test_old_names_work_for_a_program_of_its_own() -> None:
