@@ -70,10 +70,10 @@ def _before_end_of_input(copy: subprocess.Popen[bytes], init: bytes, limit_s: fl
     while not select.select([copy.stdout], [], [], 0.1)[0]:
         process = psutil.Process(copy.pid)
         if stillness.look("copy", [process, *process.children(recursive=True)]):
-            return b""
+            break  # it may have replied and gone idle since the last poll
         if time.monotonic() > until_s:
             raise subprocess.TimeoutExpired(copy.args, limit_s)
-    return os.read(copy.stdout.fileno(), 1 << 16)
+    return os.read(copy.stdout.fileno(), 1 << 16) if select.select([copy.stdout], [], [], 0)[0] else b""
 
 
 def why_silent(command: Sequence[str], init: bytes, starts_s: float = 0.0) -> str:

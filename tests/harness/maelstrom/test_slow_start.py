@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import subprocess
 import sys
+import time
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
+from harness.backends.maelstrom import silence
 from harness.backends.maelstrom.host import Host
 from harness.backends.maelstrom.silence import is_at_work
 from harness.backends.maelstrom.world import MaelstromWorld
@@ -80,3 +82,14 @@ def test_a_fault_is_over_when_the_node_is_ready_again(tmp_path: Path) -> None:
         assert set(world.nodes.values()) == {"ready"}
     finally:
         world.close()
+
+
+def test_a_program_that_flushes_is_not_told_to_flush(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Not even if the harness is so slow that it finds the program idle before it has seen the reply."""
+
+    def late_look(*_: object) -> bool:
+        time.sleep(1)
+        return True
+
+    monkeypatch.setattr(silence.Stillness, "look", late_look)
+    assert silence.why_silent(["sh", "-c", "read line; sleep 0.15; echo init_ok; read line"], b"init\n") == ""
