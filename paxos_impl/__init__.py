@@ -1,6 +1,6 @@
-"""Multi-Paxos, free of input and output: the system under test.
+"""The built-in Multi-Paxos, written without any I/O.
 
-Start with ``messages`` (what is said), then ``acceptor``, ``proposer``, ``learner`` (who says it when), ``replica`` (all
-three in one process), ``log`` and ``gate`` (what must be durable before it is said), ``node`` (how a host runs an agent).
-Nothing here reads a clock, draws a random number of its own, opens a socket or a file: ``tests/paxos_impl`` proves it.
+Start with ``messages``, then the roles ``acceptor``, ``proposer`` and ``learner``, and ``replica``, which combines them in
+one process. ``log`` and ``gate`` make state durable before a message relies on it, and ``node`` is the interface to a host.
+Nothing here reads a clock, creates its own random numbers, or opens a socket or file; ``tests/paxos_impl`` verifies that.
 """

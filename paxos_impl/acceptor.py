@@ -2,16 +2,16 @@
 
 Rules (Paxos Made Simple, section 2.2; The Part-Time Parliament, section 2.3)
 * **P1a** promise ballot b only if no higher one was promised. The promise is durable before the answer is sent.
-* A promise reports *every* vote in the slots asked for, and every value known to be chosen there. It goes in pages, a few at
-  a time; the proposer asks for the next ones. What was told at an earlier ballot is told again only if this acceptor has
+* A promise reports *every* vote in the slots asked for, and every value known to be chosen there. It is sent in pages, a few at
+  a time; the proposer asks for the next ones. What was reported at an earlier ballot is sent again only if this acceptor has
   voted since.
 * Accept ballot b unless a higher one was promised. *Accepting raises the promise too.*
 * A vote is durable before the answer is sent.
 * An acceptor that has granted a lease (``leases.py``) promises no ballot of another node until the lease ends.
-* An acceptor that may have forgotten a promise or a vote (``marker.py``) answers nothing that needs one.
+* An acceptor that may have forgotten a promise or a vote (``marker.py``) neither promises nor votes.
 
-Invariant: for every slot, the ballot of the vote is not above the promise, and neither of them ever gets lower, also
-not after a restart.
+Invariant: for every slot, the ballot of the vote is not above the promise, and neither of them ever decreases, not
+even after a restart.
 """
 
 from __future__ import annotations

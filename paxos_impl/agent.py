@@ -1,10 +1,10 @@
-"""Agent: what proposer, acceptor, learner and the collapsed replica have in common.
+"""Agent: the common base of proposer, acceptor, learner and replica.
 
-An agent handles one event at a time (a message, or a timer that is due) and collects what follows from it in its
-context: messages to send, records to append to the log, timers, trace events. It never reads a clock, and draws random
-numbers only from the stream it was given.
+An agent handles one event at a time (a message or a timer) and collects the effects in its context: messages to send, records
+to append to the log, timers and trace events. It never reads a clock, and takes random numbers only from the stream it is
+given.
 
-Rules that all roles use are here: the order of ballots, what a quorum is, which messages are out of date.
+Rules that all roles share live here: the order of ballots, what counts as a quorum, and which messages are outdated.
 """
 
 from __future__ import annotations

@@ -1,14 +1,14 @@
-"""Client session: one operation at a time, retried until it is answered or given up.
+"""Client session: one operation at a time, retried until it is answered or times out.
 
 Rules
 * A retry repeats the same command with the same session and seq, so that the sessions execute it once.
-* A client id is never used twice, also not after the client's process has restarted.
-* **Definite failure**: ``fail`` says that the operation surely did not happen. "Malformed" always proves that, since no
+* A client id is never used twice, not even after the client's process has restarted.
+* **Definite failure**: ``fail`` means that the operation definitely did not happen. "Malformed" always proves that, since no
   server proposes such a command. "Not leader" proves it only if every attempt got that answer, and links cannot
   duplicate requests. In all other cases without an answer the operation ends in ``info``: it may have happened, or may
   happen later.
 
-A session is opened by a command of its own before the first operation, which costs one slot for each client. After a
+A session is opened by a separate command before the first operation, which costs one slot for each client. After a
 session has expired the next operation opens another one.
 """
 

@@ -1,19 +1,19 @@
-"""Election: the part of a proposer that decides when to try to become leader, when to wait and when to give up.
+"""Election: the part of a proposer that decides when to campaign, when to wait and when to step down.
 
 Rules
-* Try only after an election timeout without a leader. Each timeout is drawn anew, or two candidates could disturb each
-  other for ever.
-* **Pre-vote**: ask a quorum whether it would promise before raising the round, so that a node that returns from a
-  partition does not depose a healthy leader.
-* **Caught up**: no pre-vote for a replica that misses slots which the others have already deleted from their logs. All clients
-  would wait until it has fetched a snapshot.
-* **Backoff**: after each lost try wait longer, at random (Paxos Made Simple, section 2.4). A pre-vote without a quorum
-  is no lost try: it disturbs nobody, and a node that was cut off should try soon after the heal.
-* **Next ballot**: a round above every round seen, with the own node. The round is durable before its Prepare leaves
+* Campaign only after an election timeout without a leader. Each timeout is random, or two candidates could disrupt each other
+  forever.
+* **Pre-vote**: ask a quorum whether it would promise before raising the round, so that a node that returns from a partition
+  does not depose a healthy leader.
+* **Caught up**: deny the pre-vote of a replica that lacks slots which the others have compacted. Otherwise all clients would
+  wait until it has fetched a snapshot.
+* **Backoff**: wait longer, at random, after each lost election (Paxos Made Simple, section 2.4). A failed pre-vote does not
+  count: it disrupts nobody, and a node that was partitioned should retry soon after the heal.
+* **Next ballot**: a round above every round seen, with this node's id. The round is durable before its Prepare is sent
   (lastTried).
-* **Check-quorum**: a leader that hears no quorum for an election timeout steps down.
+* **Check-quorum**: a leader that does not hear from a quorum for an election timeout steps down.
 * A leader or candidate that sees a higher ballot steps down. It never uses another node's ballot.
-* A node that may have forgotten which ballots it used (``marker.py``) does not try.
+* A node that may have forgotten which ballots it used (``marker.py``) does not campaign.
 
 States: following -> polling (pre-vote) -> preparing (phase 1) -> leading -> following.
 """

@@ -1,7 +1,7 @@
-"""The gate: a message leaves only when the log records that it relies on are durable.
+"""The send barrier (``Gate``): a message is sent only when the log records that it relies on are durable.
 
 **Durability rule.** Every message waits for all records that this agent appended before it in *any* step. That includes
-messages to itself, and answers that are repeated from memory. One sync serves all that wait (group commit).
+messages to itself, and answers that are repeated from memory. One sync releases all waiting messages (group commit).
 
 **Exemption.** A leader's Accept may leave before the leader's own vote is durable. Phase 2a promises nothing about the
 sender's disk: its ballot was durable before its Prepare left, and its own vote counts only as an Accepted to itself,

@@ -5,9 +5,9 @@ f        effect                                                                 
 =======  ==============================================================================  ========================
 read     none                                                                            the value (see below)
 write    key = value                                                                     None
-cas      key = value if it holds ``expected`` now                                        [took place, value found]
-delete   key = a tombstone that bears ``value`` as its identity                          None
-append   value is added to the list of that key (lists are bounded: the oldest leave)    length of the list
+cas      key = value if it holds ``expected`` now                                        [swapped, value found]
+delete   key = a tombstone that carries ``value`` as its identity                        None
+append   value is added to the list of that key (lists are bounded: oldest dropped)      length of the list
 multi    several of these on several keys at once (``multi_op.py``)                      [guard held, their results]
 =======  ==============================================================================  ========================
 

@@ -1,14 +1,14 @@
-"""Learner: learns what is chosen, and asks the others for what it misses.
+"""Learner: learns the chosen values, and fetches missing ones from its peers.
 
 Rules
 * **A chosen value never changes**: a second, different value for a slot stops the agent. It is never overwritten.
-* A learner takes a value as chosen (a) from a quorum of votes in one ballot, (b) from a leader's commit index together
+* A learner considers a value chosen (a) from a quorum of votes in one ballot, (b) from a leader's commit index together
   with its own vote *of that leader's ballot*, (c) from another learner that has learned it. Never from an accepted
   value alone.
-* **The last value**: heartbeats carry the commit index, so a learner notices what it misses. It asks for that at a
+* **The last value**: heartbeats carry the commit index, so a learner notices missing values. It requests them at a
   limited rate, one peer after the other.
 
-What is learned is applied in ``applier.py``; ``snapshots.py`` and ``snapshot_transfer.py`` replace what is cut; states are
+``applier.py`` applies the values; ``snapshots.py`` and ``snapshot_transfer.py`` replace compacted slots; states are
 compared in ``checksums.py``.
 
 Sources: Paxos Made Simple, sections 2.3 and 3; Paxos Made Live, section 4.2 (catch-up).

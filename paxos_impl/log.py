@@ -2,18 +2,18 @@
 
 Rules
 -----
-* **Write before sending**: whatever a message relies on is in the log before the message. The gate (``gate.py``) holds
+* **Write before sending**: whatever a message relies on is in the log before the message. The send barrier (``gate.py``) holds
   the message back until the log is durable that far.
 * **Record** = magic, length, checksum, its own offset, and the offset that was known to be durable when it was
-  appended. Offsets count over all segments and never restart, so an old record in the wrong place is not taken for a
+  appended. Offsets count over all segments and never restart, so an old record in the wrong place is not mistaken for a
   good one.
 * **Torn tail or corruption**: a bad record *below* the largest offset known to be durable is corruption, and the agent
   stops. Above it the record was never synced: the log is truncated there, and the truncation is synced before anything
-  leaves or is written at that place.
+  is sent or written at that offset.
 * **A failed sync is never retried**: its bytes count as lost, and the agent stops.
 * **Bounded**: a checkpoint (everything the agent must know) replaces the segments before it. Its content is synced
   before it gets its name, and the name is synced before the old segments are removed. A large one is written in pieces, one
-  with each sync of the log, so that the log waits for none of them long.
+  with each sync of the log, so that no piece delays the log for long.
 
 Files: ``checkpoint-N`` and the segments ``log-N``, ``log-N+1``, …; ``checkpoint-N`` replaces every segment below ``N``.
 

@@ -1,9 +1,9 @@
-"""The messages between agents and clients. They are immutable, so a message on its way cannot change.
+"""The messages between agents and clients. They are immutable, so a message in flight cannot change.
 
 * A *ballot* is ``(round, node)``; ``NO_BALLOT`` is lower than every real one and means "none yet".
 * A *slot* (an instance of Paxos) starts at 1.
 * A *value* of a slot is a tuple of commands: a batch. ``NO_OP``, the empty batch, fills gaps. "Nothing accepted" is
-  expressed by a missing entry, never by a value, so that a chosen no-op cannot be taken for a free slot.
+  expressed by a missing entry, never by a value, so that a chosen no-op cannot be mistaken for a free slot.
 * Addresses are integers: agents ``0 … n-1``, clients from ``FIRST_CLIENT_ADDRESS``.
 
 Messages stay below 128 kB, except for lists that a client reads: promises, chosen values and snapshots are sent in

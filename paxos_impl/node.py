@@ -1,17 +1,17 @@
-"""Node: one incarnation of an agent, as a host runs it. The same in every world.
+"""Node: one incarnation of an agent, as a host runs it. It is the same on every backend.
 
-A host hands in events and carries out effects::
+A host delivers events and performs effects::
 
-    node.receive(source, incarnation, message, now_ns)   any number of messages that are at hand
+    node.receive(source, incarnation, message, now_ns)   any number of messages that have arrived
     node.finish()                                        batches what waits, hands the log to the operating system
     node.handle([((source, incarnation), message), …], now_ns)   both at once
-    node.take_outbox()                                   messages that may leave
+    node.take_outbox()                                   messages that may be sent
     if node.wants_sync: node.begin_sync(); …; node.end_sync(now_ns)
     node.wake(now_ns)                                    at node.deadline_ns()
 
-A host in a hurry takes ``finish`` apart, into ``flush``, ``settle`` and ``rest``, and sends between them what may leave.
+For lower latency, a host can call ``flush``, ``settle`` and ``rest`` instead of ``finish``, and send messages in between.
 
-Any of them may raise ``StorageFault`` or ``ProtocolViolation``: the agent is finished, its process must stop.
+Any of them may raise ``StorageFault`` or ``ProtocolViolation``: the agent cannot continue, and its process must exit.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ class Node:
             self._loop_back()
 
     def handle(self, batch: Iterable[tuple[tuple[int, int], AnyMessage]], now_ns: int) -> None:
-        """All messages that are at hand, each with its sender and the sender's incarnation."""
+        """All messages that have arrived, each with its sender and the sender's incarnation."""
         if now_ns < self.context.now_ns:
             self._clock_set_back(now_ns)
         self.context.now_ns = now_ns

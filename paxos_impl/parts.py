@@ -1,4 +1,4 @@
-"""The classes that an agent is made of. A planted bug replaces one of them; nothing else knows of it."""
+"""The classes that an agent is made of. A planted bug replaces one of them; no other code knows about it."""
 
 from __future__ import annotations
 

@@ -1,10 +1,10 @@
-"""Promises: what a candidate has been told by each acceptor, in pages.
+"""Promises: the pages that a candidate has received from each acceptor.
 
 Rules (Paxos Made Simple, section 2.2)
-* A promise counts only when its pages cover every slot that was asked for. They are joined by the slots they cover, not
-  counted: an acceptor that is asked twice may divide its answers into other pages.
-* **Going on**: what an acceptor told at an earlier ballot need not be sent again, if the acceptor says that it still holds.
-  So a phase 1 that takes longer than its ballot lives comes to its end with a later one.
+* A promise counts only when its pages cover every requested slot. Pages are joined by slot range, not counted, because an
+  acceptor that is asked twice may paginate differently.
+* **Resuming**: an acceptor need not resend what it reported at an earlier ballot, if it confirms that nothing changed. A
+  phase 1 that outlasts its ballot can therefore finish under a later one.
 """
 
 from __future__ import annotations

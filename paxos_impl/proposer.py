@@ -2,19 +2,19 @@
 
 Rules (Paxos Made Simple, sections 2.2 to 3; The Part-Time Parliament, section 3)
 * **Phase 1** asks a quorum about all slots that are not known to be chosen. Promises are collected by sender and
-  ballot, and count only when all their pages are there (``promises.py``). It goes on as long as pages come.
+  ballot, and count only when all their pages have arrived (``promises.py``). It continues while pages arrive.
 * **P2c** in each slot propose the value of the highest-ballot vote reported. Only a slot without any reported vote is
   free.
-* **Gaps** below the highest reported slot are closed with no-ops before anything new is proposed behind them.
+* **Gaps** below the highest reported slot are closed with no-ops before anything new is proposed after them.
 * A new command (``requests.py``) takes the next slot above everything known, but none further than ``window`` from the first
   open one.
-* What is in flight is bounded **by bytes** too, also of slots that were taken over: heartbeats wait behind it.
-* **Retransmission** repeats the same value in the same slot and ballot; of long values only the first few.
+* Proposals in flight, inherited ones included, are also bounded **in bytes**, because heartbeats queue behind them.
+* **Retransmission** repeats the same value in the same slot and ballot. Of large values, only the first few are resent.
 * A slot is chosen when a quorum of acceptors, counted by sender, accepted it in this ballot.
 * A leader that waits too long for values that an acceptor of its quorum has deleted from its log steps down, so that a
-  new phase 1 asks the nodes that are there now.
-* **Members** may change by decree (``members.py``). Then a quorum is one of the members of its slot, and a leader whose
-  promises are none of the next members begins phase 1 again. One that is removed closes all slots before, and steps down.
+  new phase 1 asks the nodes that are reachable now.
+* **Members** may change by decree (``members.py``). A quorum is then counted among the members of each slot. A leader whose
+  promises lack a quorum of the next members repeats phase 1. A removed leader closes its last slots and steps down.
 """
 
 from __future__ import annotations

@@ -1,13 +1,14 @@
-"""Quorums: the part of a proposer that counts promises and votes by slot, since members may change by decree.
+"""Quorums: the part of a proposer that counts promises and votes per slot, because the members can change by decree.
 
 Rules (Paxos Made Simple, section 3; The Part-Time Parliament, section 3.3.6)
-* A quorum is one of the **members of its slot** (``members.py``). Phase 1 needs one in every membership whose slots it covers.
-* What a node said counts for the member that it was when it said so, never for a later one.
-* Whoever is a member of no slot that is still to come **does not try to lead**. A member that was removed may still have to:
-  until its removal is in force somebody must close the slots before.
-* A leader needs to hear a quorum of the members of its first open slot.
+* A quorum is counted among the **members of its slot** (``members.py``). Phase 1 needs a quorum in every membership whose
+  slots it covers.
+* A message counts for the member that its sender was at the time, never for a later one.
+* A node that is not a member of any future slot **does not campaign**. A removed member may still have to, because someone
+  must close the slots before the removal takes effect.
+* A leader must hear from a quorum of the members of its first open slot.
 
-If members cannot change, a quorum is one of the acceptors in every slot, and none of this is asked.
+With fixed members, every slot has the same acceptors and none of this applies.
 """
 
 from __future__ import annotations

@@ -1,14 +1,14 @@
-"""Replica: the collapsed deployment. One process plays all roles, with the same role code and one log.
+"""Replica: one process that plays all roles (the ``collapsed`` deployment), with the same role code and one log.
 
-The roles send each other messages to the own node, which wait at the gate like all others. Only what needs no durable
-log is asked directly (``LocalRoles``): the learner takes what the proposer counted as chosen, the acceptor's votes tell
-the learner which values a leader's commit index confirms, and chosen values go into the acceptor's promises.
+The roles send each other messages, which wait at the send barrier like all others. They call each other directly
+(``LocalRoles``) only where no durability is needed: the learner takes what the proposer counted as chosen, the acceptor's
+votes show which values a leader's commit index confirms, and chosen values go into the acceptor's promises.
 
-A replica that has lost its memory (``marker.py``) learns like any other, and asks the leader to be a new member
-(``members.py``). It takes part again when it has a snapshot of every slot in which its old self was the member.
+A replica that has lost its memory (``marker.py``) keeps learning and asks the leader to admit it as a new member
+(``members.py``). It votes again once it has a snapshot of every slot in which its former self was the member.
 
-A replica that is no member learns too, and tells the leader that it is there (``changes.py``). It goes on answering candidates:
-it may have been added and not know it yet, and in slots where it was a member its vote counts.
+A replica that is not a member also learns, and announces itself to the leader (``changes.py``). It keeps answering
+candidates: it may have been added without knowing it yet, and its vote counts in slots where it was a member.
 """
 
 from __future__ import annotations

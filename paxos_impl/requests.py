@@ -1,4 +1,4 @@
-"""Requests: the part of a proposer that takes commands of clients, refuses them, and lets them wait for a slot.
+"""Requests: the part of a proposer that accepts or refuses client commands, and queues them for a slot.
 
 Rules (Paxos Made Simple, section 3)
 * A command is refused ("not leader") only if this leader never proposed it. A command that the store cannot execute is

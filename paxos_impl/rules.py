@@ -1,4 +1,4 @@
-"""The rules of the protocol code as a page: every method a planted bug may override, what it keeps, and where it stands.
+"""A page about the protocol code: every method that a planted bug may override, its rule, and its location.
 
 ``make docs`` writes it to docs/protocol.md from the docstrings.
 """

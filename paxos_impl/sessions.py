@@ -3,12 +3,12 @@
 Rules (Ongaro's thesis, section 6.3, for a log of commands; The Part-Time Parliament leaves it to the application)
 * ``open`` is a command like any other. The session's id is the place in the log where it was executed, so an id is
   never used twice.
-* A session remembers its last command and the result. The same seq again is answered from there; a lower seq is not
+* A session remembers its last command and the result. The same seq again gets that result; a lower seq is not
   executed.
 * A read changes nothing, so its result is not kept: the same read again is read again, at its new place in the log.
-* Long results of other commands are kept for the sessions that were used last, up to 1 kB for each session that there may be:
+* Large results of other commands are kept for the most recently used sessions, up to 1 kB times ``max_sessions``:
   4 MB by default.
-* There are at most ``max_sessions``. The one unused for longest is removed, *decided by the log*, never by a clock. A
+* There are at most ``max_sessions``. The least recently used one is removed, *decided by the log*, never by a clock. A
   command of a removed session is not executed, and its client is told so.
 * Sessions are part of the state: every snapshot has them.
 """

@@ -1,11 +1,11 @@
-"""Snapshots: taken between two slots, installed in place of older state; what they cover is cut from the log.
+"""Snapshots: taken between two slots, installed in place of older state; the log that they cover is compacted.
 
 Rules
 * **Snapshot** = state, sessions and the slot that they cover, taken between two slots. Installing one replaces
   everything; an older one is never installed over newer state.
-* The log is cut only when the snapshot is durable.
+* The log is compacted only when the snapshot is durable.
 * A **large state** is encoded and written in pieces between other events (``image.py``), only when the log since the last
-  snapshot has outgrown it, and at other slots in each process: otherwise all would be slow at the same time.
+  snapshot has outgrown it, and at different slots in each process: otherwise all would be slow at the same time.
 
 Source: Paxos Made Live, section 5.5.
 """
@@ -126,7 +126,7 @@ class Snapshots(Applier):
             self.take_snapshot()
 
     def take_snapshot(self) -> None:
-        """Taken between two slots. The log is cut only when the checkpoint is durable."""
+        """Taken between two slots. The log is compacted only when the checkpoint is durable."""
         if self.is_large():
             self.taken_bytes = self.most_state_bytes()
             self.logged_before = self.logged_bytes()

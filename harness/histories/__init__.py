@@ -1,1 +1,1 @@
-"""Histories that other tools recorded, in and out: native JSON lines, Jepsen's EDN, the text of Jepsen's logs."""
+"""Read histories that other tools recorded (JSON, CSV, Jepsen's EDN and logs), and export the histories of runs."""

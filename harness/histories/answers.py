@@ -1,4 +1,4 @@
-"""What a completion says of its operation: the value read, a compare-and-set that differed, the steps of a transaction."""
+"""Apply a completion to its operation: the value read, the outcome of a compare-and-set, or the steps of a transaction."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def take_answer(op: Op, event: Event, nothing: Nothing, completed_value: bool, n
     elif completed_value and (f != "cas" or (isinstance(value, tuple) and len(value) == 2)):
         told_late = isinstance(value, tuple) and len(value) == 2 and op.value == (None, value[1])  # [version value]
         if not told_late:
-            note(f"{f} {show_value(op.value)} completes as {show_value(value)}; so it is taken")
+            note(f"{f} {show_value(op.value)} completes as {show_value(value)}; the completion's value is used")
         op.value = value
     return ""
 
@@ -60,7 +60,7 @@ def other_steps(asked: Any, answered: Any) -> str:
     if not asked or not answered or not is_transaction(asked) or not is_transaction(answered):
         return ""
     if len(asked) != len(answered):
-        return f"{len(asked)} steps were asked for, {len(answered)} were answered"
+        return f"{len(asked)} steps were requested, but {len(answered)} were returned"
     for one, other in zip(asked, answered, strict=True):
         reads = one[0] in READS
         if (
@@ -68,7 +68,7 @@ def other_steps(asked: Any, answered: Any) -> str:
             or reads != (other[0] in READS)
             or (not reads and one != other and _plain(one) != _plain(other))
         ):
-            return f"the transaction was asked for {show_value(one)}, its answer is of {show_value(other)}"
+            return f"the request has the step {show_value(one)}, but the reply has {show_value(other)}"
     return ""
 
 

@@ -1,4 +1,4 @@
-"""Histories that tell only how transactions ended, as the examples of Elle do: ``[{:type :ok, :value [[:append :x 1]]} …]``."""
+"""Histories with only the completions of transactions, as in Elle's examples: ``[{:type :ok, :value [[:append :x 1]]} …]``."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def _only_completions(events: list[Event]) -> bool:
 
 
 def _begun(events: list[Event], task: Task) -> list[Event]:
-    task.note("no transaction begins in it, so nothing is known of their order in time; all are taken as concurrent")
+    task.note("the history has no invocations, so all transactions are treated as concurrent")
     ended = [event for event in events if event.process != NEMESIS]
     counts = Counter(event.process for event in ended)
     for place, event in enumerate(ended):

@@ -1,8 +1,8 @@
-"""EDN, the notation of Clojure's data. ``forms`` streams the maps of a file in pieces of a megabyte.
+"""A parser for EDN, Clojure's data notation. ``forms`` streams the maps of a file, one megabyte at a time.
 
-Understood: maps, vectors, lists, sets, strings, numbers (also ``1/2``, ``12N``, ``0x1F``, ``1.5M``, ``##Inf``), ``nil``,
-``true``, ``false``, keywords, symbols, characters. Dropped: comments, discarded forms (``#_``), metadata (``^:m``) and tags
-(``#jepsen.history.Op{…}``). Keywords keep their colon, so that ``:a`` and ``"a"`` differ.
+It supports maps, vectors, lists, sets, strings, numbers (including ``1/2``, ``12N``, ``0x1F``, ``1.5M`` and ``##Inf``),
+``nil``, booleans, keywords, symbols and characters. It drops comments, discarded forms (``#_``), metadata (``^:m``) and tags
+(``#jepsen.history.Op{…}``). Keywords keep their colon, so ``:a`` and ``"a"`` differ.
 """
 
 from __future__ import annotations
@@ -250,7 +250,7 @@ def forms(
         line += text.count("\n")
         if not data:
             if left:
-                notes.append(f"line {left_line}: the last operation is torn and left out")
+                notes.append(f"line {left_line}: the last operation is torn (incomplete) and was skipped")
             return
 
 

@@ -1,8 +1,7 @@
-"""The quickest way through EDN: lines laid out all alike become lines of JSON by exchanging what stands between values.
+"""The fastest path for EDN: if all lines have the same layout, text substitution turns them into JSON.
 
-``{:type :ok, :f :read, :value [1 nil], :process 3}`` becomes ``["ok","read",[1,null],3]``. JSON is strict: a piece in which
-any line is laid out otherwise, or holds anything but whole numbers, ``nil``, vectors and steps of transactions, is refused, and
-read by a way that understands more.
+``{:type :ok, :f :read, :value [1 nil], :process 3}`` becomes ``["ok","read",[1,null],3]``. If a line has another layout, or
+holds anything but integers, ``nil``, vectors and transaction steps, JSON decoding fails and a slower parser takes over.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""What etcd's robustness tests report: ``client-*/operations.json``, requests with their call and return.
+"""Reports of etcd's robustness tests: ``client-*/operations.json``, with one record per request.
 
-A put is a write, a get a read, a delete a delete. A transaction that puts if a key is at a revision is a compare-and-set:
-what the key held at that revision is told by the answers. Of other transactions, each key is judged alone by what was done to
-it. Keys that hang on a lease may be gone once it is revoked. Reads of ranges, or of what was long ago, are left out.
+A put is a write and a get is a read. A transaction that puts if a key is at a given revision is a compare-and-set; the
+replies show which value that revision had. Other transactions are checked key by key. A key attached to a lease may disappear
+once the lease is revoked. Range reads and reads at old revisions are skipped.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
             type_ = "info" if unknown else "ok"
             found.append(Event(type_, process, f, answer, line, row["Return"], key, more.get("applied"), seen))
     if left_out:
-        task.note(f"{left_out} requests that read or change no single key are left out")
+        task.note(f"{left_out} requests were skipped because they do not read or change a single key")
     events = iter(found)
     while some := list(itertools.islice(events, 10_000)):
         yield Block(some)

@@ -1,4 +1,4 @@
-"""An event of a history, one invocation or completion, as every format gives it; and the names of functions and types."""
+"""An event of a history (an invocation or a completion), the same for every format, and the names of functions and types."""
 
 from __future__ import annotations
 

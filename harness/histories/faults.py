@@ -1,4 +1,4 @@
-"""When a fault was on, by what the nemesis of a history tells: ``:start`` to ``:stop``, ``:kill`` to ``:start``, …"""
+"""When faults were active, according to a history's nemesis events: ``:start`` to ``:stop``, ``:kill`` to ``:start``, …"""
 
 from __future__ import annotations
 

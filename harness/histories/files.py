@@ -1,4 +1,4 @@
-"""Judge a history of any format: ``check_file``, which ``torture check FILE`` calls."""
+"""Check a history of any format. ``torture check FILE`` calls ``check_file``."""
 
 from __future__ import annotations
 
@@ -148,7 +148,7 @@ def _judged(history: History, stream: Stream, asked: _Asked) -> CheckResult:
         if strange:
             raise ValueError(
                 f"the model {chosen.name} does not know {', '.join(sorted(strange))}; "
-                f"it knows {', '.join(sorted(chosen.functions))}; another name for one of these: --names ITS=OURS"
+                f"it knows {', '.join(sorted(chosen.functions))}; translate a name with --names NAME=MEANING"
             )
     if name == "multi-register" and (odd := strange_transaction(history.ops)) is not None:
         raise ValueError(
@@ -181,10 +181,10 @@ def _judged(history: History, stream: Stream, asked: _Asked) -> CheckResult:
 def _nothing_to_judge(history: History, model: str) -> CheckResult:
     """INCONCLUSIVE: a history in which nothing succeeded shows nothing."""
     asked = len(history.ops) + len(history.failed)
-    sentence = "no operation of a client in it: nothing was judged"
+    sentence = "the history has no client operations, so nothing was checked"
     if asked:
         failed = f"{len(history.failed)} failed, {len(history.ops)} without an answer"
-        sentence = f"no operation succeeded ({failed}): nothing was judged"
+        sentence = f"no operation succeeded ({failed}), so nothing was checked"
     return to_check_result(
         Result(None, sentence, "none"), history, make_model("register" if model == "auto" else model)
     )
@@ -205,7 +205,7 @@ def _as_not_known(
     result = check(loose, model, engine=engine, steps=steps, configurations=configurations)
     if result.legal:
         loose.notes.append(
-            f"{nothing} reads found nothing; that counts as not known here, as to Knossos. "
-            f"Taken at its word (--nothing strict) the history is illegal: {strict.sentence}"
+            f"{nothing} reads returned nothing and were treated as unknown, as Knossos does. "
+            f"With --nothing strict the history is illegal: {strict.sentence}"
         )
     return loose, result

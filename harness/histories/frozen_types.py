@@ -1,6 +1,6 @@
-"""Types by which JSON is read at once as frozen values: whole numbers, texts, nothing, and lists of these.
+"""Types that let msgspec decode JSON straight into hashable values: integers, strings, null, and lists of these.
 
-What is of none of them (a fraction, ``true``, a map) is refused, and then read in the slower way that knows everything.
+Anything else (a float, a boolean, a map) fails to decode, and the slower general path reads it.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Jepsen's and Knossos' ``history.edn``: a map for each event, one a line, or all in a vector, a list or a field of a map.
+"""The ``history.edn`` of Jepsen and Knossos: one map per event, either one per line or all in a vector, list or map field.
 
-Only the names of the fields of an operation may be keywords or texts. A transaction ``[[f key value] …]`` needs no ``:f``.
-Plain lines, of which a history mostly consists, are taken apart by one pattern a piece; what is not plain goes to the full
-reader (``edn.py``). Maps with other fields than Jepsen's are records (``records.py``).
+Field names may be keywords or strings. A transaction ``[[f key value] …]`` needs no ``:f``. Simple lines are parsed with one
+regular expression per chunk, and all others by the full parser (``edn``). Maps with other fields than Jepsen's are treated as
+home-made records (``records``).
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""The text of Jepsen's logs and of ``history.txt``: ``INFO  jepsen.util - 3<TAB>:invoke<TAB>:cas<TAB>[1 2]``, also as JSON.
+"""Jepsen's logs and ``history.txt``: ``INFO  jepsen.util - 3<TAB>:invoke<TAB>:cas<TAB>[1 2]``, also wrapped in JSON.
 
-Other lines are skipped. Here ``:fail :cas`` means that it ran and found another value (which one is not told), and a value such
-as ``:timed-out`` stands for the one that was asked. Failed reads and writes did not happen, and nothing did that failed with an
-error behind its value (as newer versions write it).
+Other lines are skipped. In this format ``:fail :cas`` means that the operation ran and found another value, and a value such
+as ``:timed-out`` replaces the requested one. Failed reads and writes did not happen. Neither did any operation that failed
+with an error after its value, which is how newer versions write it.
 """
 
 from __future__ import annotations
@@ -87,9 +87,9 @@ def _events(file: BinaryIO, task: Task) -> Iterator[Event]:
             if _NOT_WHOLE.search(text):
                 if raw.endswith(b"\n"):
                     raise FormatError(
-                        task.path, number, "expected process, type, function and value, with tabs between"
+                        task.path, number, "expected process, type, function and value, separated by tabs"
                     )
-                task.notes.append(f"line {number}: the last operation is torn and left out")
+                task.notes.append(f"line {number}: the last operation is torn (incomplete) and was skipped")
             continue
         rest = found[4] or ""
         if len(rest) > MOST_VALUE_BYTES:
@@ -103,7 +103,7 @@ def _events(file: BinaryIO, task: Task) -> Iterator[Event]:
             except (_Bad, _Incomplete):
                 if raw.endswith(b"\n"):
                     raise FormatError(task.path, number, f"cannot read the value {rest[:200]!r}") from None
-                task.notes.append(f"line {number}: the last operation is torn and left out")
+                task.notes.append(f"line {number}: the last operation is torn (incomplete) and was skipped")
                 continue
             error = type_ == "fail" and end < len(tokens) and tokens[end] != _HINT
             yield Event(type_, int(process), task.names[f], frozen(value), number, error=error)

@@ -1,4 +1,4 @@
-"""Whether the values of a history bear the keys, as in Jepsen's independent tests: ``[key value]``."""
+"""Detect whether each value of a history is ``[key value]``, as in Jepsen's independent tests."""
 
 from __future__ import annotations
 

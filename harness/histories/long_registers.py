@@ -1,8 +1,7 @@
-"""The quick way for long histories of registers that are only read and written: columns of numbers, no object an operation.
+"""The fast path for long histories of read/write registers: numeric columns instead of one object per operation.
 
-It takes events as every format gives them, and says that a history is legal, in the words of the usual way, or which key
-breaks it: the usual way then judges the operations on that key alone. Whatever is rare (faults, answers that do not fit, orders
-that contradict each other) gives None: then the usual way reads the file again (``reader.py``, ``check.py``), and tells it.
+It either passes the history or names a key that violates linearizability, which the general path then explains. For anything
+unusual (faults, mismatched replies, contradictory orders) it returns None, and the general path reads the file again.
 """
 
 from __future__ import annotations

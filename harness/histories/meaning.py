@@ -1,4 +1,4 @@
-"""What a history means: which model it is of, with which first value, and how else it could be meant."""
+"""Interpret a history: parse its initial value, and find other interpretations under which an illegal history is legal."""
 
 from __future__ import annotations
 
@@ -43,11 +43,11 @@ def other_readings(
     if isinstance(model, Counter) and any(_answers_number(op) for op in part.ops):
         before = History([_answering_before(op) for op in part.ops])
         if check(before, model, steps=steps).legal:
-            return ["inc and dec answer what the counter held before"]
+            return ["inc and dec return the counter's previous value"]
     if any(op.f == "read" and op.result is None for op in part.ops):
         loose = History([loose_read(op) for op in part.ops])
         if check(loose, model, steps=steps).legal:
-            return ["reading nothing means that the value is not known (--nothing unknown)"]
+            return ["an empty read means that the value is unknown (--nothing unknown)"]
     if isinstance(model, MultiRegister) and any(_appends(op) for op in part.ops):
         return []  # lists begin empty
     if init_given or not model.takes_any_first:
@@ -63,7 +63,7 @@ def other_readings(
                 what = f"key {result.key} began with {show_value(value)}"
                 return [f"{what}, and other keys with something else (--init any)"]
             return [f"it began with {show_value(value)} (--init {shlex.quote(show_value(value))})"]
-    return ["it began with something else than nothing (--init any)"]
+    return ["the keys had initial values (--init any)"]
 
 
 def _appends(op: Op) -> bool:
@@ -113,7 +113,7 @@ def numbers_as_texts(history: History) -> History | None:
     ]
     if any(type(item) is str for op in ops for item in (*_items(op.value), *_items(op.result))):
         return None
-    note = "numbers are written, and texts of numbers read (or the other way round); they count as the same"
+    note = "numbers are written but strings are read, or the reverse; they count as the same"
     return History(ops, history.failed, history.times_are_ns, [*history.notes, note], history.faults)
 
 

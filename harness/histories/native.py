@@ -1,8 +1,7 @@
-"""JSON: lines of one event each, with the fields of ``NativeEvent`` (``schema()`` is its JSON schema), and what others write.
+"""JSON histories. The native format has one ``NativeEvent`` per line; ``schema()`` returns its JSON schema.
 
-Also read: an array of objects, or a map that holds one (``{"history": […]}``), objects over several lines, names with the colon
-of a keyword, fields by other names, and one object for a whole operation (``records.py``). What is neither of a client nor a
-call (a mark between phases) is left out.
+This module also reads arrays of objects, a map that holds one (``{"history": […]}``), objects that span lines, other field
+names, and one object per whole operation (see ``records``). Markers between phases are skipped.
 """
 
 from __future__ import annotations
@@ -242,7 +241,7 @@ class _Cleaner:
         try:
             if self.scale == 1 and scale_of([value]) > 1:
                 raise ValueError(
-                    f"{value} has a fraction, but times before it have none; say the unit: --fields time_s=…"
+                    f"{value} has a fraction, but earlier times have none; give the unit: --fields time_s=…"
                 )
             return to_ns(value, self.scale)
         except ValueError as error:
@@ -264,7 +263,7 @@ def _one_by_one(piece: bytes, line: int, decoder: msgspec.json.Decoder[Any], cle
             if "unknown field" in str(error):
                 raise Irregular from None
             if not text.endswith(b"\n"):
-                task.notes.append(f"line {number}: torn and left out")
+                task.notes.append(f"line {number}: it is torn (incomplete) and was skipped")
                 return
             raise FormatError(task.path, number, f"{error}; expected an object such as {EXAMPLE}") from None
         if cleaner.clean(row, number):
@@ -299,7 +298,7 @@ def rows_of_text(pieces: Iterable[bytes], task: Task) -> Iterator[records.Row]:
             found, at = decoder.raw_decode(text, at)
         except json.JSONDecodeError as error:
             if error.pos >= len(text.rstrip()) or error.msg.startswith("Unterminated string"):
-                task.notes.append(f"line {line}: the last operation is torn and left out")
+                task.notes.append(f"line {line}: the last operation is torn (incomplete) and was skipped")
                 return
             bad = line + text.count("\n", counted, error.pos)
             raise FormatError(task.path, bad, f"{error.msg}; expected an object such as {EXAMPLE}") from None
@@ -325,7 +324,7 @@ def _of_python(text: str, task: Task) -> Iterator[records.Row]:
             found = ast.literal_eval(one.strip().rstrip(","))
         except (ValueError, SyntaxError, MemoryError, RecursionError) as error:
             bad = line + (getattr(error, "lineno", None) or 1) - 1
-            what = "expected a record as Python prints it, of plain values; better write it with json.dumps"
+            what = "expected a Python literal with plain values; write the records with json.dumps instead"
             raise FormatError(task.path, bad, what) from None
         for record in found if isinstance(found, list) else [found]:
             if not isinstance(record, dict):

@@ -1,7 +1,6 @@
-"""Which of time, index and order of lines tells what came first, where they contradict each other.
+"""Decide the order of events if their times, indexes and line order disagree.
 
-Usually they agree, and events are taken as they stand. Where two of the three agree, the third is left out of account; where
-there are but two, the order of lines gives way. What was used is told.
+If two of the three agree, they win. If only two exist, the line order loses. A note reports which order was used.
 """
 
 from __future__ import annotations
@@ -74,7 +73,9 @@ class Tally:
 
     def told_for_lines(self) -> str:
         agree = "times" if self.times_rise else "indices"
-        return f"{self.place}; the order of the lines was used, with which the {agree} agree (--order names another)"
+        return (
+            f"{self.place}; the order of the lines was used, with which the {agree} agree (choose another with --order)"
+        )
 
 
 def settled(events: list[Event], tally: Tally, order: Order, notes: list[str]) -> tuple[Clock, list[Event]]:
@@ -93,7 +94,7 @@ def settled(events: list[Event], tally: Tally, order: Order, notes: list[str]) -
         else:
             order = "index"
         agree = _agreeing(by_index, tally, distinct, order)
-        notes.append(f"{tally.place}; the order of the {order} was used{agree} (--order names another)")
+        notes.append(f"{tally.place}; the order of the {order} was used{agree} (choose another with --order)")
     if order == "index":
         return "place", by_index
     if order == "time":

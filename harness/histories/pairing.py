@@ -1,4 +1,4 @@
-"""From events to operations: who completes what, with which answer, and when. The same for every format."""
+"""Pair invocations with their completions to form operations. This is the same for every format."""
 
 from __future__ import annotations
 
@@ -162,12 +162,12 @@ class Pairing:
         reading = self.reading
         wrong = take_answer(op, event, reading.nothing, reading.completed_value, lambda text: self.note(event, text))
         if wrong:
-            raise self.error(event, f"the answer does not fit the question: {wrong}")
+            raise self.error(event, f"the reply does not match the request: {wrong}")
 
     def _keyed_answer(self, op: Op, event: Event) -> None:
         if event.value is not None or event.f == "read":
             if event.f == "read" and isinstance(event.value, tuple) and len(event.value) != 2:
-                self.note(event, "the answer names no key; so it is all that was read")
+                self.note(event, "the reply has no key, so all of it is taken as the value read")
             else:
                 event.value = self._split(event)[1]
         self._answer(op, event)
@@ -176,16 +176,16 @@ class Pairing:
         """What a completion belongs to whose client has nothing in flight: to the operation that ended in info before."""
         if crashed is not None and crashed.f == event.f:
             if event.type != "info":
-                self.note(event, f"{event.f} of client {event.process} ends after it had ended in info")
+                self.note(event, f"{event.f} of client {event.process} completes after it had ended with info")
             return crashed
         if event.type == "info":
             if isinstance(event.process, int):
-                self.note(event, f"{event.f} of {event.process} ends without having begun; left out")
+                self.note(event, f"{event.f} of {event.process} completes without an invocation and was skipped")
             return None
         hint = (
             ""
             if event.f in KNOWN_FUNCTIONS
-            else f"; if {event.f} is no operation, leave it out: --names {event.f}=ignore"
+            else f"; if {event.f} is not an operation, skip it: --names {event.f}=ignore"
         )
         what = f"{event.type} {event.f} of client {event.process}, which has no operation in flight{hint}"
         raise self.error(event, what)
@@ -234,7 +234,9 @@ class Pairing:
         history = self.history
         history.faults = self.faults.windows()
         if self._named_locks:
-            history.notes.append("what is acquired and released is named by its value: each such lock is judged alone")
+            history.notes.append(
+                "the value of an acquire or release is taken as the lock's name; each lock is checked separately"
+            )
         if history.failed:
             gone = {id(op) for op in history.failed}
             history.ops = [op for op in history.ops if id(op) not in gone]
@@ -281,7 +283,7 @@ def of_one_client(events: Iterable[Event], path: Path | str, notes: list[str]) -
         faults = [event for event in nameless if event.process == NEMESIS]
         nameless = [event for event in nameless if event.process != NEMESIS]
         if nameless:
-            notes.append("no operation names its process; all are read as of one client")
+            notes.append("no operation names its process; all are attributed to one client")
         in_flight: list[tuple[int, Event]] = []
         free: list[int] = []
         for event in nameless:

@@ -1,4 +1,4 @@
-"""Records that a program logged: lines such as ``12:00:01 INFO {"type": "invoke", …}``. What stands in front is cut off."""
+"""Records inside a program's log, such as ``12:00:01 INFO {"type": "invoke", …}``. The prefix of each line is dropped."""
 
 from __future__ import annotations
 
@@ -33,5 +33,5 @@ def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
     text = file.read().decode(errors="replace")
     pattern = _pattern(text.lstrip()[: 1 << 16]) or _JSON
     records = [found[1] if (found := pattern.match(line)) else "" for line in text.split("\n")]
-    task.note("records are taken out of the lines of a log; other lines are left out")
+    task.note("records were extracted from log lines; other lines were skipped")
     yield from (native if pattern is _JSON else jepsen_edn).blocks(io.BytesIO("\n".join(records).encode()), task)

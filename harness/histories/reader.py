@@ -1,4 +1,4 @@
-"""Read a history of any format: tell the format, pair the events, and look twice where their order is in doubt."""
+"""Read a history of any format: detect the format, pair the events, and read again if their order is in doubt."""
 
 from __future__ import annotations
 
@@ -47,12 +47,12 @@ def told_format(part: Part) -> Format:
     )
     if _PAGE.match(head):
         what = (
-            "this is a page, as Porcupine and Jepsen draw them, and no history; name the file that it was drawn from "
+            "this is a visualization, not a history; name the file that it was made from "
             "(client-*/operations.json of etcd's robustness tests, history.edn of Jepsen)"
         )
         raise FormatError(part.name, number, what)
     if _YAML.match(head):
-        raise FormatError(part.name, number, f"this is YAML, which is not read; make it JSON: {_FROM_YAML}")
+        raise FormatError(part.name, number, f"this is YAML, which is not supported; convert it to JSON: {_FROM_YAML}")
     what = f"expected a history ({', '.join(FORMATS)}), found {line.strip()[:60]!r}"
     if max(map(line.count, ",;\t")) >= 2:
         what += "; if it is a table, name its columns in a first line, such as client,op,key,value,start,end"
@@ -95,7 +95,7 @@ class Given(NamedTuple):
     order: Order
 
 
-KEYS_IN_VALUES = "every value is [key value], as in Jepsen's independent tests; read so (--key-field names another)"
+KEYS_IN_VALUES = "every value is read as [key value], as in Jepsen's independent tests (override with --key-field)"
 
 
 class Stream:
@@ -148,7 +148,7 @@ class Stream:
         first, blocks = look(self.blocks())
         task, given = self.task, self.given
         if not any(event.process != NEMESIS for event in first) and (task.notes or given.format == "jepsen-log"):
-            raise FormatError(task.path, 1, f"no operation of a client in it (read as {given.format})")
+            raise FormatError(task.path, 1, f"found no operation of a client (read as {given.format})")
         bears_keys = given.key_field is None and bool(first) and values_bear_keys(first)
         self.key_in_value = self.key_in_value or bears_keys
         clock = task.clock

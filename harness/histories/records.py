@@ -77,7 +77,7 @@ def _name_numbers(rows: list[Row], fields: Fields, task: Task) -> None:
         for number, function in _NUMBERED.items():
             task.names[number] = task.names[str(number)] = function
         task.note(
-            "functions 0, 1 and 2 are read as get, put and append, as in Porcupine's example (--names 0=… names another)"
+            "functions 0, 1 and 2 are read as get, put and append, as in Porcupine's example (override with --names)"
         )
 
 
@@ -242,7 +242,7 @@ class _Reader:
                 length = self.time(lengths[at], length_scale, line)
                 call, ret = (call, call + length) if call is not None else (None if ret is None else ret - length, ret)
             if call is None:
-                raise FormatError(self.task.path, line, "the operation has no time of its call")
+                raise FormatError(self.task.path, line, "the operation has no start time")
             never = ret is None or ret >= NEVER or ret in (-scale, -1) or (ret == 0 and call > 0)
             yield call, None if never else ret
 

@@ -1,4 +1,4 @@
-"""The formats of histories. A new one is a file of its own and a line here."""
+"""The history formats. To add one, write a module and register it here."""
 
 from __future__ import annotations
 
@@ -43,14 +43,14 @@ FORMATS: dict[str, Format] = {
         jepsen=True,
     ),
     "native": Format(
-        "JSON: lines, arrays, or a map that holds one; of events or whole operations",
+        "JSON lines or arrays, with one record per event or per operation",
         lambda head: (_JSON.match(head) or native.PYTHON.match(head)) is not None,
         native.blocks,
     ),
-    "table": Format("CSV, TSV and what spreadsheets make of them", table.tells, table.blocks),
-    "log": Format("JSON or EDN behind other words in the lines of a log", prefixed.tells, prefixed.blocks),
+    "table": Format("CSV, TSV and spreadsheet exports", table.tells, table.blocks),
+    "log": Format("JSON or EDN records inside the lines of a log", prefixed.tells, prefixed.blocks),
     "edn": Format(
-        "Jepsen's and Knossos' `history.edn`: a map a line, or all in a vector, list or field of a map",
+        "`history.edn` of Jepsen, Knossos and Maelstrom",
         lambda head: _EDN.match(head) is not None,
         jepsen_edn.blocks,
         jepsen=True,

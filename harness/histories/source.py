@@ -1,8 +1,7 @@
-"""Where a history comes from: a file, a folder of Jepsen's store, or an archive of one. The one place that unpacks and decodes.
+"""Open a history from a file, a folder of Jepsen's store, or an archive. All unpacking and decoding happens here.
 
-What it opens reads as UTF-8 with ``\\n`` between the lines and no byte-order mark, whatever was stored: UTF-16 and UTF-32 with
-or without a mark (as PowerShell and Windows save text), lines that end in CR or CRLF, gzip, bzip2, xz, zip, tar. Text that is
-no Unicode needs ``encoding``: a code page cannot be told from the bytes.
+The result is always UTF-8 with ``\n`` line endings and no byte-order mark. The input may be UTF-16 or UTF-32, have CR or CRLF
+line endings, and be packed with gzip, bzip2, xz, zip or tar. A code page cannot be detected, so it needs ``encoding``.
 """
 
 from __future__ import annotations
@@ -45,10 +44,10 @@ REFUSED = {
     JEPSEN_BINARY: "this is Jepsen's binary file; name the history.edn that lies beside it",
     b"\x28\xb5\x2f\xfd": "it is packed with zstd; unpack it first: zstd -dc FILE | torture check -",
     b"7z\xbc\xaf\x27\x1c": "it is packed with 7-Zip; unpack it first",
-    b"\xd0\xcf\x11\xe0": "this is a workbook of Excel; save the sheet as CSV UTF-8",
-    b"SQLite format 3\0": "this is a database of SQLite; export the table as CSV or JSON",
-    b"PAR1": "this is a file of Parquet; export the table as CSV or JSON lines",
-    b"%PDF": "this is a PDF, no history",
+    b"\xd0\xcf\x11\xe0": "this is an Excel workbook; save the sheet as CSV UTF-8",
+    b"SQLite format 3\0": "this is an SQLite database; export the table as CSV or JSON",
+    b"PAR1": "this is a Parquet file; export the table as CSV or JSON lines",
+    b"%PDF": "this is a PDF, not a history",
 }
 """What a file that is no text begins with -> what it is, and what to do."""
 HISTORIES = (
@@ -153,7 +152,7 @@ class _Recoded(io.RawIOBase):
             try:
                 text = decoder.decode(piece, final=not piece)
             except UnicodeDecodeError as error:
-                raise FormatError(name, line, f"not all of it is {encoding}: {error.reason}") from None
+                raise FormatError(name, line, f"the file is not valid {encoding}: {error.reason}") from None
             line += text.count("\n")
             if text:
                 yield _FENCE.sub(b"", text.encode("utf-8", "replace"))
@@ -264,7 +263,7 @@ class Stored:
             archive = self._files.enter_context(zipfile.ZipFile(path))
             names = [item.filename for item in archive.infolist() if not item.is_dir()]
             if "[Content_Types].xml" in names:
-                raise FormatError(path, 1, "this is a workbook or another document of Office; save it as CSV UTF-8")
+                raise FormatError(path, 1, "this is an Office workbook or document; save it as CSV UTF-8")
             names = chosen(names, path, "the archive")
             expect_unpacked_size(path, sum(archive.getinfo(name).file_size for name in names), path.stat().st_size)
             return [self._part(f"{path}/{name}", partial(archive.open, name)) for name in names]

@@ -1,7 +1,7 @@
-"""Tables: CSV, TSV and what spreadsheets make of them. One row an event, or one a whole operation (``records.py``).
+"""Histories in CSV, TSV and spreadsheet exports. A row is an event or a whole operation (see ``records``).
 
-Understood: commas, semicolons, tabs and bars between the cells, ``sep=;`` in front, a title above the names of the columns,
-empty rows and columns, quoted cells, decimal commas, lists as JSON or EDN in a cell.
+Cells may be separated by commas, semicolons, tabs or bars. A leading ``sep=;``, a title above the header, empty rows and
+columns, quoted cells, decimal commas, and JSON or EDN lists in a cell are all supported.
 """
 
 from __future__ import annotations
@@ -84,7 +84,7 @@ def _rows(file: BinaryIO, task: Task) -> Iterator[records.Row]:
     blank = text.count("\n", 0, len(text) - len(text.lstrip()))
     found = header(text.split("\n", blank)[-1], task)
     if found is None:
-        what = "expected the names of the columns, such as client,op,key,value,start,end; the first line may name them"
+        what = "expected a header line with the names of the columns, such as client,op,key,value,start,end"
         raise FormatError(task.path, 1, what)
     at, separator = found[0] + blank, found[1]
     start = sum(len(line) + 1 for line in text.split("\n")[:at])
@@ -111,7 +111,7 @@ def _rows(file: BinaryIO, task: Task) -> Iterator[records.Row]:
             names = [f"{name}_{_unit(cell)}" if _unit(cell) else name for name, cell in zip(names, cells, strict=False)]
             continue
         if len(cells) > len(names) and any(cell.strip() for cell in cells[len(names) :]):
-            what = f"{len(cells)} cells in {len(names)} columns; one that holds {separator!r} must stand in quotation marks"
+            what = f"{len(cells)} cells in {len(names)} columns; a cell that contains {separator!r} must be quoted"
             raise FormatError(task.path, begun, what)
         if [cell.strip() for cell in cells] == names:
             continue  # files put together repeat their heading

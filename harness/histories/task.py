@@ -1,4 +1,4 @@
-"""What a reader of a format is asked, and what it finds out on the way."""
+"""The options that a format's reader gets, and what it finds out while reading."""
 
 from __future__ import annotations
 

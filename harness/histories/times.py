@@ -1,4 +1,4 @@
-"""Times as people write them, as nanoseconds: numbers with a unit, ISO dates, clock times, decimal commas."""
+"""Convert times to nanoseconds: numbers with a unit, ISO dates, clock times and decimal commas."""
 
 from __future__ import annotations
 
@@ -138,7 +138,7 @@ def _date(text: str) -> int:
     if found is None:
         if _AMBIGUOUS.match(text):
             raise ValueError(f"{text!r} could be two dates; write times as 2024-02-01T10:00:00.123 or as numbers")
-        raise ValueError(f"{text!r} is no time; expected a number or 2024-02-01T10:00:00.123Z")
+        raise ValueError(f"{text!r} is not a time; expected a number or 2024-02-01T10:00:00.123Z")
     year, month, day, hour, minute, second, fraction, zone = found.groups()
     try:
         date = datetime.date(int(year or 1970), int(month or 1), int(day or 1)).toordinal() - 719163

@@ -1,4 +1,4 @@
-"""What a run leaves behind: rows, results, figures, and the store of run directories."""
+"""The files of a run: recorded rows, results, figures, and the store of run directories."""
 
 from harness.moved import names_of
 

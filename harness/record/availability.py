@@ -1,8 +1,8 @@
-"""Availability: how well clients were served, in windows of time. The checker and all reports use this one definition.
+"""Availability: how well clients were served over time. The checker and all reports share this definition.
 
-The run is cut into windows of equal, round width. A window *counts* if some operation was waiting in it and the load
-was not over: it begins before the last operation was due and before the final heal. A window is *available* if an
-operation succeeded in it. An *outage* is a row of windows that count and are not available.
+The run is divided into windows of equal width. A window *counts* if an operation was waiting in it, and it begins before the
+last operation was due and before the final heal. It is *available* if an operation succeeded in it. An *outage* is a sequence
+of windows that count and are not available.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Figures: what the regression gate (``harness.regression``) compares of a run."""
+"""The figures of a run that the regression gate (``harness.regression``) compares."""
 
 from __future__ import annotations
 

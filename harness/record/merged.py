@@ -1,4 +1,4 @@
-"""The whole record of a run, merged by time: what clients, nodes and the nemesis did, for people and for programs."""
+"""The events of clients, nodes and the nemesis, merged into one timeline."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def _of_clients(run: RecordedRun, say_value: Say) -> Iterator[Event]:
         elif row.type == "ok":
             what = f"is answered: {asked}{value}{'' if row.applied is None else f', applied: {row.applied}'}"
         else:
-            outcome = "failed, surely did not happen" if row.type == "fail" else "unknown, may have happened"
+            outcome = "failed, definitely did not happen" if row.type == "fail" else "unknown, may have happened"
             what = f"{outcome}: {asked}{f' ({row.error})' if row.error else ''}"
         yield Event(row.time_ns, f"client {client_name(row.process)}", what, row)
 

@@ -1,7 +1,7 @@
-"""Git, asked from within whatever started us; and which commit of this project the running code is.
+"""Run git safely, and find the commit of the running code.
 
-Git tells its hooks by variables which repository they serve. Whoever asks git about another one must not pass them on: a new
-worktree would take the place of the commit that is being made.
+Git passes its hooks environment variables that name their repository. They are removed here: otherwise, inside a hook,
+creating a worktree would damage the commit in progress.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""results.json: the one truth that every report renders.
+"""The contents of results.json, from which every report is rendered.
 
-Verdicts are ordered by rank: FAIL outranks ERROR outranks INCONCLUSIVE outranks PASS.
+Verdicts are ranked: FAIL outranks ERROR, then INCONCLUSIVE, then PASS.
 """
 
 from __future__ import annotations
@@ -172,5 +172,5 @@ def read_results(directory: Path) -> Results:
         return msgspec.json.decode(path.read_bytes(), type=Results)
     except msgspec.DecodeError as error:
         raise UserError(
-            f"{path} is damaged, or of another version ({error}); `torture check {directory}` writes it anew"
+            f"{path} is damaged or from another version ({error}); recreate it with `torture check {directory}`"
         ) from error

@@ -1,14 +1,14 @@
-"""The record of a run: what was asked, what was decided, what was traced, which faults took hold.
+"""The record of a run: client operations, decisions, traces, and the faults that took effect.
 
 Rules
 -----
-* Recording never judges. A run writes its record as it goes; checkers and reports work from the run directory alone.
-* One writer a file, one format for all: *blocks* of ``length u32 | crc32 u32 | msgpack array of rows``, little endian,
+* Recording never checks. A run writes its record as it goes; checkers and reports work from the run directory alone.
+* Each file has one writer and consists of *blocks* of ``length u32 | crc32 u32 | msgpack array of rows``, little endian,
   handed to the kernel in one ``write``. A writer killed in the middle leaves at most one torn block, at the end, which
   the reader reports and leaves out.
 * ``CLOCK_MONOTONIC`` (or the simulator's virtual clock) is common to all writers, so files are merged by time afterwards.
   That puts causes before effects: every CPU reads the same clock, in steps of a nanosecond or little more, and no message
-  takes less than some microseconds. So nobody need stamp an order; the check of the record verifies it.
+  takes less than some microseconds. No logical clock is needed; a checker verifies the order.
 
 Run directory::
 
@@ -133,7 +133,7 @@ NOT_TESTED = "not_tested"
 DECIDED_KINDS = frozenset({"chosen", "applied", "installed", "started", "stopped", "state_rotted", "state_damaged"})
 EVENT_KINDS: dict[str, str] = {
     "started": "incarnation begins; extra = {role, commit (slots recovered as applied), promised}",
-    "stopped": "it ended by itself; in good order: extra = {commit, state_digest}; else extra = {type, error}",
+    "stopped": "it exited on its own; cleanly: extra = {commit, state_digest}; else extra = {type, error}",
     "memory_lost": "the agent may have forgotten promises or votes, so it takes no part; extra = how it noticed",
     "rejoined": "an agent that had lost its memory is a new member by decree and votes in slots >= slot; "
     "extra = the incarnation since which it remembers everything",
@@ -157,10 +157,10 @@ EVENT_KINDS: dict[str, str] = {
     "recovered_round": "a proposer recovered that it has tried no round above that of ballot",
     "told_promise": "simulated: a page of a promise of ballot, of slots >= slot, left its acceptor; "
     "extra = [is it the last, [[slot, ballot, known chosen], ...]], at which ballot lower slots were told, if that holds",
-    "told_vote": "simulated: word of a vote in slot at ballot left its acceptor",
-    "told_snapshot": "simulated: word that a durable snapshot covers slots <= slot left its learner",
+    "told_vote": "simulated: the reply for a vote in slot at ballot left its acceptor",
+    "told_snapshot": "simulated: the notice that a durable snapshot covers slots <= slot left its learner",
     "sync_begun": "simulated: a sync of all that was written began",
-    "sync_ended": "simulated: that sync ended well",
+    "sync_ended": "simulated: that sync succeeded",
     "power_lost": "simulated: the agent's power was cut",
     "disk_damaged": "simulated: a fault took or changed what was durable on the agent's disk",
     "prepare": "a proposer began phase 1 at ballot for slots >= slot",

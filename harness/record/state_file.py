@@ -1,4 +1,4 @@
-"""Finished work, one line of JSON each, so that what was interrupted goes on where it stopped."""
+"""A file of finished work items, one JSON line each, so that an interrupted command can resume."""
 
 from __future__ import annotations
 

@@ -109,11 +109,11 @@ def find_run(path: Path) -> Path:
     if path.is_symlink():
         path = path.parent / path.readlink()
     if not path.exists():
-        raise UserError(f"no such run directory: {path}; `torture list` shows the runs there are")
+        raise UserError(f"no such run directory: {path}; `torture list` shows the stored runs")
     if (path / "campaign.json").is_file():
         raise UserError(f"{path} is a campaign; name one of the failures it keeps, {path}/failure-…, if there are any")
     if not (path / "plan.json").is_file():
-        raise UserError(f"{path} is not a run directory: it has no plan.json; `torture list` shows the runs there are")
+        raise UserError(f"{path} is not a run directory: it has no plan.json; `torture list` shows the stored runs")
     return path
 
 

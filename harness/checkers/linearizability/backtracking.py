@@ -1,6 +1,6 @@
-"""What the search comes back to: of many configurations the best go ahead, the others wait until those have failed.
+"""Backtracking for the search: the most promising configurations go first, and the others wait until those have failed.
 
-What was tried at an event is remembered while others wait, so nothing is tried twice.
+While any are waiting, the configurations tried at each event are remembered, so that none is tried twice.
 """
 
 from __future__ import annotations

@@ -1,10 +1,11 @@
-"""One call for all: is this history linearizable?
+"""Decide whether a history is linearizable: ``check(history, model)`` picks the fastest engine that applies.
 
-``check(history, model)`` picks the engine by what the history allows. Some models have a check of their own (``Model.judge``).
-Registers (also with compare-and-set, deletes with identity, append-only lists, texts) whose values are unambiguous go to the
-*zones*, all keys in one pass; sets that only grow to the *levels*; transactions to their *dependencies*. What is left goes key
-by key, the smallest first, to the *search*, which ends at the first key that has no legal order or when its budget is spent.
-One more engine, the *witness*, needs a decided log and has a call of its own (``witness.check_witness``).
+* A model may have its own check (``Model.judge``).
+* *zones* checks registers, compare-and-set chains, lists and texts whose values are unique, all keys in one pass.
+* *levels* checks grow-only sets, and *dependencies* checks transactions.
+* *search* takes the rest key by key, smallest first, until a key has no legal order or the budget runs out.
+
+The *witness* engine needs a decided log and has its own entry point, ``witness.check_witness``.
 """
 
 from __future__ import annotations
@@ -82,10 +83,10 @@ def check(
         rest = []
     if engine == "zones":
         if not zones_apply(model) and not engines:
-            return Result(None, f"the zones cannot judge the model {model.name}", "zones", stats=stats)
+            return Result(None, f"the zones engine cannot check the model {model.name}", "zones", stats=stats)
         if rest:
             why = next(iter(stats["ambiguous"].items()))
-            return Result(None, f"the zones cannot judge key {why[0]}: {why[1]}", "zones", stats=stats)
+            return Result(None, f"the zones engine cannot check key {why[0]}: {why[1]}", "zones", stats=stats)
     elif rest:
         engines.append("search")
         certificate = None
@@ -241,8 +242,8 @@ def _unknown(key: Any, result: SearchResult, steps: int, configurations: int) ->
     where = "" if key is None else f"key {key}: "
     return Result(
         None,
-        f"{where}the search spent its budget ({steps} steps, {configurations} configurations) at {show(result.op)}, "
-        f"operation {result.op.index} of the history; give it more",
+        f"{where}the search used up its budget ({steps} steps, {configurations} configurations) at {show(result.op)}, "
+        f"operation {result.op.index} of the history; raise it with --steps",
         "search",
         "budget",
         key,

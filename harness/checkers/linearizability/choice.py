@@ -1,4 +1,4 @@
-"""Which model a history is of: told by its functions and answers, by name, or by a user's file. If two fit, what each says."""
+"""Choose the model for a history: infer it from the operations, look it up by name, or load it from the user's file."""
 
 from __future__ import annotations
 
@@ -71,11 +71,11 @@ def guess_model(history: History) -> str:
     strange = sorted(used - known)
     if strange:
         raise ValueError(
-            f"no model knows {', '.join(strange)}; known are {', '.join(sorted(known))}. Say what it is called here, "
-            f"or leave it out: --names {strange[0]}=read or --names {strange[0]}=ignore"
+            f"no model knows {', '.join(strange)}; the known functions are {', '.join(sorted(known))}. Translate it "
+            f"or skip it: --names {strange[0]}=read or --names {strange[0]}=ignore"
         )
     raise ValueError(
-        f"no model knows all of {', '.join(sorted(used))} (torture list models); leave out what belongs to something else: "
+        f"no model knows all of {', '.join(sorted(used))} (torture list models); skip those that belong to another object: "
         f"--names {min(used)}=ignore"
     )
 
@@ -87,7 +87,7 @@ def _expect_no_set(every: list[Op]) -> None:
     one_by_one = not any(isinstance(value, (tuple, frozenset)) for value in written)
     if one_by_one and any(not written.isdisjoint(answer) for answer in lists):
         raise ValueError(
-            "reads answer lists of what was written one by one; say what a write is: "
+            "reads return lists of values that were written one at a time; say what a write does: "
             "--names write=add (into a set) or --names write=append (to a list)"
         )
 
@@ -170,11 +170,13 @@ def make_model(name: str, init: Any = None, level: str | None = None) -> Model:
         raise ValueError(f"unknown model {name!r}{did_you_mean(name, MODELS)}; {there}")
     if init == ANY and not model.takes_any_first:
         takers = ", ".join(name for name, model in MODELS.items() if model.takes_any_first)
-        raise ValueError(f"the model {name} must begin with a value that is known; any other takes {takers}")
+        raise ValueError(f"the model {name} needs a known initial value; --init any works with {takers}")
     made = model() if init is None else model(UNKNOWN if init == ANY else init)
     if level is not None:
         if not hasattr(made, "level"):
-            raise ValueError(f"only transactions (multi-register) keep an isolation level, not the model {name}")
+            raise ValueError(
+                f"an isolation level applies only to transactions (multi-register), not to the model {name}"
+            )
         made.level = level
     return made
 
@@ -209,14 +211,14 @@ class _Other(msgspec.Struct, frozen=True):
 _OTHERS = {
     "mutex": (
         _Other("semaphore", False, True, ""),
-        _Other("owned-lock", True, False, "only who holds a lock releases it"),
+        _Other("owned-lock", True, False, "only the holder may release a lock"),
     ),
     "unordered-queue": (_Other("fifo-queue", True, True, ""),),
-    "set": (_Other("stale-set", False, False, "reads may be late"),),
-    "counter": (_Other("stale-counter", False, False, "reads may be late"),),
+    "set": (_Other("stale-set", False, False, "reads may be stale"),),
+    "counter": (_Other("stale-counter", False, False, "reads may be stale"),),
     "bank": (
         _Other("solvent-bank", True, False, "no balance may be negative"),
-        _Other("current-bank", True, False, "each read shows all transfers that ended before"),
+        _Other("current-bank", True, False, "each read must show all completed transfers"),
     ),
 }
 OTHER_STEPS = 500_000

@@ -1,13 +1,12 @@
-"""Configurations of the search: a state of the object, with what must and what may still happen. Some are as good as others.
+"""Configurations of the search, and when one makes another redundant.
 
-A configuration is (state, changes done, debts). *Changes done* are the operations in flight, other than queries and overwrites,
-that have taken effect in it. *Debts* are bits, each of which only makes things harder; so one configuration dominates another
-with the same state and changes if its debts are among the other's. There is one
+A configuration is (state, changes done, debts). *Changes done* are the operations in flight, other than queries and
+overwrites, that have taken effect in it. *Debts* are bits, each of which only restricts what can follow. A configuration
+therefore dominates another with the same state and changes if its debts are a subset of the other's. There is one debt
 
-* for each query in flight that has not been answered yet;
-* for each overwrite in flight that has still to take effect, and another if it has taken effect where it was seen, and so
-  cannot do that again;
-* for each pending operation that was used up.
+* for each query in flight that has not been linearized yet;
+* for each overwrite in flight that has yet to take effect, and another if it has visibly taken effect and cannot do so again;
+* for each pending operation that has been used.
 """
 
 from __future__ import annotations

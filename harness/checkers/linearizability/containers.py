@@ -1,4 +1,4 @@
-"""Objects that hold many values, and locks: lists, sets, queues, counters, mutexes."""
+"""Models of lists, sets, queues, counters and mutexes."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class AppendList(Model):
             items = (*state, op.value)
             if op.result in (None, UNKNOWN) or op.result == len(items):
                 return items
-            return Illegal(f"appending cannot make a list of {op.result}: it has {len(items)} values then")
+            return Illegal(f"the append cannot return length {op.result}: the list then has {len(items)} values")
         if op.f != "read":
             return Illegal(f"a list has no function {op.f!r}")
         if op.result is UNKNOWN or (op.result or ()) == state:
@@ -80,7 +80,7 @@ class SetModel(Model):
             return state
         read = op.result or ()
         if len(frozenset(read)) < len(read):
-            return Illegal(f"cannot read {list(read)}: a value stands in it twice")
+            return Illegal(f"cannot read {list(read)}: it contains a value twice")
         if frozenset(read) == state:
             return state
         return Illegal(f"cannot read {sorted(read, key=repr)} from the set {sorted(state, key=repr)}")
@@ -145,7 +145,7 @@ class Counter(Model):
             made = state + sign * (1 if op.value is None else op.value)
             if op.result in (None, UNKNOWN) or op.result == made:
                 return made
-            return Illegal(f"cannot answer {op.result!r}: it makes a counter of {state} one of {made}")
+            return Illegal(f"cannot return {op.result!r}: it changes the counter from {state} to {made}")
         if op.f != "read":
             return Illegal(f"a counter has no function {op.f!r}")
         if op.result is UNKNOWN or op.result == state:

@@ -1,12 +1,12 @@
-"""Counters that only grow (or only shrink), in O(n log n): each read must find a moment, and reads of more come later.
+"""Check counters that only grow (or only shrink) in O(n log n).
 
-At a time the counter holds at least what had returned before, and at most what had been called. So a read of a number has a
-span of time in which that is possible, and a counter that only grows shows greater numbers later: one pass, from the smallest
-number on, gives each read the earliest moment. That finds many violations, not all.
+At any time the counter holds at least the changes that have returned and at most those that have been called. Each read is
+therefore possible only in a certain interval, and reads of larger values must come later. One pass, from the smallest value
+up, gives each read its earliest possible time. That finds many violations, but not all.
 
-Where all changes are of one size, a second pass decides. The n-th change took effect before any read of n or more returned,
-and not before the last read of less was called: a span for each n, and these spans follow one another. So changes can be
-given out like jobs with deadlines: each n takes, of the changes called by the end of its span, the one that returned first.
+If all changes have the same size, a second pass is exact. The n-th change takes effect before any read of n or more returns,
+and after the last read of less was called. That gives consecutive intervals, so the changes can be scheduled like jobs with
+deadlines: each n takes, of the changes called by the end of its interval, the one that returned first.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ def check_counter(changes: Sequence[tuple[Op, Any]], reads: Sequence[Op], first:
         returned = bisect.bisect_right(least, number)
         last = by_return[returned - 1][0] if returned < len(least) else NEVER
         if earliest > read.ret:
-            return CounterFinding(read, None, "not so much had been added when it returned")
+            return CounterFinding(read, None, "less than that had been added when it returned")
         if last < read.call:
             return CounterFinding(read, None, "more than that had been added before it was called")
         if read.call > moment:
@@ -60,7 +60,7 @@ def check_counter(changes: Sequence[tuple[Op, Any]], reads: Sequence[Op], first:
         if earliest > moment:
             moment, latest = earliest, read
         if moment > min(last, read.ret):
-            return CounterFinding(read, latest, "another read had to come before it that could only come later")
+            return CounterFinding(read, latest, "another read must precede it, but could only have happened later")
     if len(sizes) != 1:
         return None
     (size,) = sizes
@@ -94,10 +94,12 @@ def _give_out(changes: list[Op], reads: list[tuple[int, Op]]) -> CounterFinding 
         if not called:
             assert after is not None  # or all changes were called
             return CounterFinding(
-                after, before, "not so much had been added when it returned, if another read is right"
+                after, before, "less than that had been added when it returned, according to another read"
             )
         if before is not None and called[0][0] < before.call:
-            return CounterFinding(before, earlier, "more had been added before it was called, if another read is right")
+            return CounterFinding(
+                before, earlier, "more had been added before it was called, according to another read"
+            )
         heapq.heappop(called)
         earlier = after
     return None

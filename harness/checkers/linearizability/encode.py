@@ -1,16 +1,14 @@
-"""From operations to the columns of the zone engine, and which keys it cannot take.
+"""Encode operations as columns for the zones engine, and find the keys that it cannot check.
 
-A register key is taken as it is. A list key (append, read) becomes a chain: the values of an append-only list are its
-lengths, an append is a compare-and-set from one length to the next, and a read of n values reads length n. Where an
-append stands is told by its answer or by a list that was read; places that nobody tells are filled by pending appends,
-the earliest called first (they have no deadline but their call, so that is the best choice).
+A register is encoded as it is. A list becomes a chain of its lengths: an append is a compare-and-set from one length to the
+next, and a read of n elements reads length n. An append's position comes from its reply or from a read. Positions that
+nothing reveals are filled with pending appends, earliest call first, which is optimal because they have no deadline.
 
-A text (read, write, append) whose values can be told apart is a chain too: a text is what the last operation on it made of
-it, an append leads there from the text before, and what stood before it is told by any read that contains its value. An
-append that nobody saw must stand behind all that was seen, in front of a write or at the end: like a write that nobody read.
+A text with distinguishable pieces is a chain too: an append leads from the previous text to the new one, and any read that
+contains a piece shows its predecessor. An append that nobody read is treated like a write that nobody read.
 
-What the zones cannot take, and why, goes to the search: values produced twice, a failed compare-and-set that does not
-tell what it found, appends to registers, lists longer than the store keeps.
+The search gets the rest: values written twice, a failed compare-and-set that does not report what it found, appends to
+registers, and lists longer than the store keeps.
 """
 
 from __future__ import annotations
@@ -122,7 +120,7 @@ class _Encoder:
             elif f == "cas":
                 row = self.compare_and_set(known, op)
             else:
-                raise _Unsuitable(f"zones know no function {f!r}")
+                raise _Unsuitable(f"the zones engine does not support {f!r}")
             rows.append(row)
             self.ops.append(op)
         if self.init is UNKNOWN:
@@ -134,7 +132,7 @@ class _Encoder:
             return CAS, self.cluster(known, new), self.cluster(known, expected), op.call, op.ret
         found = op.result[1]
         if found is UNKNOWN:
-            raise _Unsuitable("a failed compare-and-set does not tell what it found")
+            raise _Unsuitable("a failed compare-and-set does not report what it found")
         if found == expected:
             raise _Broken("failed-on-a-match", "it failed although it found what it expected", op)
         return READ, self.cluster(known, found), -1, op.call, op.ret
@@ -224,14 +222,14 @@ class _Encoder:
         for op, content in reads:
             if content != longest[: len(content)]:
                 assert longest_read is not None
-                raise _Broken("forked-lists", "neither list is the beginning of the other", op, longest_read)
+                raise _Broken("forked-lists", "neither list is a prefix of the other", op, longest_read)
         place: dict[Any, int] = {}
         for at, value in enumerate(longest, 1):
             assert longest_read is not None
             if value not in appends:
                 raise _Broken("phantom-read", f"nobody appended {value!r}", longest_read)
             if value in place:
-                raise _Broken("appended-twice", f"{value!r} stands in the list twice", appends[value], longest_read)
+                raise _Broken("appended-twice", f"{value!r} appears twice in the list", appends[value], longest_read)
             place[value] = at
         taken = {at: value for value, at in place.items()}
         floating: list[Op] = []
@@ -239,20 +237,22 @@ class _Encoder:
             if op.result in (UNKNOWN, None):
                 if value not in place:
                     if not op.pending:
-                        raise _Unsuitable("an append does not tell the length and nobody read its value")
+                        raise _Unsuitable("an append does not report the length, and nobody read its value")
                     floating.append(op)
                 continue
             if place.get(value, op.result) != op.result:
                 assert longest_read is not None
-                raise _Broken("append-place", f"it stands at place {place[value]}", op, longest_read)
+                raise _Broken("append-place", f"it appears at position {place[value]}", op, longest_read)
             if taken.setdefault(op.result, value) != value:
-                raise _Broken("append-place", "another value stands at that place", op, appends[taken[op.result]])
+                raise _Broken("append-place", "another value is at that position", op, appends[taken[op.result]])
             place[value] = op.result
         floating.sort(key=lambda op: op.call, reverse=True)
         for at in range(1, max(taken, default=0)):
             if at not in taken:
                 if not floating:
-                    raise _Broken("missing-append", f"nothing can stand at place {at}", appends[taken[max(taken)]])
+                    raise _Broken(
+                        "missing-append", f"no append can account for position {at}", appends[taken[max(taken)]]
+                    )
                 place[floating.pop().value] = at
         return place
 
@@ -265,17 +265,15 @@ def follow(read: Op, text: str, pieces: dict[str, Op], lengths: list[int], befor
         piece = next((text[at : at + length] for length in lengths if text[at : at + length] in pieces), None)
         if piece is None:
             raise _Broken(
-                "phantom-read", f"nobody wrote or appended what it holds from {text[at : at + 40]!r} on", read
+                "phantom-read", f"nobody wrote or appended the part that starts with {text[at : at + 40]!r}", read
             )
         op = pieces[piece]
         if op.f == "append":
             if before.setdefault(piece, last) != last:
-                detail = f"{piece!r}, appended once, stands behind {last!r} here and behind {before[piece]!r} elsewhere"
+                detail = f"{piece!r}, appended once, follows {last!r} here but {before[piece]!r} elsewhere"
                 raise _Broken("forked-lists", detail, read, op)
         elif at:
-            raise _Broken(
-                "forked-lists", f"{piece!r} was not appended but written, and yet {last!r} is in front", read, op
-            )
+            raise _Broken("forked-lists", f"{piece!r} was not appended but written, yet it follows {last!r}", read, op)
         last = piece
         at += len(piece)
     return last
@@ -306,7 +304,7 @@ def encode(
     findings: list[Direct] = []
     for key, part in by_key(ops).items():
         if key in doubtful:
-            unsuitable[key] = "its first value may be one that was written later too"
+            unsuitable[key] = "its initial value may equal one that was written later"
             continue
         try:
             encoder.add(key, part)

@@ -1,16 +1,16 @@
-"""The edge of the search: all configurations that the events so far allow, taken from one event to the next.
+"""The frontier of the search: all configurations that the events so far allow, advanced one event at a time.
 
-An operation has to take effect by the time it returns: at each return the configurations in which it has not are continued by
-other operations in flight until it has. Each path stops there; what else may happen can still happen later.
+An operation must take effect before it returns. At each return, every configuration in which it has not is extended with
+other operations in flight until it has. Each path stops there, because anything else can still happen later.
 
-Rules that save work, each of which keeps an answer if there is one
-1. *Queries* in flight take effect at once wherever they fit.
-2. *Hidden overwrites*: one in flight may always be put right in front of the next overwrite, or where its value is in place
-   already: nobody sees it there. From then on it may still take effect visibly, but need not.
-3. *Demand*: an overwrite (or a pending operation) takes effect visibly at its own return, or if another operation in flight
-   fits behind it, even if it leaves the state as it is: others hide in front of it. Whoever needs it later can have it later.
-4. *Twins*: of operations that ask and answer the same, the one that must return first takes effect first.
-5. *Dominance*: of two configurations with one state, the one goes that can do nothing the other cannot (``configurations``).
+These prunings never lose a solution:
+1. *Queries* in flight take effect as soon as they fit.
+2. *Hidden overwrites*: an overwrite in flight can always go directly before the next one, or where its value is already
+   current, and nobody sees it there. After that it may still take effect visibly, but need not.
+3. *Demand*: an overwrite (or pending operation) takes effect visibly only at its own return, or if another operation in
+   flight fits after it. That holds even if it leaves the state unchanged, since others can hide before it.
+4. *Twins*: of operations with the same request and result, the one that must return first takes effect first.
+5. *Dominance*: a configuration is dropped if another can do everything it can (see ``configurations``).
 """
 
 from __future__ import annotations

@@ -1,14 +1,14 @@
-"""Operations as the linearizability engines see them: an interval, what was asked, what was answered.
+"""Operations as the linearizability engines see them: an interval, a request and a result.
 
-* ``a`` really precedes ``b`` iff ``a.ret < b.call``; equal times count as concurrent. Times are any integers that rise:
-  nanoseconds or positions of events.
-* An operation that ended in ``info``, or never, is *pending*: ``ret`` is ``NEVER`` and its answer ``UNKNOWN``. It may
-  have taken effect at any time after its call, or never.
-* An operation that *failed* surely did not happen; the engines leave it out. ``History.failed`` keeps it for explanations.
+* ``a`` precedes ``b`` in real time iff ``a.ret < b.call``; equal times are concurrent. Times are nanoseconds or event
+  positions.
+* An operation that ended with ``info``, or never ended, is *pending*: ``ret`` is ``NEVER`` and its result is ``UNKNOWN``. It
+  may have taken effect at any time after its call, or never.
+* A *failed* operation definitely did not happen. The engines ignore it; ``History.failed`` keeps it for explanations.
 
-Answers (``result``): of a read the value; of a compare-and-set ``(True, None)``, or ``(False, value found)`` where the
-value may be ``UNKNOWN``; of an append the length of the list, or ``UNKNOWN``; of anything else ``None``.
-Values are frozen (lists become tuples, maps become tuples of sorted pairs) so that they can be compared and hashed.
+``result`` is the value for a read; ``(True, None)`` or ``(False, value found or UNKNOWN)`` for a compare-and-set; the length
+of the list, or ``UNKNOWN``, for an append; and otherwise ``None``. Values are frozen so that they can be hashed: lists become
+tuples, and maps become tuples of sorted pairs.
 """
 
 from __future__ import annotations

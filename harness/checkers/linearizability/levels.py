@@ -1,13 +1,12 @@
-"""Levels: linearizability of sets that only grow, in O(n log n), whatever is in flight.
+"""The levels engine: linearizability of grow-only sets in O(n log n), at any concurrency.
 
-Theory
-* All that was read must be a chain: L0 (what the set began with) within L1 within L2 … An element has the level of the
-  smallest Li that contains it; an element that nobody read is above all levels.
-* Between the reads of lower levels and those of level i there is a time span [p_i, q_i] in which what is new in Li is added.
-  So: every read of a lower level was called by p_i; every read of level i returned at q_i or later; every add of a new
-  element returned at p_i or later, and some add of it was called by q_i. Adds of what nobody read return after all reads.
-* These are bounds on p_1 <= q_1 <= p_2 <= …, from below by calls and from above by returns. There is a solution iff the
-  smallest one fits, so one pass decides; where it does not fit, the operations that gave the two bounds are the proof.
+* The sets that were read must form a chain L0 ⊂ L1 ⊂ L2 …, where L0 is the initial set. An element's level is that of the
+  smallest set containing it. An element that nobody read is above all levels.
+* The new elements of Li are added in an interval [p_i, q_i] between the reads of lower levels and those of level i. So every
+  read of a lower level is called by p_i, and every read of level i returns at q_i or later. Every add of a new element
+  returns at p_i or later, and some add of it is called by q_i. Adds of unread elements return after all reads are called.
+* Calls thus bound p_1 <= q_1 <= p_2 <= … from below, and returns from above. A solution exists iff the smallest one fits, so
+  one pass decides. Otherwise the two operations that gave the conflicting bounds are the proof.
 """
 
 from __future__ import annotations
@@ -123,7 +122,7 @@ def _explain(early: Op | None, late: Op | None, levels: list[_Level], content: d
     if late.f == "read" and early.f == "add":
         missing = show_value(early.value)
         return SetFinding(
-            "lost-element", (early, late), (f"{missing} had been added before the read began, which lacks it",)
+            "lost-element", (early, late), (f"{missing} was added before the read began, but the read lacks it",)
         )
     if late.f == "read":
         missing = _one_of(content[id(early)] - content[id(late)])

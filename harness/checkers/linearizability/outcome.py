@@ -1,4 +1,4 @@
-"""A linearizability result as one of the checkers' results, with everything a report needs to explain it."""
+"""Convert a linearizability result to a ``CheckResult``, with everything that a report needs to explain it."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from harness.checkers.linearizability.models import Model
 from harness.record.results import CheckResult, Verdict, Violation
 
 NAME = "linearizability"
-ABOUT = "There is one order of the operations, within real time, that explains every answer."
+ABOUT = "Some order of the operations that respects real time explains every result."
 
 
 def to_check_result(

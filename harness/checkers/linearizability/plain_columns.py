@@ -1,6 +1,6 @@
-"""Columns of registers that are only read and written, all keys in one go: what a long history mostly is.
+"""Encode read/write registers as columns, all keys at once. This is the common case for long histories.
 
-The same as ``encode`` makes key by key, but for the order in which operations and values are numbered.
+The result equals that of ``encode``, except for the numbering of operations and values.
 """
 
 from __future__ import annotations

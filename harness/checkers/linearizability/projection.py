@@ -1,7 +1,7 @@
-"""One register at a time of transactions over several: what must hold of each alone, quick to judge.
+"""Project transactions onto single registers, which gives a fast necessary condition for strict serializability.
 
-Each step of a transaction becomes an operation of its own, with the interval of the transaction. In a legal order of the
-transactions these steps have one too, register by register; so if one register has none, the transactions have none.
+Each step becomes an operation with the interval of its transaction. A legal order of the transactions implies a legal order
+for each register, so if one register has none, the transactions have none.
 """
 
 from __future__ import annotations

@@ -1,13 +1,13 @@
-"""Queues whose values are enqueued once each, in O(n log n).
+"""Check queues of unique values in O(n log n).
 
-Any order: each value is alone. It comes out at most once, after it went in. Only who finds the queue empty looks at all of it:
-a ``drain``, whose client dequeues until nothing is left, needs a moment between its call and its return at which nothing was
-surely there. A value is surely there after its enqueue returned, until an operation was called that took it out; a dequeue
-without an answer may have taken any.
+In an unordered queue each value is dequeued at most once, after it was enqueued. A ``drain`` dequeues until the queue is
+empty, so it needs an instant between its call and return at which no value was definitely present. A value is definitely
+present from the return of its enqueue until the call of the operation that removed it. A dequeue without a reply may have
+removed any value.
 
-First in, first out: also, of two values that surely went in one after the other, the second never surely comes out first; and a
-dequeue that finds nothing needs such a moment, too. These conditions are enough (Henzinger, Sezgin, Vafeiadis:
-Aspect-Oriented Linearizability Proofs, 2013).
+A FIFO queue also requires that of two values enqueued one after the other, the second is not dequeued first, and that an
+empty dequeue has such an instant too. These conditions are sufficient (Henzinger, Sezgin, Vafeiadis: Aspect-Oriented
+Linearizability Proofs, 2013).
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ def guess_taken(ops: Sequence[Op]) -> list[Op]:
     demands = [(came[value].call, op.ret) for value, op in left.items() if value in came]
     demands += [(op.call, op.ret) for op in ops if op.f == "dequeue" and op.result is None and not op.pending]
     demands.sort()
-    """What went in before the first time must be gone at the second."""
+    """What was enqueued before the first time must be gone at the second."""
     soonest = list(itertools.accumulate((end for _, end in reversed(demands)), min))[::-1]
     urgent: list[tuple[int, Any]] = []
     for op in lost:
@@ -121,7 +121,9 @@ def check_unordered(ops: list[Op], failed: Iterable[Op], first: frozenset[Any]) 
                 why = "whose enqueue failed" if others else "which nobody enqueued"
                 return QueueFinding("phantom", f"{show_value(value)} came out, {why}", (op, *others))
             if enqueue is not None and op.ret < enqueue.call:
-                return QueueFinding("too-early", f"{show_value(value)} came out before it went in", (op, enqueue))
+                return QueueFinding(
+                    "too-early", f"{show_value(value)} was dequeued before it was enqueued", (op, enqueue)
+                )
     drains = [op for op in ops if op.f == "drain"]
     return _found_empty(drains, came, left, sorted(unanswered), first)
 
@@ -166,7 +168,7 @@ def _taken(enqueue: Op, left: dict[Any, Op]) -> int:
 
 def _out_of_order(first: Op, second: Op, taken: Op, later: Op | None) -> QueueFinding:
     end = "never came out" if later is None else "came out later"
-    why = f"{show_value(first.value)} went in before {show_value(second.value)}, and {end}"
+    why = f"{show_value(first.value)} was enqueued before {show_value(second.value)}, and {end}"
     others = [] if later is None or later is taken else [later]
     return QueueFinding("out-of-order", why, (taken, first, second, *others))
 
@@ -198,6 +200,6 @@ def _found_empty(
         lost = max(spans, key=lambda value: (spans[value][0] < drain.call, spans[value][1]))
         told = f"{show_value(lost)} was in the queue, and yet it was found empty"
         if lost not in left:
-            told = f"{show_value(lost)} is lost: it went in and never came out, and the queue was emptied after that"
+            told = f"{show_value(lost)} is lost: it was enqueued but never dequeued, although the queue was drained"
         return QueueFinding("lost", told, (came[lost], drain) if lost in came else (drain,))
     return None

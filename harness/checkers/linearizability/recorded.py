@@ -1,4 +1,4 @@
-"""From the recorded rows of a run that a workload drove to operations, as its model reads them."""
+"""Convert the recorded rows of a workload's run to the operations that its model checks."""
 
 from __future__ import annotations
 

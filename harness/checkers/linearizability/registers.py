@@ -1,7 +1,7 @@
-"""Registers: of one value, of a text, and several at once.
+"""Models of registers: a single value, a text, and several registers in transactions.
 
-Where the first value is not known (``init`` is UNKNOWN), the state tells what is known of it: nothing yet (``UNKNOWN``),
-or which values it cannot have been (``Not``), until an answer or a write settles it.
+If the initial value is unknown (``init`` is UNKNOWN), the state records what is known about it until a read or write settles
+it: nothing (``UNKNOWN``), or the values that it cannot be (``Not``).
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class CasRegister(Model):
                 return state
             if may_be(state, op.result):
                 return op.result
-            return Illegal(f"cannot read {op.result!r} from a register of {state!r}")
+            return Illegal(f"cannot read {op.result!r} from a register that holds {state!r}")
         if op.f == "write":
             return op.value
         if op.f == "delete":
@@ -70,7 +70,7 @@ class CasRegister(Model):
                 return new
             return Illegal(f"cannot set from {expected!r} to {new!r}: the register holds {state!r}")
         if state == expected or found == expected:
-            return Illegal(f"setting from {expected!r} cannot fail: the register holds it")
+            return Illegal(f"a compare-and-set from {expected!r} cannot fail: the register holds that value")
         if found is UNKNOWN:
             if state is UNKNOWN or isinstance(state, Not):
                 return Not((state.values if isinstance(state, Not) else frozenset()) | {expected})
@@ -92,7 +92,7 @@ class KeyValue(CasRegister):
     """The project's own store, by key: a register that also takes appends."""
 
     name = "kv"
-    about = "key-value store: read, write, cas, delete; append on keys of their own"
+    about = "key-value store: read, write, cas, delete; append on separate keys"
     functions = frozenset({"read", "write", "cas", "delete", "append"})
 
     def step(self, state: Any, op: Op) -> Any:
@@ -103,7 +103,7 @@ class KeyValue(CasRegister):
             items = items[-LIST_BOUND:]
             if op.result is UNKNOWN or op.result is None or op.result == len(items):
                 return items
-            return Illegal(f"appending cannot make a list of {op.result}: it has {len(items)} values then")
+            return Illegal(f"the append cannot return length {op.result}: the list then has {len(items)} values")
         return super().step(state, op)
 
 
@@ -133,7 +133,7 @@ class VersionedRegister(Model):
             seen, found = op.result
             if seen in (None, version) and found in (None, value):
                 return state
-            return Illegal(f"cannot read {op.result!r} from a register of {state!r}")
+            return Illegal(f"cannot read {op.result!r} from a register that holds {state!r}")
         told, new = op.value
         if told not in (None, version + 1):
             return Illegal(f"cannot make version {told}: the register is at version {version}")
@@ -157,7 +157,7 @@ class Text(Model):
     """A text by key: a write replaces it, an append puts more behind it, a read returns all of it."""
 
     name = "text"
-    about = "a text: read (all of it), write, append (more text behind it); begins empty"
+    about = "a text: read (all of it), write, append; initially empty"
     keyed = True
     overwrites = frozenset({"write"})
     asks_who = False
@@ -263,10 +263,10 @@ class MultiRegister(Model):
                 changed.add(key)
             elif kind == "append":
                 if self.any_first and key not in registers:
-                    return Illegal(f"cannot tell what appending to register {key} makes: its first value is not known")
+                    return Illegal(f"cannot append to register {key}: its initial value is unknown")
                 held = registers.get(key) or ()
                 if not isinstance(held, tuple):
-                    return Illegal(f"cannot append to register {key}: it holds {held!r}, which is no list")
+                    return Illegal(f"cannot append to register {key}: it holds {held!r}, which is not a list")
                 registers[key] = (*held, value)
                 changed.add(key)
             else:

@@ -1,4 +1,4 @@
-"""What an engine says of a history."""
+"""The result of checking a history with one of the engines."""
 
 from __future__ import annotations
 

@@ -1,14 +1,13 @@
-"""Search: just-in-time linearization (Lowe 2017), for any sequential model.
+"""The search engine: just-in-time linearization (Lowe 2017) for any sequential model.
 
-Events are taken in order, with all configurations of the object that they allow (``frontier``). If none is left, the history is
-not linearizable, and that event shows it.
+It processes events in order and keeps every configuration that they allow (``frontier``). If none is left, the history is not
+linearizable, and that event shows why.
 
-* *Depth first, in broad steps*: of many configurations the ``WIDTH`` with the fewest debts go ahead; the others wait and come
-  back only if those fail (``backtracking``).
-* *Windows*: before much is gone back to, it is tried whether no order is left from a completed write on, whatever came before
-  it. That takes little where a violation is local, as most are, and tells it by what is near.
+* Only the ``WIDTH`` configurations with the fewest debts advance. The others are tried if those fail (``backtracking``).
+* Before backtracking far, it checks whether the history is illegal from a completed write onward (``windows``). Most
+  violations are local, so this is cheap and gives a short explanation.
 
-The budget bounds steps and configurations; beyond it the answer is "unknown", never a guess.
+Steps and configurations are limited by a budget. Beyond it the result is unknown, never a guess.
 """
 
 from __future__ import annotations
@@ -154,7 +153,7 @@ def _illegal(run: Frontier, position: int, before: Configs) -> SearchResult:
             continue
         states.append(value)
         answer = run.model.step(value, op)
-        reasons.append(answer.why if isinstance(answer, Illegal) else "another operation in flight cannot fit then")
+        reasons.append(answer.why if isinstance(answer, Illegal) else "a concurrent operation would then be impossible")
         if len(states) == 10:
             break
     others = tuple(run.ops[other.position] for other in run.in_flight() if other.position != position)

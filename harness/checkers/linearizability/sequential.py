@@ -1,4 +1,4 @@
-"""What a sequential model is: the object as it answers when operations come one after the other."""
+"""The base class of sequential models: how an object behaves when operations run one at a time."""
 
 from __future__ import annotations
 

@@ -1,15 +1,15 @@
-"""Make an illegal history small without making it illegal: only steps that cannot create a violation.
+"""Shrink an illegal history, using only steps that cannot create a violation.
 
-Dropping just anything would fabricate violations: a read without its write is illegal though nothing was wrong. Allowed
-1. cut after the completion at which no state was left; what was in flight then becomes pending;
-2. forget what ended before a completed write was called: the write replaced all of it (see ``windows``);
-3. leave out a query, or a compare-and-set that changes nothing;
-4. leave out a write or a compare-and-set whose new value nobody read, expected or found (registers only: whatever came
-   before would be seen in its place, and nobody looked); or at once all compare-and-sets that lead to no such value;
-5. leave out a pending compare-and-set that expects a value which was never there (registers only);
-6. make a completed operation pending: it may then have happened at any time after its call, or never.
+Dropping arbitrary operations would fabricate violations, such as a read without its write. The allowed steps are:
+1. Cut after the completion at which no state was left. Operations in flight become pending.
+2. Drop what ended before a completed write was called (see ``windows``).
+3. Drop a query, or a compare-and-set that changes nothing.
+4. For registers, drop a write or compare-and-set whose new value nobody read, expected or found, or at once all
+   compare-and-sets that lead to no such value.
+5. For registers, drop a pending compare-and-set that expects a value that never existed.
+6. Make a completed operation pending.
 
-Each keeps a legal history legal, so a history that stays illegal was illegal for a reason that is still in it.
+Each step keeps a legal history legal, so a history that stays illegal still contains a real violation.
 """
 
 from __future__ import annotations
@@ -88,11 +88,13 @@ def condensed(history: History, model: Model, result: Result) -> Result:
     ops, _, replacing = _reduced(history, model, result, 150, 20_000)
     replaced: tuple[str, ...] = ()
     if replacing is not None:
-        replaced = (f"what ended before {show(replacing)} was called does not matter: all of it was replaced",)
+        replaced = (
+            f"operations that ended before {show(replacing)} was called do not matter: it replaced their effects",
+        )
     if len(ops) > MOST_OPERATIONS:
         if len(ops) <= MOST_LISTED:
             listed = "; ".join(show(op) for op in sorted(ops, key=lambda op: op.call))
-            result.because += (f"these {len(ops)} operations force it together: {listed}", *replaced)
+            result.because += (f"these {len(ops)} operations together prove the violation: {listed}", *replaced)
         return result
     # With their answers: the violation does not need all of them, but a reader should see what was recorded. Only what may
     # have happened before all was replaced is judged without: its answer is about a state that was left out.

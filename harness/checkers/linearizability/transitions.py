@@ -1,6 +1,6 @@
-"""What the model says of each state and question: asked once, then remembered.
+"""A cache of the model's transitions.
 
-States are numbered, and so are *kinds* of operations: those that ask and answer the same.
+States are numbered, and so are *kinds* of operations: those with the same request and result.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""Parts of a history that can be judged by themselves: what a completed write replaced does not matter after it.
+"""Suffixes of a history that can be checked alone, because a completed write makes the earlier state irrelevant.
 
-What ended before the write was called is forgotten. What overlaps the write may have happened before it, in a state that is
-forgotten too: queries are left out, and any other answer than a write's. A legal history stays legal, so one that is illegal
-from a write on is illegal.
+Operations that ended before the write was called are dropped. Those that overlap it may have run on the forgotten state, so
+their queries and results are dropped too. A legal history stays legal, so an illegal suffix proves the history illegal.
 """
 
 from __future__ import annotations

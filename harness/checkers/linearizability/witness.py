@@ -1,13 +1,14 @@
-"""Witness: a run with a decided log need not be searched, its log *is* the order; only check it. Vectorised.
+"""The witness engine: a decided log *is* the order of operations, so it only needs to be verified. Vectorised.
 
-Input are columns over operations of registers (kinds as in ``zones``), with the place of each in the agreed log. Checked
-1. every completed operation that goes through the log stands in it, and no two at one place;
-2. real time: in log order, nothing returns before an operation in front of it was called;
-3. answers: replaying the log gives each read the value it got, and each compare-and-set the value it expected;
-4. reads that did not go through the log (leases, followers) fit in: each is given the lowest place that real time and the
-   value allow, after those of reads that returned before it was called. Lowest is best: only lower bounds interact.
+The input is columns of register operations (kinds as in ``zones``) with their positions in the log. It checks that:
+1. every completed operation that goes through the log is in it, each at its own position;
+2. in log order, no operation returns before an earlier one was called;
+3. replaying the log gives each read its result, and each compare-and-set its expected value;
+4. reads that bypass the log (leases, followers) fit in. Each gets the lowest position that real time, its value and earlier
+   reads allow, which is optimal because only lower bounds interact.
 
-A pass proves linearizability. A failure says that the log is no witness; ``zones`` tells whether clients could notice.
+A pass proves linearizability. A failure shows only that the log is not a witness; ``zones`` decides whether clients could
+notice.
 """
 
 from __future__ import annotations
@@ -157,7 +158,7 @@ def _place_local(columns: Columns, place: Ints, order: Ints, before: Ints, local
         high = int(lowest[m]) if m < len(by_call) else NEVER
         found = _lowest_in(spans.get(int(columns.cluster[at]), []), low, high)
         if found is None:
-            return WitnessFinding("local-read", (at,), f"its value is in place nowhere from place {low} to {high}")
+            return WitnessFinding("local-read", (at,), f"its value is not current at any position from {low} to {high}")
         given[at] = found
     return None
 

@@ -2,8 +2,8 @@
 
 Theory (Gibbons and Korach, SIAM J. Comput. 26(4), 1997; here with pending operations and chains of compare-and-sets)
 * The *cluster* of a value is its producer (a write, a delete, a successful compare-and-set) with all reads of it; the
-  first value has a virtual producer before everything. Operations of a cluster stand together in every legal order.
-* A compare-and-set a -> b must come directly behind the cluster of a, so clusters linked by them form a *chain*, which is
+  first value has a virtual producer before everything. Operations of a cluster are adjacent in every legal order.
+* A compare-and-set a -> b must come directly after the cluster of a, so clusters linked by them form a *chain*, which is
   one cluster for what follows; a value is consumed at most once.
 * ``f`` = earliest return, ``s`` = latest call of a cluster. A must come before B iff f(A) < s(B). A *forward* zone (f < s)
   is [f, s]; a *backward* one [s, f].

@@ -29,7 +29,7 @@ def availability_of(case: Case) -> Availability:
 def check(case: Case) -> CheckResult:
     found = availability_of(case)
     if found.share is None:
-        summary = "no operation was wanted"
+        summary = "no operation was requested"
     else:
         summary = (
             f"an operation succeeded in {found.share:.1%} of the windows of {found.width_ns / 1e6:.0f} ms in which one waited, "

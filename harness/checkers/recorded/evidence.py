@@ -1,6 +1,6 @@
 """Evidence: did each planned fault take effect, and did clients work through it?
 
-A pass is worth something only if the faults landed. So: a planned fault that did not begin, that this machine does not
+A pass is worth something only if the faults took effect. A planned fault that did not begin, that this machine does not
 support, that failed, or that touched nobody: INCONCLUSIVE; so is a run in which no operation succeeded inside any fault's
 window. A plan without faults owes nothing. A link fault landed if its end counts at least one message that it touched; a
 process, disk or clock fault if it began on somebody who was there. A fault whose targets were all down or stopped by other
@@ -24,7 +24,7 @@ from nemesis.faults import KINDS, Fault
 from nemesis.triggers import FORESEEN, parse_trigger
 
 NAME = "evidence"
-ABOUT = "Every planned fault took effect, and operations succeeded while faults were on."
+ABOUT = "Every planned fault took effect, and operations succeeded while faults were active."
 
 LEAST_WINDOW_NS = 50_000_000
 """A fault undone at once (a kill with an immediate restart) has at least this window."""
@@ -113,7 +113,7 @@ def _first_after(times: list[int], at: int | None) -> int | None:
 def _why_not(fault: FaultResult) -> str:
     known = next((f"{key}: {fault.evidence[key]}" for key in NOT_LANDED if key in fault.evidence), "")
     if not known and KINDS[fault.kind].device == "link":
-        return str(fault.evidence.get("untouched", "the record does not tell what it did"))
+        return str(fault.evidence.get("untouched", "the record does not say what it did"))
     if "given_up" in fault.evidence:
         return "; ".join(f"{change}: {why}" for change, why in fault.evidence["given_up"].items())
     return known or "touched nothing"
@@ -137,11 +137,7 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     waits = [fault for fault in faults if fault.begin_ns is None and _foresees(case.plan.faults[fault.index])]
     faults = tuple(fault for fault in faults if fault not in waits)
     if not faults:
-        text = (
-            "the plan has no faults but what waits for an agent that would forget"
-            if waits
-            else "the plan has no faults"
-        )
+        text = "the plan's only faults wait for a node to rely on unsynced data" if waits else "the plan has no faults"
         return CheckResult(NAME, Verdict.PASS, text, (), stats, ABOUT)
     missing = [fault for fault in faults if not fault.landed and "overshadowed_by" not in fault.evidence]
     if stats["landed"]:
@@ -149,14 +145,16 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     if missing:
         first = missing[0]
         why = _why_not(first)
-        text = f"{len(missing)} of {len(faults)} planned faults did not land; fault {first.index} ({first.kind}): {why}"
+        text = f"{len(missing)} of {len(faults)} planned faults did not take effect; fault {first.index} ({first.kind}): {why}"
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats, ABOUT)
     if not stats["ok_inside"] and len(case.roster.names) > 1:  # of one agent alone nobody can ask for that
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, "no operation succeeded while a fault was on", (), stats, ABOUT)
+        return CheckResult(
+            NAME, Verdict.INCONCLUSIVE, "no operation succeeded while a fault was active", (), stats, ABOUT
+        )
     shadowed = len(faults) - stats["landed"]
-    text = f"all {len(faults)} faults landed" if len(faults) > 1 else "the one fault landed"
+    text = f"all {len(faults)} faults landed" if len(faults) > 1 else "the one fault took effect"
     if shadowed:
-        text = f"{stats['landed']} of {len(faults)} faults landed, {shadowed} had nothing left to touch"
+        text = f"{stats['landed']} of {len(faults)} faults took effect, {shadowed} had no target left"
         text += " or waited for an event that did not come" * any(fault.begin_ns is None for fault in faults)
-    summary = f"{text}, {stats['ok_inside']} successes inside their windows, counted for each"
+    summary = f"{text}, {stats['ok_inside']} operations succeeded during them (counted per fault)"
     return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)

@@ -35,7 +35,7 @@ from harness.workloads.guarded import GUARDED, group_of
 from harness.workloads.multi_op import as_operation
 
 STEPS = 2_000_000
-NOT_SIMULATED = "``witness`` holds the same answers against the agreed log, in a fraction of the time"
+NOT_SIMULATED = "``witness`` compares the same results with the agreed log, in a fraction of the time"
 
 
 def check(case: Case) -> CheckResult:

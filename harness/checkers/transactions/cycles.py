@@ -1,16 +1,16 @@
-"""Shortest cycles of a kind: what an isolation level must not allow.
+"""Find the shortest cycle of each kind that an isolation level forbids.
 
 ====================  ================================================================  =========================
 cycle                 edges                                                             breaks
 ====================  ================================================================  =========================
-G0                    ``ww`` alone                                                      read committed
+G0                    ``ww`` alone                                                      read uncommitted
 G1c                   ``ww`` and ``wr``                                                 read committed
 G-single              one ``rw``                                                        snapshot isolation
 G-nonadjacent         several ``rw``, never two in a row                                snapshot isolation
 G2-item               two ``rw`` in a row                                               serializability
 ====================  ================================================================  =========================
 
-With ``-process`` or ``-realtime`` behind its name a cycle needs the order of one client, or of time, too: it breaks only strict
+A cycle with the suffix ``-process`` or ``-realtime`` also involves a client's order or real time. It violates only strict
 serializability.
 """
 

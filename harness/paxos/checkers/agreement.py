@@ -78,7 +78,7 @@ def check(case: Case) -> CheckResult:
         chosen = case.log[at]
         violations.append(_two_values(at, chosen.learner, chosen.value, chosen.time_ns, learner, row))
     stats: dict[str, Any] = {"rows": len(rows), "slots": len(case.log)}
-    summary = f"{len(case.log)} slots, {len(rows)} learned or applied values, one value a slot"
+    summary = f"{len(case.log)} slots, {len(rows)} learned or applied values, one value per slot"
     return conclude(NAME, ABOUT, case, (), violations, summary, stats)
 
 

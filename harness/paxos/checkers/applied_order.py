@@ -76,7 +76,7 @@ def _walk(case: Case, learner: Learner, rows: list[AgentEvent]) -> list[Violatio
                 found.append(
                     _violation(
                         "repeated" if row.slot <= position else "gap",
-                        f"{_who(learner)} applied slot {row.slot} {what}, its state was of slot {position}",
+                        f"{_who(learner)} applied slot {row.slot} {what}, but its state was at slot {position}",
                         learner,
                         row,
                     )
@@ -140,8 +140,8 @@ def _compare_states(case: Case, rotten: RottenTimes) -> tuple[int, list[Violatio
                         Violation(
                             rule="applied-order/states-differ",
                             sentence=(
-                                f"after slot {slot} the state of {_who(learner)} is not that of {_who(first)} "
-                                f"(told when it {_HOW[row.kind]})"
+                                f"after slot {slot} the state of {_who(learner)} differs from that of {_who(first)} "
+                                f"(reported when it {_HOW[row.kind]})"
                             ),
                             time_ns=row.time_ns,
                             slot=slot,

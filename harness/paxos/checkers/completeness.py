@@ -1,4 +1,4 @@
-"""The record itself: is it complete, so that the other checkers can rely on it?
+"""The record is complete, so that the other checkers can rely on it.
 
 A torn last block of an agent is fine: its writer was killed before anybody acted on it. Clients are not killed before a
 run ends, so theirs must be whole. Missing or damaged files, operations that do not pair up, a slot that no log has, or
@@ -12,7 +12,7 @@ Rules
 -----
 * client/seq-reused: a client gives each operation its own number.
 * record/decided, record/history and the like: in the simulator, where nothing can be lost, every part of the record is
-  there and consistent. If not, the code of agents or clients is wrong.
+  present and consistent. If not, the code of agents or clients is wrong.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.rows import Ballot
 
 NAME = "record"
-ABOUT = "The record is whole: files undamaged, histories pair up, every learner's log is there from its start."
+ABOUT = "The record is complete: files are undamaged, operations pair up, and no learner's log has gaps."
 NOT_SIMULATED = "in memory nothing that was recorded is lost"
 
 
@@ -79,4 +79,4 @@ def effects_before_causes(case: Case) -> Iterator[str]:
             call = case.call_of.get((command.client, command.seq))
             if call is not None and chosen.time_ns < call.call_ns:
                 early_ns = call.call_ns - chosen.time_ns
-                yield f"{chosen.learner[0]} learned {call.name} in slot {slot} {early_ns} ns before it was asked for"
+                yield f"{chosen.learner[0]} learned {call.name} in slot {slot} {early_ns} ns before it was requested"

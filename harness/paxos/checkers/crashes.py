@@ -1,4 +1,4 @@
-"""Crashes: an agent ends only when it is told to, or when a fault of the plan broke its disk.
+"""Crashes: an agent exits only when it is told to, or when a fault of the plan broke its disk.
 
 * An agent that saw that safety is broken, or whose code raised an exception, has failed: a violation.
 * Damage that an agent finds in its log is a violation too, unless the plan damaged that log. Kills and power cuts must
@@ -30,7 +30,7 @@ from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.rows import AgentEvent
 
 NAME = "crashes"
-ABOUT = "No agent ends by itself, unless a fault of the plan broke its disk."
+ABOUT = "No agent exits on its own, unless a fault of the plan broke its disk."
 NOT_SIMULATED = "the simulator notes an agent that ends by itself at that moment"
 
 _DISK_FAULTS = frozenset({"disk_full", "sync_error", "corrupt"})
@@ -55,7 +55,7 @@ def check(case: Case) -> CheckResult:
     stats: dict[str, Any] = {"by_planned_disk_faults": planned}
     if outside and not violations:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, outside[0], (), stats | {"others": outside[1:20]}, ABOUT)
-    summary = "no agent ended by itself" + (f", but {planned} by planned disk faults" if planned else "")
+    summary = "no agent exited on its own" + (f", except {planned} after planned disk faults" if planned else "")
     return conclude(NAME, ABOUT, case, (), violations, summary, stats)
 
 
@@ -92,7 +92,7 @@ def lost_majority(case: Case) -> list[str]:
     if not lost:
         return []
     return [
-        f"{' and '.join(lost)} lost their disks, and the other voters are no quorum: nothing can be chosen any more"
+        f"{' and '.join(lost)} lost their disks, and the other voters are fewer than a quorum: nothing can be chosen"
     ]
 
 
@@ -113,7 +113,7 @@ def excused(result: CheckResult, outside: list[str]) -> CheckResult:
     return msgspec.structs.replace(
         result,
         verdict=Verdict.INCONCLUSIVE,
-        summary=f"{outside[0]}; so this may be no fault of the cluster: {result.summary}",
+        summary=f"{outside[0]}; so the cluster may not be to blame: {result.summary}",
         violations=(),
         stats=result.stats | {"suspicions": [violation.rule for violation in result.violations]},
     )
@@ -138,7 +138,7 @@ def _broken_by_plan(case: Case, name: str, time_ns: int, kinds: frozenset[str]) 
 def _violation(name: str, incarnation: int, row: AgentEvent, rule: str) -> Violation:
     return Violation(
         rule=rule,
-        sentence=f"{name} (incarnation {incarnation}) ended by itself: {row.extra['type']}: {row.extra['error']}",
+        sentence=f"{name} (incarnation {incarnation}) crashed: {row.extra['type']}: {row.extra['error']}",
         time_ns=row.time_ns,
         agents=(name,),
     )

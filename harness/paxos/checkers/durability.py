@@ -53,7 +53,7 @@ def check(case: Case) -> CheckResult:
         "power_cut_at_end": case.final_cut is not None,
     }
     how = "after the final power cut" if case.final_cut else "at the end (no final power cut was made)"
-    summary = f"{len(acknowledged)} acknowledged writes are all there {how}"
+    summary = f"{len(acknowledged)} acknowledged writes are all present {how}"
     result = conclude(NAME, ABOUT, case, ("decided", "history", "end"), violations, summary, stats)
     return result if len(lost) < len(violations) else excused(result, lost_majority(case) + failed_disks(case))
 
@@ -61,7 +61,7 @@ def check(case: Case) -> CheckResult:
 def _not_in_log(call: Call) -> Violation:
     return Violation(
         rule="durability/acknowledged-not-chosen",
-        sentence=f"{call.name} was acknowledged, but it was executed in no slot of the agreed log",
+        sentence=f"{call.name} was acknowledged, but no slot of the agreed log executed it",
         time_ns=call.ret_ns or call.call_ns,
         key=call.key,
         operations=(call.as_dict(),),

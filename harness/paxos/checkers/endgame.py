@@ -1,13 +1,11 @@
-"""The checks at the end of a simulated run, from what is in memory, at almost no cost.
+"""The checks at the end of a simulated run. They work on the in-memory record and cost almost nothing.
 
-The online checks see each step; these see the whole run: clients' answers against the agreed log (witness, local
-reads), commands executed once (exactly-once) in sessions that last (sessions), only requested ones chosen (validity),
-acknowledged writes back after the last power cut (durability); progress of every client, logs that were cut and a
-settled leadership after the heal (liveness). They are the checkers of recorded runs, and get a ``Case`` that was never
-on disk. It has only the first learner of each slot, since the online checks see whether the others agree.
+The oracles see single steps; these checkers see the whole run. They compare replies with the agreed log (witness, local
+reads) and check exactly-once execution, sessions, validity, durability and liveness. They are the checkers of recorded runs,
+given a ``Case`` that was never on disk. It has only the first learner of each slot, since the oracles already compare
+learners.
 
-Not checked: the evidence of faults, since a schedule need not have any; and the history alone (``linearizability``), unless
-reads take no slot, so that the log says nothing of them.
+Two checks are skipped: evidence, because a plan need not have faults, and linearizability, unless reads bypass the log.
 """
 
 from __future__ import annotations

@@ -62,7 +62,7 @@ def check(case: Case) -> CheckResult:
         text = f"the trace is incomplete ({problems[0]})"
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats | {"suspicions": [v.rule for v in found]}, ABOUT)
     return CheckResult(
-        NAME, Verdict.PASS, f"{len(rows)} events obey all rules that a record can show", (), stats, ABOUT
+        NAME, Verdict.PASS, f"{len(rows)} events obey every rule that can be checked in a record", (), stats, ABOUT
     )
 
 
@@ -81,4 +81,4 @@ def _judged_until(case: Case) -> int | None:
 
 def _only_because_of_gaps(case: Case) -> bool:
     """Whether a trace is missing or damaged (not only limited), so that promises and votes seem to disappear."""
-    return any("cut at its bound" not in problem for problem in case.problems["trace"])
+    return any("truncated at its size limit" not in problem for problem in case.problems["trace"])

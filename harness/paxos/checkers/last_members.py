@@ -1,4 +1,4 @@
-"""The members that a run ended with, by the decrees in its log."""
+"""The members at the end of a run, according to the decrees in its log."""
 
 from __future__ import annotations
 

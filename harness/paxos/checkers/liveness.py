@@ -20,9 +20,9 @@ Rules
 * liveness/no-progress: after the heal every client gets an answer in time.
 * liveness/not-converged, liveness/down: every agent comes back, and every learner reaches what the others have.
 * liveness/unsettled: in the simulator, nobody replaces a leader long after the heal.
-* liveness/given-up: in the simulator, no operation waits in vain long after the heal, however well others are served.
+* liveness/given-up: in the simulator, no operation times out long after the heal, even if others succeed.
 * liveness/gap: in the simulator, every slot below a decided one is decided.
-* liveness/log-not-cut: in the simulator, logs are cut as the snapshots allow.
+* liveness/log-not-cut: in the simulator, logs are compacted as far as the snapshots allow.
 * liveness/not-rejoined: in the simulator, a replica that lost its memory is a new member some time after the heal.
 """
 
@@ -59,7 +59,9 @@ ABOUT = "Within the stated time after the heal every client makes progress and a
 def check(case: Case) -> CheckResult:
     healed = case.healed_ns
     if healed is None:
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, "the record does not tell when all was healed", about=ABOUT)
+        return CheckResult(
+            NAME, Verdict.INCONCLUSIVE, "the record does not say when the faults were healed", about=ABOUT
+        )
     bound = case.plan.settle_ns
     asked = _asked_after(case, healed)
     timeouts = [row for row in case.operations if row.type == "info" and row.error == TIMED_OUT]
@@ -86,7 +88,7 @@ def check(case: Case) -> CheckResult:
         "first_answer_ns": _first_answers(asked, healed),
     }
     if not asked and not violations:
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, "no client asked for anything after the heal", (), stats, ABOUT)
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, "no client sent a request after the heal", (), stats, ABOUT)
     summary = f"every client made progress and all learners converged within {bound / 1e9:g} s of the heal"
     result = conclude(NAME, ABOUT, case, ("decided", "history", "end"), violations, summary, stats)
     return excused(result, lost_majority(case) + failed_disks(case) + killed_by_others(case, since_ns=healed))
@@ -98,7 +100,7 @@ def _gap(case: Case) -> Iterable[Violation]:
         slot, highest = case.holes[0], max(case.log)
         yield Violation(
             "liveness/gap",
-            f"slot {slot} was never decided, though slot {highest} was: nothing behind it can be applied",
+            f"slot {slot} was never decided, though slot {highest} was: no later slot can be applied",
             case.log[highest].time_ns,
             slot=slot,
         )
@@ -125,7 +127,7 @@ def _unsettled(case: Case, healed: int) -> list[Violation]:
         Violation(
             "liveness/unsettled",
             f"{late[0][1]} took over {(late[0][0] - healed) / 1e9:.3f} s after the heal, "
-            f"{SETTLED_TIMEOUTS} election timeouts after which the leadership must have settled",
+            f"{SETTLED_TIMEOUTS} election timeouts is the limit for leadership to settle",
             late[0][0],
             agents=tuple(name for _, name in late[:6]),
             details={"leaders": len(late)},
@@ -145,7 +147,7 @@ def _given_up(case: Case, timeouts: list[Operation], healed: int) -> list[Violat
     return [
         Violation(
             "liveness/given-up",
-            f"{call.name} got no answer and was given up {(ended[call.process, call.seq] - healed) / 1e9:.3f} s after the heal",
+            f"{call.name} got no reply and timed out {(ended[call.process, call.seq] - healed) / 1e9:.3f} s after the heal",
             ended[call.process, call.seq],
             key=call.key,
             operations=(call.as_dict(),),
@@ -326,7 +328,7 @@ def _grows(case: Case, name: str, floor: int, slot: int) -> Violation:
     return Violation(
         rule="liveness/log-not-cut",
         sentence=f"{name} still keeps all values above slot {floor}, though a snapshot every {case.plan.limits.snapshot_every} "
-        f"slots should have let it cut its log not far below slot {slot}",
+        f"slots should have let it compact its log almost to slot {slot}",
         time_ns=case.ended_ns,
         slot=floor,
         agents=(name,),
@@ -353,7 +355,7 @@ def _not_converged(case: Case, healed: int) -> Iterable[Violation]:
             yield Violation(
                 rule="liveness/not-converged",
                 sentence=(
-                    f"learner {name} ended at slot {position}, slot {target} was chosen before the heal or acknowledged"
+                    f"learner {name} ended at slot {position}, but slot {target} was chosen before the heal or acknowledged"
                 ),
                 time_ns=case.ended_ns,
                 slot=target,

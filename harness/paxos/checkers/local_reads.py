@@ -1,4 +1,4 @@
-"""Local reads: they may be old, but return a state that existed, and never an older one than the client saw before.
+"""Local reads: they may be stale, but return a state that existed, and never an older one than the client saw before.
 
 One learner answers a local read from its own state, and says up to which slot it had applied. So the answer can be
 checked exactly: it is the value that the agreed log gives after that slot, and for each client these slots never get
@@ -30,7 +30,7 @@ def check(case: Case) -> CheckResult:
     case.look_for_holes()
     reads = case.local_reads
     violations = sorted([*_sinking(reads), *_differing(case, reads)], key=lambda violation: violation.time_ns)
-    summary = f"{len(reads)} local reads tell states of the agreed log, none older than one read before"
+    summary = f"{len(reads)} local reads return states of the agreed log, none older than an earlier read"
     return conclude(NAME, ABOUT, case, ("decided", "history"), violations, summary, {"reads": len(reads)})
 
 
@@ -41,7 +41,7 @@ def _sinking(reads: Iterable[Call]) -> Iterable[Violation]:
         if before is not None and call.seen < before.seen:
             yield Violation(
                 rule="local-reads/version-sank",
-                sentence=f"{call.name} tells the state after slot {call.seen}, its client had seen slot {before.seen}",
+                sentence=f"{call.name} returned the state after slot {call.seen}, but its client had seen slot {before.seen}",
                 time_ns=call.ret_ns or call.call_ns,
                 slot=call.seen,
                 key=call.key,

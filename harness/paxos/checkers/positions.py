@@ -1,4 +1,4 @@
-"""How far each learner has come, by the record."""
+"""How far each learner has progressed, according to the record."""
 
 from __future__ import annotations
 

@@ -7,7 +7,7 @@ the system. A command belongs to the session that its client used last, or to th
 
 Rules
 -----
-* sessions/opened-twice: a request for a session opens one.
+* sessions/opened-twice: a request for a session opens only one.
 * sessions/expired-early: a command whose session must still be there is not refused.
 * sessions/outlived: a command whose session must be gone is not executed.
 
@@ -22,7 +22,7 @@ from harness.record.rows import AgentEvent, Command
 from paxos_impl.decrees import DECREES
 
 NAME = "sessions"
-ABOUT = "A session is opened once, and expires only when as many others as are kept were used after it."
+ABOUT = "A session is opened once, and expires only when it is the least recently used and the table is full."
 
 
 class _Uses:
@@ -97,7 +97,7 @@ def _opened_twice(command: Command, slot: int, before: int, learner: Learner, ro
 def _expired_early(command: Command, slot: int, most: int, learner: Learner, row: AgentEvent) -> Violation:
     return Violation(
         rule="sessions/expired-early",
-        sentence=f"slot {slot}: {learner[0]} turned operation {command.seq} of client {command.client} away as expired, though "
+        sentence=f"slot {slot}: {learner[0]} rejected operation {command.seq} of client {command.client} as expired, though "
         f"fewer than {most} other sessions were used since its last one",
         time_ns=row.time_ns,
         slot=slot,

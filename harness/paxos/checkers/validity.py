@@ -39,7 +39,7 @@ def check(case: Case) -> CheckResult:
         if call is None or not asks_for(call, command) or entry.chosen.time_ns < call.call_ns:
             broken.append((entry.slot, entry.place, _violation(entry, *_why(call, command, entry.chosen.time_ns))))
     violations = [violation for _, _, violation in sorted(broken, key=lambda one: one[:2])]
-    summary = f"{commands} chosen commands were all requested before, as they were"
+    summary = f"{commands} chosen commands were all requested earlier and unaltered"
     return conclude(NAME, ABOUT, case, ("history",), violations, summary, {"commands": commands})
 
 
@@ -48,7 +48,7 @@ def _why(call: Call | None, command: Command, chosen_ns: int) -> tuple[str, str]
         return "not-requested", "no client asked for it"
     if not asks_for(call, command):
         return "altered", f"the client asked for {call.f} {call.key} {shown(call.value)}"
-    return "too-early", f"it was asked for only {(call.call_ns - chosen_ns) / 1e6:.3f} ms later"
+    return "too-early", f"it was requested only {(call.call_ns - chosen_ns) / 1e6:.3f} ms later"
 
 
 def asks_for(call: Call, command: Command) -> bool:

@@ -9,7 +9,7 @@ Rules
 -----
 * witness/answer-without-slot: each answer has a slot that explains it.
 * witness/answer-differs: the log, replayed in order, gives that answer. A read that was asked for again may have been
-  chosen at several places, and is answered from one of them. Excused is what a damaged entry answers (``misled.py``).
+  chosen at several places, and is answered from one of them. Answers from a damaged entry are excused (``misled.py``).
 * witness/failed-but-executed: an operation that was reported as failed is not executed.
 * witness/real-time-order: an operation that ended before another began comes before it in the log (Herlihy and Wing
   1990).
@@ -24,7 +24,7 @@ from harness.checkers.model import KNOWN, Outcome, difference
 from harness.record.results import CheckResult, Violation
 
 NAME = "witness"
-ABOUT = "Clients got what the agreed log, replayed in order, answers; and its order respects real time."
+ABOUT = "Replaying the agreed log gives the results that clients got, and its order respects real time."
 
 
 def check(case: Case) -> CheckResult:
@@ -112,7 +112,7 @@ def _order(early: Call, execution: Entry, late: Call, late_slot: int) -> Violati
         rule="witness/real-time-order",
         sentence=(
             f"{early.name} ended {(late.call_ns - early.ret_ns) / 1e6:.3f} ms before {late.name} began, "
-            f"but stands after it in the log: slot {execution.slot} after slot {late_slot}"
+            f"but follows it in the log: slot {execution.slot} after slot {late_slot}"
         ),
         time_ns=early.ret_ns,
         slot=execution.slot,

@@ -1,4 +1,6 @@
-"""Oracles that see every step while a simulated run goes on; ``all_oracles`` puts them together and lists their rules."""
+"""Oracles: checks that see every step of a simulated run as it happens. ``all_oracles`` combines them and lists their
+rules.
+"""
 
 from harness.moved import names_of
 

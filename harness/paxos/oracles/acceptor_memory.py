@@ -1,4 +1,4 @@
-"""Acceptor memory: what an acceptor has sent to others it still knows after every restart.
+"""Acceptor memory: after every restart, an acceptor still knows what it has sent to others.
 
 Rules (Part-Time Parliament 2.3; Paxos Made Live 4.1)
 -----------------------------------------------------
@@ -6,7 +6,7 @@ Rules (Part-Time Parliament 2.3; Paxos Made Live 4.1)
   Made Simple 2.2, 2.5).
 * promise/incomplete: a promise reports, for every slot it covers, the vote below its ballot with the ballot in which it
   was cast, or that the slot is chosen (PMS 2.2, phase 1b). So does each of its
-  pages. What was told at an earlier ballot may be left out if no vote was cast since.
+  pages. Votes reported at an earlier ballot may be omitted if no vote was cast since.
 * vote/forgotten: each vote that was sent survives restarts, or a later one in its slot does (PTP 2.3, prevVote).
 * snapshot/forgotten: a snapshot that was reported as durable is there after a restart (Paxos Made Live 5.5).
 

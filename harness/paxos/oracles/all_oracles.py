@@ -1,7 +1,7 @@
 """All rules of the protocol that are checked step by step: in the simulator while a run goes on, or in a record merged
 by time.
 
-What is assumed of the events
+Assumptions about the events
 -----------------------------
 * An event is seen before any message that follows from it is received. That needs one clock, and links slower than its
   tick.
@@ -19,27 +19,27 @@ Rules, by the file that checks them
 * ``votes.py``: vote/two-values, vote/unsafe-value, vote/contradicts-quorum, vote/forgotten, decision/no-quorum
 * ``decisions.py``: decision/two-values, decision/not-chosen, decision/order, decision/forgotten, decision/outcomes,
   decision/states
-* ``acceptor_memory.py``, if it is seen what leaves an acceptor: promise/forgotten, promise/incomplete, vote/forgotten,
+* ``acceptor_memory.py``, if outgoing messages are seen: promise/forgotten, promise/incomplete, vote/forgotten,
   snapshot/forgotten
 * ``durable_votes.py``, if syncs are seen: decision/not-durable, vote/not-durable
-* ``durable_promises.py``, if it is seen what leaves an agent, and syncs: promise/not-durable, ballot/not-durable
+* ``durable_promises.py``, if outgoing messages are seen, and syncs: promise/not-durable, ballot/not-durable
 * ``returned_votes.py``, if syncs are seen: vote/returned
-* ``lost_memory.py``: memory/takes-part; memory/not-lost, if it is seen what happens to disks
+* ``lost_memory.py``: memory/takes-part; memory/not-lost, if disk faults are seen
 * ``memberships.py``: members/old-slot, members/too-early; members/not-admitted, members/not-promised, if the
   window is known
 * ``member_changes.py``, if members may be added and removed: members/not-as-decreed, members/no-member; members/lagging,
   members/no-quorum-left, members/goes-on, members/disturbs, members/not-known, members/not-filled,
-  if it is seen what leaves an agent
+  if outgoing messages are seen
 * ``operator_answers.py``, online, if members may be added and removed: members/wrong-answer, members/answered-early
 * ``open_slots.py``, online, if leaders are learners too: proposal/window
 * ``leaderships.py``, online: phase-1/uncovered, proposal/gap
-* ``heartbeats.py``, online, if it is seen what leaves a leader: commit/not-chosen, stable/not-durable, cut/not-stable,
+* ``heartbeats.py``, online, if outgoing messages are seen: commit/not-chosen, stable/not-durable, cut/not-stable,
   leader/deaf, leader/overtaken
 * ``catch_ups.py``, online, if messages are seen to leave and arrive: catch-up/unanswered, catch-up/one-peer
 * ``retransmissions.py``, online, if messages are seen to leave and arrive: proposal/not-repeated
 * ``counted_promises.py``, online, if messages are seen to arrive: promise/not-heard
 * ``counted_votes.py``, online, if messages are seen to arrive: decision/not-heard, decision/not-voted
-* ``elections.py``, online, if it is seen what leaves an agent: election/no-pre-vote, election/granted-too-soon,
+* ``elections.py``, online, if outgoing messages are seen: election/no-pre-vote, election/granted-too-soon,
   election/lagging, election/idle
 * ``answers.py``, online, if requests and answers are seen: answer/not-executed, answer/refused, proposal/twice
 * ``reads.py``, online, if reads need not take a slot: read/old, read/inherited, read/not-confirmed
@@ -50,8 +50,8 @@ Rules, by the file that checks them
 * ``gone_learners.py``, online, in the classic deployment: stable/held-up
 * ``comparisons.py``, online, if states are compared: checksum/not-heard, checksum/still-doubts
 * ``confirmed_snapshots.py``, online, if there are checksums: checksum/unconfirmed
-* ``confirmations.py``, online, if it is seen what leaves an agent: leader/confirmed-deposed, leader/confirmed-by-new
-* ``floors.py``, online, if it is seen what leaves an agent: promise/floor
+* ``confirmations.py``, online, if outgoing messages are seen: leader/confirmed-deposed, leader/confirmed-by-new
+* ``floors.py``, online, if outgoing messages are seen: promise/floor
 * ``malformed.py``, online, if clients send such requests: proposal/malformed
 
 The cost is small, since values are compared by identity first (``python -m benchmarks checkers``). Memory grows with

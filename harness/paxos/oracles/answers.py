@@ -2,11 +2,11 @@
 
 Rules
 -----
-* answer/not-executed: a client is told "ok" only when its command is chosen and applied (Paxos Made Simple 3).
-* answer/refused: each request that reached an agent is proposed or refused, not both. A refusal says that nothing will
+* answer/not-executed: a client gets "ok" only when its command is chosen and applied (Paxos Made Simple 3).
+* answer/refused: each request that reached an agent is proposed or refused, not both. A refusal means that nothing will
   come of the request, so a client that asked only once reports that the operation did not happen.
-* proposal/twice: a leader does not propose a command again that it has in flight, however often it is asked (Ongaro's
-  thesis 6.3). Otherwise copies of impatient clients would fill all slots.
+* proposal/twice: a leader does not propose a command again that it has in flight, however often it is requested (Ongaro's
+  thesis 6.3). Otherwise the retries of impatient clients would fill all slots.
 
 Assumptions about the events
 ----------------------------
@@ -108,7 +108,7 @@ class Answers:
             self.sink.add(
                 "proposal/twice",
                 f"{self.sink.name(agent)} proposes command {key[1]} of client {key[0]} in slot {slot} at {show(ballot)}; it "
-                f"has it in flight in slot {before} already",
+                f"already has it in flight in slot {before}",
                 time_ns,
                 (agent,),
                 slot,
@@ -141,7 +141,7 @@ class Answers:
         if proposed + refused > requests:
             self.sink.add(
                 "answer/refused",
-                f"{self.sink.name(agent)} was asked {requests} times for command {key[1]} of client {key[0]}, proposed it "
+                f"{self.sink.name(agent)} received {requests} requests for command {key[1]} of client {key[0]}, proposed it "
                 f"{proposed} times and refused it {refused} times: now it {what}",
                 time_ns,
                 (agent,),

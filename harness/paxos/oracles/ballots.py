@@ -1,4 +1,4 @@
-"""Ballots: each belongs to one node, is not used again after a restart, and may only be led in after phase 1.
+"""Ballots: each belongs to one node, is not used again after a restart, and needs phase 1 before any proposal.
 
 Rules
 -----
@@ -107,7 +107,7 @@ class Ballots:
             self.sink.add(
                 "ballot/not-led",
                 f"{self.sink.name(agent)} proposes {brief(value)} in slot {slot} at {show(ballot)} "
-                "without having ended phase 1",
+                "without having completed phase 1",
                 time_ns,
                 (agent,),
                 slot,

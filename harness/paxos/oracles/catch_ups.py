@@ -4,8 +4,8 @@ Rules
 -----
 * catch-up/unanswered: a learner that is asked twice for the values from a slot on, and has that slot's value, sends it,
   or pages of a snapshot that covers the slot (Paxos Made Live 4.2, 5.5).
-* catch-up/one-peer: a learner that misses a value or a page of a snapshot and gets no answer does not go on asking the same
-  peer alone, which may be gone for good.
+* catch-up/one-peer: a learner that misses a value or a page of a snapshot and gets no answer does not keep asking the same
+  peer only, which may be down permanently.
 
 Assumptions about the events
 ----------------------------
@@ -106,8 +106,8 @@ class CatchUps:
         if times + 1 == MOST_IN_A_ROW and others:
             self.sink.add(
                 "catch-up/one-peer",
-                f"{self.sink.name(agent)} has asked {self.sink.name(peer)} {times + 1} times for what was chosen from slot "
-                f"{slot} on, and in these {(time_ns - since_ns) / 1e9:.3f} s nobody else",
+                f"{self.sink.name(agent)} has asked {self.sink.name(peer)} {times + 1} times for the values chosen from slot "
+                f"{slot} on, and no other peer for {(time_ns - since_ns) / 1e9:.3f} s",
                 time_ns,
                 (agent, peer),
                 slot,
@@ -121,7 +121,7 @@ class CatchUps:
         asked = self.fetched.setdefault(agent, Counter())
         asked[extra] += 1
         if extra is not None and asked[extra] == MOST_IN_A_ROW:
-            what = f"has asked {self.sink.name(extra[0])} {MOST_IN_A_ROW} times for page {extra[1]}, and nobody else"
+            what = f"has asked {self.sink.name(extra[0])} {MOST_IN_A_ROW} times for page {extra[1]}, and no other peer"
             self.sink.add("catch-up/one-peer", f"{self.sink.name(agent)} {what}", time_ns, (agent, extra[0]), slot)
 
     def on_heard_catch_up(
@@ -137,7 +137,7 @@ class CatchUps:
         if self.patience_ns and time_ns - since_ns > self.patience_ns:
             self.sink.add(
                 "catch-up/unanswered",
-                f"{self.sink.name(agent)} has the value chosen in slot {slot}; {self.sink.name(asker)} has asked for it since "
+                f"{self.sink.name(agent)} has the value chosen in slot {slot}; {self.sink.name(asker)} has requested it for "
                 f"{(time_ns - since_ns) / 1e9:.3f} s, and got no answer",
                 time_ns,
                 (agent, asker),

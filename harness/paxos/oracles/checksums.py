@@ -1,13 +1,13 @@
-"""Checksums: damaged memory is noticed and repaired, and nobody complains without a reason.
+"""Checksums: damaged memory is noticed and repaired, and there are no false alarms.
 
 Rules (Paxos Made Live 6.2)
 ---------------------------
-* checksum/unnoticed: a learner that has computed the checksum of a damaged state notices that it differs, and gets a good one.
+* checksum/unnoticed: a learner that has computed the checksum of a damaged state notices the difference and repairs it.
 * checksum/overdue: the next checksum decree comes after ``checksum_every`` slots, and a few more if leaders change meanwhile.
-* checksum/false-alarm: no learner says that its state is damaged if nothing has happened to it, and none that states differ if
-  nothing has happened to any.
+* checksum/false-alarm: no learner reports a damaged state unless a fault damaged it, and none reports differing states if
+  no fault damaged any.
 * checksum/serves: a learner whose state is damaged, or in doubt, answers no client.
-* checksum/leads: nor does it lead, or try to.
+* checksum/leads: such a learner neither leads nor tries to.
 
 Assumptions about the events
 ----------------------------
@@ -83,14 +83,14 @@ class Checksums:
     ) -> None:
         self.suspects[agent] = time_ns
         if self.rotted.pop(agent, None) is None:
-            self._false_alarm(agent, time_ns, slot, "its state is damaged; but nothing has happened to it")
+            self._false_alarm(agent, time_ns, slot, "its state is damaged, but no fault damaged it")
 
     def on_state_doubted(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         self.suspects[agent] = time_ns
         if not self.ever_rotted:
-            self._false_alarm(agent, time_ns, slot, "others have another state; but nothing has happened to any")
+            self._false_alarm(agent, time_ns, slot, "others have a different state, but no fault damaged any")
 
     def _false_alarm(self, agent: int, time_ns: int, slot: int, what: str) -> None:
         name = self.sink.name(agent)
@@ -107,13 +107,13 @@ class Checksums:
         """``slot``: up to where the agent has applied."""
         since = self.rotted.get(agent)
         if since is None:
-            self._unnoticed(agent, time_ns, slot, "has learned its state anew, and the damaged entry is there again")
+            self._unnoticed(agent, time_ns, slot, "has fetched its state again, but the damaged entry is still there")
             return
         computed, at_ns = self.computed.get(agent, (0, 0))
         if not self.every:
             self._unnoticed(agent, time_ns, since, "has a damaged state, and without checksums nobody notices it")
         elif computed > since and time_ns - at_ns > self.patience_ns:
-            what = f"was damaged after slot {since}, has computed the checksum of slot {computed}, and is damaged still"
+            what = f"was damaged after slot {since}, has computed the checksum of slot {computed}, and is still damaged"
             self._unnoticed(agent, time_ns, since, what)
         elif computed <= since and slot - since > self.latest:
             self.sink.add(
@@ -134,7 +134,7 @@ class Checksums:
         if self.suspects and agent in self.suspects and value == "ok":
             self.sink.add(
                 "checksum/serves",
-                f"{self.sink.name(agent)} answers a client, though it knows since "
+                f"{self.sink.name(agent)} answers a client, though it has known for "
                 f"{(time_ns - self.suspects[agent]) / 1e9:.3f} s that its state is damaged or in doubt",
                 time_ns,
                 (agent,),
@@ -144,7 +144,7 @@ class Checksums:
         if self.suspects and time_ns > self.suspects.get(agent, time_ns):
             self.sink.add(
                 "checksum/leads",
-                f"{self.sink.name(agent)} leads or tries to, though it knows since "
+                f"{self.sink.name(agent)} leads or tries to, though it has known for "
                 f"{(time_ns - self.suspects[agent]) / 1e9:.3f} s that its state is damaged or in doubt",
                 time_ns,
                 (agent,),

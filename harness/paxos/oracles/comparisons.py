@@ -1,4 +1,4 @@
-"""Comparisons: a learner goes by the checksums that it has received from the members.
+"""Comparisons: a learner relies only on the checksums that it has received from the members.
 
 Rules (Paxos Made Live 6.2)
 ---------------------------
@@ -106,7 +106,7 @@ class Comparisons:
     def _must_trust(self, agent: int, time_ns: int, known: _Known) -> None:
         if known.confirmed is not None and time_ns > known.confirmed[0]:
             (_, slot), known.confirmed = known.confirmed, None
-            what = f"still doubts its state, though a majority has told it the same checksum after slot {slot}"
+            what = f"still doubts its state, though a majority has sent it the same checksum after slot {slot}"
             self.sink.add("checksum/still-doubts", f"{self.sink.name(agent)} {what}", time_ns, (agent,), slot)
 
     def on_snapshot(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
@@ -114,6 +114,6 @@ class Comparisons:
         alike = known.heard.get((slot, known.own.get(slot)), 0) | 1 << agent
         if self.sees_messages and not known.forgot and not any(self._majorities(slot, alike)):
             what = (
-                f"relies on its snapshot of slot {slot}, but no majority of the members has told it the same checksum"
+                f"relies on its snapshot of slot {slot}, but no majority of the members has sent it the same checksum"
             )
             self.sink.add("checksum/not-heard", f"{self.sink.name(agent)} {what}", time_ns, (agent,), slot)

@@ -1,10 +1,10 @@
-"""Confirmations: whoever answers a heartbeat knows of no later leader. Reads without a slot and check-quorum rely on it.
+"""Confirmations: an acceptor answers a heartbeat only if it knows of no later leader. Reads and check-quorum rely on that.
 
 Rules
 -----
 * leader/confirmed-deposed: an acceptor that has sent a higher promise or vote confirms no leader of a lower ballot (Ongaro's
   thesis 6.4).
-* leader/confirmed-by-new: a new member confirms no leader that is still in the slots of its old self, whose promises it does
+* leader/confirmed-by-new: a new member confirms no leader that is still in the slots of its former self, whose promises it does
   not know (Paxos Made Live 5.1).
 
 Assumptions about the events

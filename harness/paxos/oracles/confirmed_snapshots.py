@@ -55,7 +55,7 @@ class ConfirmedSnapshots:
         if alike < needed and (agent, inc) not in self.excused:
             self.sink.add(
                 "checksum/unconfirmed",
-                f"{self.sink.name(agent)} relies on its snapshot of slot {slot}, whose checksum {alike} of the learners have "
+                f"{self.sink.name(agent)} relies on its snapshot of slot {slot}, whose checksum only {alike} learners have "
                 f"computed; a majority is {needed}",
                 time_ns,
                 (agent,),

@@ -2,7 +2,7 @@
 
 Rule
 ----
-* promise/not-heard: for each acceptor that a leader counts, it has received the promise of this very ballot (Paxos Made
+* promise/not-heard: for each acceptor that a leader counts, it has received the promise of exactly this ballot (Paxos Made
   Simple 2.2, phase 1b), in pages that cover every slot of its phase 1. Pages of an earlier ballot count if the acceptor
   says that they still hold.
 

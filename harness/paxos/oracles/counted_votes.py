@@ -1,11 +1,11 @@
-"""Counted votes: whoever takes a value as chosen has received the votes for it, or has voted for it in the leader's
+"""Counted votes: a node that considers a value chosen has received the votes for it, or has voted for it in the leader's
 ballot.
 
 Rules (Paxos Made Simple 2.2 and 2.3)
 -------------------------------------
 * decision/not-heard: a leader, and a learner of the classic deployment, takes a value as chosen only when it has
   received votes of a quorum for this ballot and slot. Its own vote counts when it is durable.
-* decision/not-voted: another replica takes the leader's word that a slot is chosen only if it has voted there in that
+* decision/not-voted: another replica trusts the leader that a slot is chosen only if it has voted there in that
   ballot itself; its vote of another ballot may be for another value.
 
 It is not enough that a quorum did vote, which ``Votes`` checks: a node that counts wrongly will sometimes count when
@@ -69,8 +69,8 @@ class CountedVotes:
         elif tally is None or not tally.ever >> agent & 1 or (tally.value is not value and tally.value != value):
             self.sink.add(
                 "decision/not-voted",
-                f"{self.sink.name(agent)} holds {brief(value)} chosen in slot {slot} at {show(ballot)}, but has not voted for "
-                "it in that ballot",
+                f"{self.sink.name(agent)} considers {brief(value)} chosen in slot {slot} at {show(ballot)}, but did not vote "
+                "for it in that ballot",
                 time_ns,
                 (agent,),
                 slot,
@@ -81,7 +81,7 @@ class CountedVotes:
     def _not_heard(self, agent: int, time_ns: int, ballot: Ballot, slot: int, value: Any, heard: int) -> None:
         self.sink.add(
             "decision/not-heard",
-            f"{self.sink.name(agent)} takes {brief(value)} as chosen in slot {slot} at {show(ballot)}, but has received "
+            f"{self.sink.name(agent)} considers {brief(value)} chosen in slot {slot} at {show(ballot)}, but has received "
             f"{heard} {'vote' if heard == 1 else 'votes'} for it; a quorum is {self.votes.electorate.at(slot).quorum}",
             time_ns,
             (agent,),

@@ -1,12 +1,12 @@
-"""Decisions: learners agree, apply in order, and come to the same results and states.
+"""Decisions: learners agree, apply in order, and reach the same results and states.
 
 Rules
 -----
 * decision/two-values, decision/not-chosen: learners agree, and apply what is chosen (Paxos Made Simple 2.1).
 * decision/forgotten: a learner never loses a chosen value (PMS 2.3), so it learns each slot once between two restarts.
   If it learns one again, it had lost it in between: others that asked for it got no answer, and a leader took the slot
-  for open.
-* decision/order: slots are applied in order (PMS 3), and no snapshot takes a state back.
+  for undecided.
+* decision/order: slots are applied in order (PMS 3), and no snapshot rolls a state back.
 * decision/outcomes, decision/states: equal slots give equal results and states (PMS 3).
 
 Assumptions about the events
@@ -65,7 +65,7 @@ class Standing:
 
 
 class Decisions:
-    """Learners agree, apply in order, and come to the same results and states.
+    """Learners agree, apply in order, and reach the same results and states.
 
     ``first``: handlers by kind, called only for the first ``chosen`` and the first ``applied`` of each slot.
     """
@@ -186,7 +186,7 @@ class Decisions:
         if standing.incarnation == inc:
             self.sink.add(
                 "decision/order",
-                f"{self.sink.name(agent)} (incarnation {inc}) applies slot {slot}, its state is of slot {standing.slot}",
+                f"{self.sink.name(agent)} (incarnation {inc}) applies slot {slot}, but its state is at slot {standing.slot}",
                 time_ns,
                 (agent,),
                 slot,

@@ -98,7 +98,7 @@ class DurablePromises:
     def _not_durable(self, agent: int, time_ns: int, ballot: Ballot, what: str) -> None:
         self.sink.add(
             "promise/not-durable",
-            f"{self.sink.name(agent)} {what} a sync has covered it; durable is its promise of "
+            f"{self.sink.name(agent)} {what} a sync has covered it; its last durable promise is "
             f"{show(self.durable.get(agent))}",
             time_ns,
             (agent,),
@@ -112,7 +112,7 @@ class DurablePromises:
         if durable < ballot:
             self.sink.add(
                 "ballot/not-durable",
-                f"{self.sink.name(agent)} prepares {show(ballot)} before a sync has covered its round; durable is that of "
+                f"{self.sink.name(agent)} prepares {show(ballot)} before its round is synced; the last durable one is "
                 f"{show(durable)}",
                 time_ns,
                 (agent,),

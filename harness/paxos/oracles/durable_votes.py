@@ -3,7 +3,7 @@
 Rules
 -----
 * decision/not-durable: a value is chosen when a quorum has voted for it and these votes survive a power cut (Part-Time
-  Parliament 2.3; Paxos Made Live 4.1). Counting a vote before its sync has ended, even the own one, is wrong also if no
+  Parliament 2.3; Paxos Made Live 4.1). Counting a vote before its sync has ended, even the own one, is wrong even if no
   power fails just then.
 * vote/not-durable: a vote leaves its acceptor only when it has been cast, and a sync has ended that covers it (PTP 2.3,
   prevVote).
@@ -120,7 +120,7 @@ class DurableVotes:
             have = (durable & members.bits).bit_count()
             self.sink.add(
                 "decision/not-durable",
-                f"{self.sink.name(agent)} holds slot {slot} chosen at {show(ballot)} while {have} "
+                f"{self.sink.name(agent)} considers slot {slot} chosen at {show(ballot)} while only {have} "
                 f"{'vote is' if have == 1 else 'votes are'} durable; a quorum is {members.quorum}",
                 time_ns,
                 (agent,),

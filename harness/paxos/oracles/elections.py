@@ -1,12 +1,12 @@
-"""Elections: who may become candidate, who may grant a pre-vote, and who waits too long.
+"""Elections: when a node may become a candidate, may grant a pre-vote, and must try again.
 
 Rules
 -----
-* election/no-pre-vote: phase 1 begins only when a quorum has granted the pre-vote of that try (Ongaro's thesis 9.6).
+* election/no-pre-vote: phase 1 begins only when a quorum has granted the pre-vote of that attempt (Ongaro's thesis 9.6).
   Otherwise a node that was away deposes a healthy leader.
-* election/granted-too-soon: no pre-vote is granted within an election timeout after the leader was heard (the same).
+* election/granted-too-soon: no pre-vote is granted within an election timeout of hearing from the leader (also 9.6).
 * election/lagging: no pre-vote is granted to a replica that lags far behind the one that grants it. All clients would wait
-  until it has what it misses.
+  until it has caught up.
 * election/idle: an agent that hears no leader tries again before the longest possible backoff is over (Paxos Made
   Simple 2.4: somebody must try). An agent that never tries shows only in the liveness of the whole run.
 

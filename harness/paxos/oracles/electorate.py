@@ -1,6 +1,6 @@
-"""Electorate: who votes in which slot, worked out from the chosen decrees alone.
+"""Electorate: the voters of each slot, computed from the chosen decrees alone.
 
-The agents have code of their own for that (``paxos_impl/members.py``). Here the same rules are written once more, so that a
+The agents have their own code for this (``paxos_impl/members.py``). The rules are implemented again here, so that a
 mistake there shows. Without a decree every question costs one comparison.
 
 Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6)

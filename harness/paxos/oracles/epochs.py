@@ -1,12 +1,12 @@
-"""Epochs: what is bound to one is executed in that one or not at all.
+"""Epochs: a command that is bound to an epoch is executed in that epoch or not at all.
 
 Rules (Paxos Made Live 5.3)
 ---------------------------
-* epoch/not-begun: the first own value of a leader begins a new epoch.
-* epoch/executed: no command is executed that is bound to another epoch than that of its place in the log.
-* epoch/refused: none is refused that is bound to the epoch of its place, or that was executed before.
+* epoch/not-begun: a leader's first new value begins a new epoch.
+* epoch/executed: no command is executed that is bound to an epoch other than that of its log position.
+* epoch/refused: a command is not refused if it is bound to the epoch of its position, or was executed before.
 * epoch/bound-anew: all attempts of an operation are bound to the same epoch. Otherwise one that waited through a change of
-  masters is executed all the same.
+  masters would still be executed.
 
 Assumptions about the events
 ----------------------------

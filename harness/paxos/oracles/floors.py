@@ -1,8 +1,8 @@
-"""Floors: a promise tells up to which slot its acceptor keeps no values. A leader takes these slots for chosen.
+"""Floors: a promise reports up to which slot its acceptor has discarded values. A leader treats these slots as chosen.
 
 Rule
 ----
-* promise/floor: an acceptor tells no higher floor than it has cut, or has a snapshot of. The leader would wait for a value that
+* promise/floor: the floor never exceeds the acceptor's compacted log or snapshot. Else the leader would wait for a value that
   nobody has (Paxos Made Live 5.5).
 
 Assumptions about the events
@@ -34,5 +34,5 @@ class Floors:
     def on_told_floor(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         covered = self.covered.get(agent, 0)
         if slot > covered:
-            what = f"promises {show(ballot)} with the floor {slot}; its cuts and snapshots go up to slot {covered}"
+            what = f"promises {show(ballot)} with the floor {slot}; its compactions and snapshots cover only slot {covered}"
             self.sink.add("promise/floor", f"{self.sink.name(agent)} {what}", time_ns, (agent,), slot, ballot=ballot)

@@ -1,8 +1,8 @@
-"""Gone learners: the logs of classic acceptors are cut though a learner is dead.
+"""Gone learners: the logs of separate acceptors are compacted even if a learner is dead.
 
 Rule
 ----
-* stable/held-up: a leader that has not heard a learner for long calls slots stable once all other learners have told it of
+* stable/held-up: a leader that has lost contact with a learner declares slots stable once all other learners have reported
   durable snapshots of them (Paxos Made Live 5.5). Otherwise the logs grow for as long as that learner is away.
 
 Assumptions about the events
@@ -68,7 +68,9 @@ class GoneLearners:
                 watch.heard_ns[learner] = time_ns
         if time_ns >= watch.due[0]:
             if stable < watch.due[1]:
-                what = f"calls slots up to {stable} stable; the learners that are there have snapshots of slot {watch.due[1]}"
+                what = (
+                    f"calls slots up to {stable} stable; the reachable learners have snapshots of slot {watch.due[1]}"
+                )
                 self.sink.add(
                     "stable/held-up", f"{self.sink.name(agent)} {what}", time_ns, (agent,), stable, ballot=ballot
                 )

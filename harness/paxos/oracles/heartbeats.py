@@ -1,16 +1,16 @@
-"""Heartbeats: what a leader says about the log is true, and a leader without a quorum gives up.
+"""Heartbeats: what a leader says about the log is true, and a leader without a quorum steps down.
 
 Rules
 -----
 * commit/not-chosen: every slot up to the commit index that a leader sends is chosen (Paxos Made Simple 3); learners
   rely on it.
 * stable/not-durable: slots up to what a leader sends as stable are in durable snapshots of a majority of the learners,
-  or of those learners that it has heard lately (Paxos Made Live 5.5: a log is cut only after a snapshot). Checked in the
+  or of those learners that it has heard from recently (Paxos Made Live 5.5: a log is cut only after a snapshot). Checked in the
   classic deployment, where acceptors cut their logs because of it.
-* cut/not-stable: classic acceptors cut their logs for no other reason.
+* cut/not-stable: acceptors in that deployment compact only slots that are stable.
 * leader/overtaken: a leader that hears that an acceptor has cut slots above its commit index stops proposing there or
   steps down, since these slots are chosen (Paxos Made Live 5.5). Only a new phase 1 above them is safe.
-* leader/deaf: a leader that has heard no quorum of acceptors for long steps down (check-quorum; Ongaro's thesis 6.2).
+* leader/deaf: a leader that has long lacked contact with a quorum steps down (check-quorum; Ongaro's thesis 6.2).
 
 Assumptions about the events
 ----------------------------
@@ -159,7 +159,7 @@ class Heartbeats:
             self.sink.add(
                 "leader/overtaken",
                 f"{self.sink.name(agent)} still leads {show(ballot)} with commit index {commit}, "
-                f"{(time_ns - since_ns) / 1e9:.3f} s after it heard that all slots up to {floor} are cut",
+                f"{(time_ns - since_ns) / 1e9:.3f} s after it heard that all slots up to {floor} are compacted",
                 time_ns,
                 (agent,),
                 floor,
@@ -177,7 +177,7 @@ class Heartbeats:
         if len(signs) < members.quorum:
             self.sink.add(
                 "leader/deaf",
-                f"{self.sink.name(agent)} still leads {show(ballot)}, though for {self.deaf_ns / 1e9:g} s it has heard "
+                f"{self.sink.name(agent)} still leads {show(ballot)}, though for {self.deaf_ns / 1e9:g} s it has reached only "
                 f"{len(signs)} of the {members.quorum} acceptors that make a quorum",
                 time_ns,
                 (agent,),
@@ -190,7 +190,7 @@ class Heartbeats:
         if snapshots.heard and agent not in snapshots.learners and slot > snapshots.stable():
             self.sink.add(
                 "cut/not-stable",
-                f"{self.sink.name(agent)} cuts its log up to slot {slot}; durable snapshots of "
+                f"{self.sink.name(agent)} compacts its log up to slot {slot}; durable snapshots of "
                 f"the learners make it stable up to slot {snapshots.stable()} only",
                 time_ns,
                 (agent,),

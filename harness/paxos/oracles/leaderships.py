@@ -6,7 +6,7 @@ Rules
   knows what its learner has; a classic proposer knows what is stable (``heartbeats.py``), and what a learner has told it
   that it has applied.
 * proposal/gap: a leader begins a new slot only if it has proposed in every slot below, from the first of its phase 1
-  on, or that slot is chosen. A gap would block the log for ever (PMS 3).
+  on, or that slot is chosen. A gap would block the log forever (PMS 3).
 
 Assumptions about the events
 ----------------------------
@@ -96,8 +96,8 @@ class Leaderships:
         if known is not None and slot > known + 1:
             self.sink.add(
                 "phase-1/uncovered",
-                f"{self.sink.name(agent)} runs phase 1 of {show(ballot)} from slot {slot} on; nothing says that the slots "
-                f"behind {known} are chosen",
+                f"{self.sink.name(agent)} runs phase 1 of {show(ballot)} from slot {slot} on; nothing shows that the slots "
+                f"after {known} are chosen",
                 time_ns,
                 (agent,),
                 slot,
@@ -133,7 +133,7 @@ class Leaderships:
                 self.sink.add(
                     "proposal/gap",
                     f"{self.sink.name(agent)} begins slot {slot} at {show(ballot)} before slot {at}, which it has not "
-                    "proposed and nobody knows as chosen",
+                    "proposed and nobody knows to be chosen",
                     time_ns,
                     (agent,),
                     at,

@@ -1,12 +1,12 @@
-"""Leases: nobody else can become leader while a leader counts on one.
+"""Leases: nobody else can become leader while a leader relies on its lease.
 
 Rules
 -----
 * lease/broken: an acceptor that has granted a lease promises no ballot of another node until the lease must have ended
-  (Paxos Made Live 5.2), also if it has restarted since.
-* lease/after-restart: leases are not logged, so a restarted acceptor does not know who holds one. For the time of a lease it
+  (Paxos Made Live 5.2), even if it has restarted since.
+* lease/after-restart: leases are not logged, so a restarted acceptor does not know who holds one. For one lease period it
   promises nothing new to anybody.
-* lease/not-granted: a leader answers a read by lease only while the leases of a quorum last.
+* lease/not-granted: a leader answers a read by lease only while it holds the leases of a quorum.
 
 Assumptions about the events
 ----------------------------
@@ -82,7 +82,7 @@ class Leases:
             self.sink.add(
                 "lease/not-granted",
                 f"{self.sink.name(agent)} answers read {extra[1]} of client {extra[0]} at {show(ballot)} by lease, but the "
-                f"leases of {len(last)} acceptors last, and these are no quorum, if its clock is right",
+                f"leases of only {len(last)} acceptors, fewer than a quorum, are valid if its clock is right",
                 time_ns,
                 (agent,),
                 slot,

@@ -1,10 +1,10 @@
-"""Lost memory: an agent that may have forgotten what it promised or voted takes no part, and says so only if it is true.
+"""Lost memory: an agent that may have forgotten promises or votes abstains, and never abstains without cause.
 
 Rules (Paxos Made Live 5.1)
 ---------------------------
-* memory/takes-part: such an agent neither promises nor votes, grants no pre-vote, and does not try to lead, also not after
+* memory/takes-part: such an agent neither promises nor votes, grants no pre-vote, and does not try to lead, not even after
   further restarts. To the others it is like a dead one.
-* memory/not-lost: no agent says that it has lost its memory if nothing has happened to its disk.
+* memory/not-lost: no agent reports lost memory unless a fault damaged its disk.
 
 Assumptions about the events
 ----------------------------
@@ -61,7 +61,7 @@ class LostMemory:
         if agent not in self.damaged:
             self.sink.add(
                 "memory/not-lost",
-                f"{self.sink.name(agent)} takes no part because {extra}; but nothing has happened to its disk",
+                f"{self.sink.name(agent)} abstains because {extra}, but no fault damaged its disk",
                 time_ns,
                 (agent,),
             )

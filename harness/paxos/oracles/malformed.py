@@ -1,4 +1,4 @@
-"""Malformed requests: they take no slot.
+"""Malformed requests never enter the log.
 
 Rule
 ----

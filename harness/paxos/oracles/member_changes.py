@@ -1,18 +1,18 @@
-"""Member changes: who is added, who goes, and that neither harms those who stay.
+"""Member changes: adding or removing a node never harms the remaining members.
 
 Rules (The Part-Time Parliament 3.3.6; Ongaro's thesis 4.2)
 -----------------------------------------------------------
-* members/not-as-decreed: a replica carries out a decree if the rules say so (``electorate.py``), and not otherwise; and it
-  comes to the members that they say.
-* members/no-member: only members of a slot vote there, and no leader proposes where it is none.
+* members/not-as-decreed: a replica executes a membership decree exactly when the rules allow it (``electorate.py``), and it
+  arrives at the members that the rules give.
+* members/no-member: only members of a slot vote there, and no leader proposes in a slot where it is not a member.
 * members/lagging: an agent is added only when it has caught up. Otherwise slots would wait for it.
-* members/no-quorum-left: no change leaves members of whom the leader does not hear a quorum.
+* members/no-quorum-left: after every change, the leader can reach a quorum of the new members.
 * members/goes-on: a leader that was removed steps down when all slots before are chosen.
-* members/disturbs: who knows that it was removed does not ask for pre-votes any more, and gets none from those who know it
-  if it does not.
+* members/disturbs: a node that knows of its removal requests no pre-votes. A node that does not know gets none from those
+  that do.
 * members/not-known: no leader proposes further than a window from what it has learned. A decree in between could change the
   members of that slot.
-* members/not-filled: a leader does not rest before new members are in force: without commands it proposes no-ops.
+* members/not-filled: a leader keeps proposing, no-ops if necessary, until the new members are in force.
 
 Assumptions about the events
 ----------------------------
@@ -179,7 +179,7 @@ class MemberChanges:
             return
         rested_ns = time_ns - self.rests.setdefault((ballot, commit), time_ns)
         if rested_ns > self.timeout_ns // 2:
-            what = f"has proposed nothing behind slot {commit} for {rested_ns / 1e9:.3f} s; new members wait for slot {first}"
+            what = f"has proposed nothing after slot {commit} for {rested_ns / 1e9:.3f} s; new members wait for slot {first}"
             self.sink.add("members/not-filled", f"{self.sink.name(agent)} {what}", time_ns, (agent,), commit + 1)
 
     def _must_be_possible(self, agent: int, time_ns: int, slot: int, change: str) -> None:
@@ -215,7 +215,7 @@ class MemberChanges:
         if time_ns - since_ns < self.timeout_ns and len(there) < len(members) // 2 + 1:
             self.sink.add(
                 "members/no-quorum-left",
-                f"{self.sink.name(agent)} proposes in slot {slot} that {self._names(members)} be the members, but hears only "
+                f"{self.sink.name(agent)} proposes in slot {slot} that {self._names(members)} be the members, but reaches only "
                 f"{self._names(there) or 'none'} of them",
                 since_ns,
                 (agent,),
@@ -259,7 +259,7 @@ class MemberChanges:
             return
         since_ns = self.asked_ns.setdefault(agent, time_ns)
         if time_ns - since_ns > self.timeout_ns // 2:
-            self._disturbs(agent, agent, time_ns, ballot, "asks for pre-votes, though it knows that it is no member")
+            self._disturbs(agent, agent, time_ns, ballot, "asks for pre-votes, though it knows that it is not a member")
 
     def on_told_grant(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any

@@ -1,12 +1,12 @@
-"""Memberships: a node that lost its memory comes back only by decree, and only for the slots behind it.
+"""Memberships: a node that lost its memory comes back only by decree, and only for the slots after that decree.
 
 Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6; Paxos Made Live 5.1)
 ---------------------------------------------------------------------------------
 * members/not-admitted: an agent that has lost its memory takes part again only when a decree has made it a new member, from the
   slot on that the decree says.
-* members/too-early: it does so only when it knows every earlier slot as chosen, also after a restart. Else its promises would
-  leave something out.
-* members/old-slot: it does not vote in earlier slots. There its old self was the member.
+* members/too-early: it rejoins only when it has learned every earlier slot, also after a restart. Otherwise its promises would
+  be incomplete.
+* members/old-slot: it does not vote in earlier slots. In those its former self was the member.
 * members/not-promised: a leader proposes in a slot only if a quorum of that slot's members has promised its ballot. What the
   old self of a new member had promised does not count.
 
@@ -137,7 +137,7 @@ class Memberships:
         if learned is not None and learned < slot - 1:
             self.sink.add(
                 "members/too-early",
-                f"{self.sink.name(agent)} votes again from slot {slot} on, but knows what is chosen up to slot {learned} only",
+                f"{self.sink.name(agent)} votes again from slot {slot} on, but has learned only up to slot {learned}",
                 time_ns,
                 (agent,),
                 slot,

@@ -1,4 +1,4 @@
-"""Open slots: how many slots a leader has in flight.
+"""Open slots: a leader has a bounded number of slots in flight.
 
 Rule
 ----

@@ -1,10 +1,10 @@
-"""Answers to operators: who hears ``ok`` may switch off the agent that was removed.
+"""Answers to operators: after ``ok``, it is safe to switch off the agent that was removed.
 
 Rules
 -----
-* members/wrong-answer: an operator is told ``ok`` only if members as it wants them were in force at some time since it first
+* members/wrong-answer: an operator gets ``ok`` only if the requested members were in force at some time since it first
   asked (Ongaro's thesis 4.1).
-* members/answered-early: and only if a quorum of these members has applied all slots before theirs. Otherwise they still need
+* members/answered-early: ``ok`` also needs a quorum of them to have applied all earlier slots. Otherwise they still need
   the old ones.
 
 Assumptions about the events

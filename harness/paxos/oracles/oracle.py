@@ -1,6 +1,6 @@
-"""What an online check is made of: handlers by the kind of step, and a sink for the violations that they find.
+"""The parts of an oracle: a handler for each kind of step, and a sink for the violations that it finds.
 
-``all_oracles.py`` puts the checks together and lists their rules.
+``all_oracles.py`` combines the oracles and lists their rules.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Promises: they only get higher, voters keep them, a quorum of them makes a leader, and they survive restarts.
+"""Promises: they only increase, voters honour them, a leader needs a quorum of them, and they survive restarts.
 
 Rules
 -----

@@ -1,12 +1,12 @@
-"""Reads that take no slot: the leader answers them from a state that is new enough.
+"""Reads that bypass the log: the leader answers them from a sufficiently recent state.
 
 Rules
 -----
 * read/old: the state contains every slot that anybody had applied when the read reached the leader (Ongaro's thesis 6.4).
-  Whoever had applied it may have answered its client before the read began.
+  A node that had applied it may have answered its client before the read began.
 * read/inherited: it contains every slot that the leader's phase 1 found open. An earlier leader may have answered for them.
 * read/not-confirmed: without a lease, a quorum has answered a heartbeat or voted at the leader's ballot after the read came.
-  Who has lost its memory does not count, nor does a new member for the slots of its old self.
+  A node that lost its memory does not count, nor does a new member for the slots of its former self.
 
 Assumptions about the events
 ----------------------------

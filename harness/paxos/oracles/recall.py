@@ -1,8 +1,6 @@
-"""Recall: if an agent lost its power now, would it still know what it has told others? Asked so that its power can be
-cut at that moment.
+"""Recall: would an agent still know what it has sent to others if it lost power now?
 
-This is no check: what is found here is no violation, but a good moment for a power cut. The checks judge what follows
-from it.
+This is not a check. It finds good moments for a power cut, and the checks then examine the consequences.
 
 Sources: The Part-Time Parliament, 2.2 (the ledger); Paxos Made Live, 5.1 and 5.5.
 """

@@ -1,10 +1,10 @@
-"""Retransmissions: a leader repeats what was not answered.
+"""Retransmissions: a leader resends messages that were not answered.
 
 Rule
 ----
 * proposal/not-repeated: a leader repeats its Accept of the lowest open slot to every acceptor that has not answered, as
-  long as it leads (Paxos Made Simple 2.2: messages may be lost, so progress needs that they are sent again). Leaving
-  one out is wrong, since the others may be gone for good. All later slots wait for this one.
+  long as it leads (Paxos Made Simple 2.2: messages may be lost, so progress requires resending them). Omitting
+  one is wrong, since the others may be down permanently. All later slots wait for this one.
 
 Assumptions about the events
 ----------------------------

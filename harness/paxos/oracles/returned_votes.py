@@ -1,8 +1,8 @@
-"""Returned votes: what was gone after one restart does not come back after a later one.
+"""Returned votes: a vote that was missing after one restart does not reappear after a later one.
 
 Rule
 ----
-* vote/returned: after a restart an acceptor has no vote or promise that it neither had after the restart before nor
+* vote/returned: every vote or promise that an acceptor recovers is one that it had after its previous restart, or
   gave since.
 
 An acceptor knows what it read from its log and what it did since (Part-Time Parliament 2.2, the ledger; Paxos Made Live
@@ -63,7 +63,7 @@ class ReturnedVotes:
     def _returned(self, agent: int, time_ns: int, ballot: Ballot, slot: int | None, what: str) -> None:
         self.sink.add(
             "vote/returned",
-            f"{self.sink.name(agent)} restarts with {what} that it neither had after the restart before nor gave since",
+            f"{self.sink.name(agent)} restarts with {what} that it neither had after its previous restart nor gave since",
             time_ns,
             (agent,),
             slot,

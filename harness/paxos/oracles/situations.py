@@ -1,6 +1,6 @@
-"""Situations: rare things that may happen in a schedule. A search that never meets one has shown nothing about it.
+"""Coverage points: rare situations that may arise in a run. A campaign that never reaches one says nothing about it.
 
-This is no check: all of these happen in a correct cluster. A campaign counts in how many of its schedules each
+This is not a check: all of these happen in a correct cluster. A campaign counts in how many of its schedules each
 situation came up. A thousand schedules without a violation mean more if they have met many of them.
 
 Assumptions about the events are as for the checks (``all_oracles.py``), whose knowledge is used here. Messages and

@@ -9,7 +9,7 @@ Rules
 * vote/contradicts-quorum: once a quorum has voted for a value, proposals and votes of higher ballots in that slot have
   the same value (P2b).
 * vote/forgotten: votes that chose a value survive restarts (PTP 2.3, prevVote).
-* decision/no-quorum: a value that a learner takes as chosen was voted for by a quorum in one ballot (PMS 2.3).
+* decision/no-quorum: a value that a learner considers chosen was voted for by a quorum in one ballot (PMS 2.3).
 
 Assumptions about the events
 ----------------------------
@@ -130,7 +130,7 @@ class Votes:
         votes = {show(b): t.ever.bit_count() for b, t in sorted(self.slots.get(slot, {}).items())}
         self.sink.add(
             "decision/no-quorum",
-            f"{self.sink.name(agent)} takes {brief(value)} as chosen in slot {slot}, but in no ballot a quorum "
+            f"{self.sink.name(agent)} considers {brief(value)} chosen in slot {slot}, but no quorum of one ballot "
             f"voted for it (votes: {votes or 'none'})",
             time_ns,
             (agent,),

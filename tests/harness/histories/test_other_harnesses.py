@@ -127,7 +127,7 @@ def test_transactions_of_which_only_the_end_is_told(tmp_path: Path) -> None:
     text = "[{:type :ok, :value [[:r :x [1]]]} {:type :ok, :value [[:append :x 1]]} {:type :ok, :value [[:r :x nil]]}]"
     result = check_file(put(tmp_path / "h.edn", text))
     assert result.verdict is Verdict.PASS
-    assert "nothing is known of their order in time" in result.stats["notes"][0]
+    assert "concurrent" in result.stats["notes"][0]
     cyclic = "[{:type :ok, :value [[:append :x 1] [:r :y [1]]]} {:type :ok, :value [[:append :y 1] [:r :x [1]]]}]"
     assert check_file(put(tmp_path / "h.edn", cyclic)).verdict is Verdict.FAIL
 
@@ -156,9 +156,9 @@ def test_a_queue_that_was_emptied_by_dequeues(tmp_path: Path) -> None:
             "line 2: unknown type ''",
         ),
         ("op,value,zyx,start,end\nput,1,,1,2\nget,,1,3,4\n", "(?s)line 3: .*--fields result=zyx"),
-        ("- type: invoke\n  process: 0\n  f: read\n", "this is YAML, which is not read; make it JSON: python3"),
+        ("- type: invoke\n  process: 0\n  f: read\n", "YAML.* python3"),
         ("---\nhistory:\n  - {op: write, value: 1, start: 1, end: 2}\n", "this is YAML"),
-        ("<!doctype html>\n<script>render({})</script>\n", "this is a page, as Porcupine and Jepsen draw them"),
+        ("<!doctype html>\n<script>render({})</script>\n", "operations.json"),
         ("{'op': 'write', 'value': <object at 0x7f>, 'start': 1, 'end': 2}\n", "line 1: .* json.dumps"),
     ],
 )

@@ -1,6 +1,6 @@
-"""Sequential models: what each object answers when operations come one after the other.
+"""Sequential models: how each object behaves when operations run one at a time.
 
-A model is a small class with ``init`` (the first state, hashable) and ``step(state, op)``, which returns the state after
+A model is a small class with ``init`` (the initial state, hashable) and ``step(state, op)``, which returns the state after
 ``op``, or ``Illegal(why)`` if the object cannot answer ``op.result`` in that state. ``op.result`` is ``UNKNOWN`` where no
 answer was recorded: then any answer is right. For instance a counter::
 
@@ -13,7 +13,7 @@ answer was recorded: then any answer is right. For instance a counter::
                 return state
             return Illegal(f"cannot read {op.result} from a counter of {state}")
 
-``judge(history)``: a check of the model's own, for what no single order explains, or what can be told in linear time.
+``judge(history)``: the model's own check, for properties that are not about one order or that have a linear-time test.
 
 ``keyed``: each key is an object of its own and is checked alone. ``queries``: functions that never change the state (the
 search applies them at once where they fit). ``overwrites``: functions that are legal in every state and whose effect does

@@ -1,4 +1,4 @@
-"""Accounts between which money moves: whatever is read at once, the total stays."""
+"""Bank accounts: transfers move money, and every read of all balances must show the same total."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class Bank(OwnCheck):
     """Judged by its total alone, as fits any isolation from snapshots on: a read may be old, but it must be of one moment."""
 
     name = "bank"
-    about = "transfer {from to amount}, read (all balances): the total stays; --init gives it"
+    about = "transfer {from to amount}, read (all balances): the total is constant; --init sets it"
     functions = FUNCTIONS
     may_owe = True
 
@@ -66,13 +66,13 @@ class Bank(OwnCheck):
             if total is None:
                 total, earlier = found, [op]
             if found != total:
-                raise Broken("total-changed", f"all balances make {found}; the total is {total}", op, *earlier)
+                raise Broken("total-changed", f"the balances sum to {found}, but the total is {total}", op, *earlier)
         return (f"the total is {total} in all {len(reads)} reads", {}) if reads else None
 
 
 class SolventBank(Bank):
     name = "solvent-bank"
-    about = "the same, and no balance is ever negative"
+    about = "like bank, and no balance is ever negative"
     may_owe = False
 
 
@@ -80,7 +80,7 @@ class CurrentBank(Model):
     """Linearizable: each read shows every transfer that had returned. What the accounts began with is told by the reads."""
 
     name = "current-bank"
-    about = "the same accounts, linearizable: a read shows all transfers that ended before"
+    about = "like bank, but linearizable: a read shows all completed transfers"
     asks_who = False
     functions = FUNCTIONS
     takes_any_first = True

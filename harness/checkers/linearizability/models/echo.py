@@ -1,4 +1,4 @@
-"""What was said must come back."""
+"""Echo: each reply must equal its request."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from harness.checkers.linearizability.models.own_check import Broken, OwnCheck
 
 class Echo(OwnCheck):
     name = "echo"
-    about = "echo: the answer is what was said"
+    about = "echo: the reply equals the request"
     queries = frozenset()
     functions = frozenset({"echo"})
 
@@ -23,4 +23,4 @@ class Echo(OwnCheck):
             )  # Maelstrom records the whole answer
             if said != op.value:
                 raise Broken("other-answer", f"{show_value(op.value)} came back as {show_value(op.result)}", op)
-        return (f"{len(answered)} answers are what was said", {}) if answered else None
+        return (f"{len(answered)} replies equal their requests", {}) if answered else None

@@ -1,4 +1,4 @@
-"""A lock that gives each holder a number, the fence, higher than all before: so that late requests of old holders are known."""
+"""A lock that gives each holder an increasing fencing token, so that late requests of earlier holders can be recognised."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def fence(op: Op) -> Any:
 
 class FencedLock(OwnedLock):
     name = "fenced-lock"
-    about = "the same as owned-lock; acquire answers a number (or {fence …}) higher than all before"
+    about = "like owned-lock; acquire returns an increasing token (a number or {fence …})"
 
     def __init__(self, init: Any = None) -> None:
         self.init = (None, None if init is None else int(init))

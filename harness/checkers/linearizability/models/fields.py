@@ -1,4 +1,4 @@
-"""What stands in a frozen map: ``{:client "a", :fence 5}`` is ``((":client", "a"), (":fence", 5))``."""
+"""Look up fields in a frozen map: ``{:client "a", :fence 5}`` is ``((":client", "a"), (":fence", 5))``."""
 
 from __future__ import annotations
 

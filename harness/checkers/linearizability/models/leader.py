@@ -1,4 +1,4 @@
-"""Who leads: at most one in each term."""
+"""Leader election: each term has at most one leader."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def named(answer: Any) -> tuple[Any, Any]:
 
 class Leader(OwnCheck):
     name = "leader"
-    about = "leader: answers [term leader] or {term leader}; never two leaders in one term"
+    about = "leader: returns [term leader] or {term leader}; never two leaders in one term"
     functions = frozenset({"leader"})
 
     def examine(self, history: History) -> tuple[str, dict[str, Any]] | None:

@@ -1,12 +1,12 @@
-"""Logs with offsets, as Kafka has them: what is sent gets a place, and everybody polls the same value at the same place.
+"""Kafka-style logs: each value that is sent gets an offset, and every poll sees the same value at that offset.
 
 Rules
-* *two-values*, *two-places*: one offset holds one value, and a value, sent once, stands at one offset.
-* *phantom*: a value was polled that nobody sent, or only a send that failed.
-* *lost*: a value has an offset, others polled on beyond it, and nobody ever polled it.
-* *skipped*: a poll left out an offset that holds a value: between two that it returned, or from the last one of its client on.
-* *backwards*: a client polled an offset again. After ``assign`` a client begins anew; in a history with ``subscribe`` the
-  broker moves clients at will, and neither of these two rules is applied from one poll to the next.
+* *two-values*, *two-places*: an offset holds one value, and a value that was sent once has one offset.
+* *phantom*: a poll returned a value that nobody sent, or whose send failed.
+* *lost*: a value has an offset, polls went past it, and none returned it.
+* *skipped*: a poll omitted an offset that holds a value, either within its result or since its client's previous poll.
+* *backwards*: a client polled an offset again. After ``assign`` a client starts afresh. With ``subscribe`` the broker may
+  move clients at will, so these two rules do not apply between polls.
 * *send-order*: a send that began after another had returned got a lower offset.
 """
 
@@ -64,7 +64,7 @@ class Log(OwnCheck):
             _find_lost(key, log)
         _check_sends(logs, history.ops)
         _check_polls(logs, history.ops)
-        return f"{polled} values of {len(logs)} logs, each at one place, none lost", {}
+        return f"{polled} values of {len(logs)} logs, each at one offset, none lost", {}
 
 
 def _read_all(history: History) -> dict[Any, _Log]:

@@ -1,4 +1,4 @@
-"""Models that are no sequential objects: they have rules of their own, each told in linear time."""
+"""The base of models that are not sequential objects. Each has its own rules, checked in linear time."""
 
 from __future__ import annotations
 
@@ -32,5 +32,5 @@ class OwnCheck(Model):
             told = f"{where}{broken.why} ({show(broken.ops[0])})"
             return Result(False, told, self.name, broken.rule, broken.key, broken.ops, (broken.why,))
         if found is None:
-            return Result(None, "no answer that could show a violation: nothing was judged", self.name)
+            return Result(None, "no reply could have revealed a violation, so nothing was checked", self.name)
         return Result(True, found[0], self.name, stats=found[1])

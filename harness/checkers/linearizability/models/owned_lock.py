@@ -1,4 +1,4 @@
-"""A lock that only its holder gives back."""
+"""A lock that only its holder may release."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class OwnedLock(Model):
     """Acquired only while free, released only by who holds it."""
 
     name = "owned-lock"
-    about = "a lock: acquire, release; only who holds it releases it"
+    about = "a lock: acquire, release; only the holder may release it"
     queries = frozenset()
     functions = frozenset({"acquire", "release"})
     keyed = True

@@ -13,7 +13,7 @@ class ReentrantLock(OwnedLock):
     """``--init`` N: at most N times at once."""
 
     name = "reentrant-lock"
-    about = "the same; who holds it may acquire it again, at most --init times"
+    about = "like owned-lock; the holder may acquire it again, at most --init times"
 
     def __init__(self, init: Any = None) -> None:
         self.init = None

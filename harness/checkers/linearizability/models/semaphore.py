@@ -1,4 +1,4 @@
-"""A number of permits that clients take and give back."""
+"""A semaphore: clients acquire and release permits."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def permits(op: Op) -> int:
 
 
 class Semaphore(Model):
-    """At most so many permits are out as there are. It does not ask who gives them back.
+    """At most so many permits are held as there are. It does not ask who gives them back.
 
     Without ``--init`` their number is told by the history: the smallest with which it is legal.
     """
@@ -41,11 +41,11 @@ class Semaphore(Model):
         count = permits(op)
         if op.f == "acquire":
             if self.permits is not None and state + count > self.permits:
-                return Illegal(f"cannot acquire {count}: {state} of {self.permits} permits are out")
+                return Illegal(f"cannot acquire {count}: {state} of {self.permits} permits are held")
             return state + count
         if op.f != "release":
             return Illegal(f"a semaphore has no function {op.f!r}")
-        return state - count if state >= count else Illegal(f"cannot release {count}: {state} permits are out")
+        return state - count if state >= count else Illegal(f"cannot release {count}: {state} permits are held")
 
     def judge(self, history: History) -> Result | None:
         if any(permits(op) != 1 for op in history.ops):
@@ -67,9 +67,9 @@ class Semaphore(Model):
 
     def _broken(self, key: Any, op: Op, most: int) -> Result:
         if op.f == "acquire":
-            rule, told = "too-many-permits", f"all {most} permits were out already"
+            rule, told = "too-many-permits", f"all {most} permits were already held"
         else:
-            rule, told = "nothing-to-release", "no permit was out that it could give back"
+            rule, told = "nothing-to-release", "no permit was held that it could release"
         where = "" if key is None else f"{key}: "
         return Result(False, f"{where}{told} ({show(op)})", self.name, rule, key, (op,), (told,))
 

@@ -1,4 +1,4 @@
-"""A counter whose reads may be late, as one made of replicas that merge: in the end it must hold all that was added."""
+"""An eventually consistent counter: reads may be stale, but the final reads must return the sum of all changes."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class StaleCounter(OwnCheck):
     without an answer."""
 
     name = "stale-counter"
-    about = "a counter whose reads may be late: after the last change, the last one of each client must give the sum"
+    about = "an eventually consistent counter: each client's final read must return the sum"
     functions = Counter.functions
     keyed = True
 
@@ -42,9 +42,11 @@ class StaleCounter(OwnCheck):
                 last_reads += 1
                 if op.result not in possible:
                     more = f" (and {len(pending)} changes had no answer)" if pending else ""
-                    told = f"after the last change it read {op.result}; all that was added makes {total}{more}"
+                    told = (
+                        f"after the last change it read {op.result}, but the acknowledged changes sum to {total}{more}"
+                    )
                     raise Broken("wrong-sum", told, op, key=key)
-        return (f"{last_reads} reads after the last change give what was added", {}) if last_reads else None
+        return (f"{last_reads} reads after the last change return the sum", {}) if last_reads else None
 
 
 MOST_SUMS = 100_000

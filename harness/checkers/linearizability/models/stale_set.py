@@ -1,7 +1,7 @@
-"""A set whose reads may be late, as with gossip or a broadcast: what is in it must be seen by everybody in the end.
+"""An eventually consistent set, as with gossip or broadcast: every element must be seen in the end.
 
-An element is *known* from the return of its add, or of the first read that shows it. It is *late* in a read that began after
-that and lacks it. It is *lost* if no read shows it that could have come after such a one.
+An element is *known* once its add, or a read that contains it, has returned. It is *late* in a later read that lacks it. It
+is *lost* if no read that could have come after such a read contains it.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from harness.checkers.linearizability.models.own_check import Broken, OwnCheck
 
 class StaleSet(OwnCheck):
     name = "stale-set"
-    about = "a set: add, read (all of it); reads may be late, but nothing is lost (also a broadcast)"
+    about = "a set: add, read (all of it); reads may be stale, but no element is lost (also for broadcasts)"
     functions = frozenset({"read", "add"})
     keyed = True
 
@@ -62,7 +62,7 @@ def _known(key: Any, adds: list[Op], reads: list[Op], failed: dict[Any, Op]) -> 
         elements = read.result or ()
         if len(set(elements)) < len(elements):
             twice = next(one for at, one in enumerate(elements) if one in elements[:at])
-            raise Broken("twice-in-set", f"{show_value(twice)} stands twice in what was read", read, key=key)
+            raise Broken("twice-in-set", f"{show_value(twice)} appears twice in a read", read, key=key)
         for element in elements:
             if element not in added:
                 others = [failed[element]] if element in failed else []
@@ -89,6 +89,6 @@ def _find_lost(key: Any, known: dict[Any, tuple[int, Op]], reads: list[Op], late
                 continue
             always.discard(element)
             if shown_until.get(element, -1) < read.call:
-                told = f"{show_value(element)} was there; a later read lacks it, and none after that shows it"
+                told = f"{show_value(element)} was in the set, but a later read lacks it and no read after that has it"
                 raise Broken("lost", told, proof, read, key=key)
             late[element] = max(late.get(element, 0), read.call - since)

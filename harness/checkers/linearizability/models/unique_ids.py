@@ -1,4 +1,4 @@
-"""Identities that must never be given twice."""
+"""Unique ids: no id may be generated twice."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from harness.checkers.linearizability.models.own_check import Broken, OwnCheck
 
 class UniqueIds(OwnCheck):
     name = "unique-ids"
-    about = "generate: an identity that was never given before"
+    about = "generate: returns an id that was never returned before"
     queries = frozenset()
     functions = frozenset({"generate"})
 

@@ -1,9 +1,9 @@
-"""What watchers of a key are told of its changes: all of them, once, in one order.
+"""Watches: every watcher of a key sees all its changes, once, in the same order.
 
-A watcher's answer is the list of values in the order seen, or of ``[revision value]``. Of values that were written once:
-* none is seen twice, and none that nobody wrote;
-* two watchers see the same value before, and the same value after it;
-* a write that began after another had returned is seen after it, and none that lies between two others is left out.
+A watcher returns the list of values, or of ``[revision value]``, that it saw. For values that were written once:
+* none is seen twice, and none is seen that nobody wrote;
+* all watchers see the same predecessor and the same successor;
+* a write that began after another had returned is seen after it, and none between two others is skipped.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ class Watch(OwnCheck):
                 if op.f == "watch" and isinstance(op.result, tuple):
                     watched.add(op)
                     count += 1
-        return (f"{count} watchers were told all changes, in one order", {}) if count else None
+        return (f"{count} watchers saw all changes, in one order", {}) if count else None
 
 
 class _Key:

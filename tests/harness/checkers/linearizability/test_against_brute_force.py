@@ -235,7 +235,7 @@ def test_a_budget_that_is_spent_gives_no_verdict() -> None:
     ops += [Op(20 + i, 20 + i, "read", "k", None, i % 3, 200 + 2 * i, 201 + 2 * i) for i in range(3)]
     result = check(History(ops), CasRegister(), engine="search", steps=10)
     assert result.legal is None
-    assert "give it more" in result.sentence
+    assert "--steps" in result.sentence
     assert check(History(ops), CasRegister(), engine="search").legal is not None
 
 

@@ -235,7 +235,7 @@ def test_a_search_tells_the_states_that_were_possible() -> None:
     result = check(History([write(1, 0, 1), write(1, 2, 3), read(2, 4, 5)]), Register())
     assert result.engine == "search"
     assert result.states == ("1",)
-    assert "cannot read 2 from a register of 1" in result.because[0]
+    assert "is 1: cannot read 2" in result.because[0]
 
 
 def test_a_model_of_ones_own() -> None:
@@ -320,7 +320,7 @@ def test_nothing_is_appended_to_a_number() -> None:
     ops = [op("txn", ((f, "x", 1),), ((f, "x", 1),), at, at + 1) for at, f in ((0, "w"), (2, "append"))]
     result = check(History(ops), MultiRegister())
     assert result.legal is False
-    assert "no list" in result.because[0]
+    assert "not a list" in result.because[0]
 
 
 def test_a_value_that_comes_back_as_another_type_is_pointed_at() -> None:
@@ -372,7 +372,7 @@ def test_a_write_that_replaced_all_before_it_and_the_stale_read_are_enough() -> 
     history = History([op for op in history.ops if op is not crashed[1]])
     told = condensed(history, CasRegister(), check(history, CasRegister()))
     assert [(op.f, op.call) for op in told.ops] == [("write", 64), ("read", 70)]
-    assert any("write k 4 by client 0 was called does not matter" in reason for reason in told.because)
+    assert any("write k 4 by client 0" in reason for reason in told.because)
     assert "if the state before is 4: cannot read 2" in " ".join(told.because)
 
 
@@ -390,7 +390,7 @@ def test_more_operations_than_can_be_told_one_by_one_are_named() -> None:
     history = History([write(0, 5, 6), *crashed, write(2, 10, 11), cas(2, 1, 12, 13), read(0, 14, 15)])
     told = condensed(history, CasRegister(), check(history, CasRegister()))
     assert len(told.ops) == 1
-    assert any("these 8 operations force it together: cas k 2 to 1 (no answer)" in reason for reason in told.because)
+    assert any("cas k 2 to 1 (no answer)" in reason for reason in told.because)
 
 
 def test_only_an_illegal_history_is_shrunk() -> None:
@@ -425,7 +425,7 @@ def test_what_became_of_pending_operations_is_shown_by_an_answer() -> None:
 def test_a_budget_that_is_spent_at_the_last_event_is_told_like_any_other(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(search, "WIDTH", 1)
     ops = [write(0, 0, 1), write(1, 4, 6), write(0, 5, 8)]
-    assert "give it more" in check(History(ops), Register(), engine="search", configurations=1).sentence
+    assert "--steps" in check(History(ops), Register(), engine="search", configurations=1).sentence
     assert check(History(ops), Register(), engine="search", configurations=100).legal is True
 
 

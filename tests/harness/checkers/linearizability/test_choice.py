@@ -71,14 +71,14 @@ def test_two_objects_that_agree_give_their_verdict() -> None:
 def test_another_promise_of_the_same_object_is_a_note() -> None:
     late = judge(one_by_one(("add", "a", None), ("read", None, []), ("read", None, ["a"])))
     assert late.legal is False
-    assert "if reads may be late, it is legal: --model stale-set" in late.stats["other_models"][0]
+    assert "it is legal: --model stale-set" in late.stats["other_models"][0]
     lost = judge(one_by_one(("add", "a", None), ("read", None, [])))
     assert "other_models" not in lost.stats
 
 
 def test_a_level_is_of_transactions_alone() -> None:
     assert make_model("multi-register", level="serializable").level == "serializable"
-    with pytest.raises(ValueError, match="only transactions"):
+    with pytest.raises(ValueError, match="multi-register"):
         make_model("register", level="serializable")
 
 

@@ -35,7 +35,7 @@ def test_a_command_chosen_before_it_was_asked_for_shows_it_too(good: RunBuilder)
     good.history[0] = msgspec.structs.replace(first, time_ns=chosen + 5)
     result = check(good.case())
     assert result.verdict is Verdict.INCONCLUSIVE
-    assert "5 ns before it was asked for" in result.summary
+    assert "5 ns before" in result.summary
 
 
 def test_a_ballot_used_twice_is_no_matter_of_clocks(good: RunBuilder, replace_row: Callable[..., None]) -> None:

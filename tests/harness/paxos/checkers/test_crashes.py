@@ -92,7 +92,7 @@ def test_a_cluster_whose_disk_is_really_full_cannot_be_called_dead(good: Any) ->
     stop(good, "StorageFault", "no space left on device")
     result = liveness.check(good.case())
     assert result.verdict is Verdict.INCONCLUSIVE
-    assert "no space left on device; so this may be no fault of the cluster" in result.summary
+    assert "no space left on device" in result.summary
 
 
 @pytest.mark.parametrize(("later_ns", "verdict"), [(-1, Verdict.FAIL), (1, Verdict.INCONCLUSIVE)])
