@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import re
+import socket
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, ClassVar
 
@@ -71,6 +74,16 @@ class ZooKeeper(System):
             "log4j.properties": "\n".join(logging) + "\n",
             "myid": f"{node.number + 1}\n",
         }
+
+    def leader(self, cluster: Cluster) -> str | None:
+        claims = []
+        for node in cluster.nodes:
+            with suppress(OSError), socket.create_connection((node.address, CLIENTS), timeout=0.3) as line:
+                line.sendall(b"srvr")
+                with line.makefile() as answer:
+                    if claim := re.search(r"Zxid: (\w+)\nMode: leader", answer.read()):
+                        claims.append((int(claim[1], 16), node.name))
+        return max(claims)[1] if claims else None
 
     def connect(self, node: Node, cluster: Cluster) -> Client:
         return Client(node.address, sync=self.setting("sync") == "yes")

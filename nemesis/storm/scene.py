@@ -47,12 +47,20 @@ class Scene:
     """Collects the faults of one scenario. Times are in nanoseconds from its start; ``unit_ns`` is the time of a failover."""
 
     def __init__(
-        self, offer: Offer, kinds: Mapping[str, float], nodes: int, unit_ns: int, fails_over: bool, draw: Draw
+        self,
+        offer: Offer,
+        kinds: Mapping[str, float],
+        nodes: int,
+        unit_ns: int,
+        recovery_ns: int,
+        fails_over: bool,
+        draw: Draw,
     ) -> None:
-        """``kinds``: those of this run, with their weights."""
+        """``kinds``: those of this run, with their weights. ``recovery_ns``: how long a restart may take."""
         self.offer = offer
         self.kinds = kinds
         self.unit_ns = unit_ns
+        self.recovery_ns = recovery_ns
         self.fails_over = fails_over
         self.draw = draw
         self.followers = follower_aliases(nodes)
@@ -131,7 +139,7 @@ class Scene:
             target = self.node() if target == "it" else target
             fields = {name: value for name, value in fields.items() if name != "after_ns"} | {"at_ns": at_ns}
         else:
-            fields |= {"trigger": on, "within_ns": at_ns + 5 * self.unit_ns}
+            fields |= {"trigger": on, "within_ns": at_ns + max(5 * self.unit_ns, self.recovery_ns)}
         drawn = parameters(kind, self.draw, self.unit_ns, self.offer.actions) | dict(params or {})
         length_ns = max(length_ns, self.unit_ns // 10) if KINDS[kind].lasts or kind == "pause" else length_ns
         target = f"agent:{target}" if target.startswith("@") else target

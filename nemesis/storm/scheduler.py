@@ -33,6 +33,8 @@ WARM_UP_NS = 400 * MILLISECOND
 USUAL_UNIT_NS = 500 * MILLISECOND
 """Stands for the failover time until one is measured."""
 SHORTEST_UNIT_NS = 250 * MILLISECOND
+OUTAGE_NS = REPORTED_NS + 4 * GRID_NS
+"""A longer pause in the service of a system that names no leader is taken for a failover."""
 LONGEST_EXTENSION_NS = 180 * SECOND
 """After the planned time and this, no further scenario starts."""
 ONLY_ON_REQUEST = frozenset({"corrupt", "wipe", "upgrade"})
@@ -65,7 +67,7 @@ class StormScheduler(ChainedConductor):
             for kind in (self._requested if self._storm.kinds else usual)
         }
         self._scenarios = {
-            scenario: scenario.weight * choice(stream(f"{plan.seed}/storm/{scenario.name}"), (0.3, 1.0, 3.0))
+            scenario: scenario.weight * choice(stream(f"{plan.seed}/storm/{scenario.name}"), (0.5, 1.0, 2.0))
             for scenario in SCENARIOS
             if self._nodes >= scenario.nodes and (not scenario.needs or self._kinds.keys() & scenario.needs)
             if offer.processes or scenario.write is not process_trouble
@@ -138,7 +140,7 @@ class StormScheduler(ChainedConductor):
             if not self._extending and self._now_ns + 2 * self.unit_ns > self._planned_ns:
                 return
             scene, scenario = self._scene(), weighted(self._draw, self._scenarios)
-            self._scenarios[scenario] /= 2  # the others' turn comes sooner
+            self._scenarios[scenario] /= 4  # the others' turn comes sooner
             scenario.write(scene)
             if scene.chance(self._slowed) and scene.faults and not self._background & self._active.keys():
                 before = len(self.plan.faults) + len(scene.faults)
@@ -183,20 +185,19 @@ class StormScheduler(ChainedConductor):
             scene, index = self._scene(), len(self.plan.faults)
             scene.take_away(f"agent:{view.name}", bound_ns, until=SERVED, linger_ns=scene.span(0.2, 1))
             yield from self._play(scene, "first-outage")
+            if self.waited_ns.get(index, 0) > max([OUTAGE_NS, *self._failovers_ns]):
+                self._failovers_ns = [self.waited_ns[index]]
             if index not in self.waited_ns or self._now_ns > self._planned_ns // 3:
                 return
-            if self.waited_ns[index] > REPORTED_NS + 3 * GRID_NS:
-                self._failovers_ns.append(self.waited_ns[index])
-                return
         scene = self._scene()
-        if scene.chance(0.3):
+        if not self._failovers_ns and scene.chance(0.3):
             scene.take_away(LEADER, bound_ns)
             yield from self._play(scene, "long-outage")
 
     def _scene(self) -> Scene:
         draw = stream(f"{self.plan.seed}/storm/scene/{self._now_ns}/{len(self.plan.faults)}")
         fails_over = self._offer.names_leader and bool(self._failovers_ns)
-        return Scene(self._offer, self._kinds, self._nodes, self.unit_ns, fails_over, draw)
+        return Scene(self._offer, self._kinds, self._nodes, self.unit_ns, self._recovery_ns, fails_over, draw)
 
     def _append(self, scene: Scene, name: str) -> int:
         """Returns the time at which the scenario starts."""
@@ -233,6 +234,8 @@ class StormScheduler(ChainedConductor):
         yield lambda: self._now_ns >= began_ns + GRID_NS and bool(self._client_totals())
         before = dict(self._client_totals())
         yield lambda: self._served_since(before, began_ns)
+        if not self._offer.names_leader and self._nodes > 1 and self._now_ns - began_ns > OUTAGE_NS:
+            self._failovers_ns.append((self._now_ns - began_ns) // 2)  # it includes the restart
 
         def lagging() -> set[int]:
             totals = self._client_totals()
