@@ -36,7 +36,7 @@ SHORTEST_UNIT_NS = 250 * MILLISECOND
 OUTAGE_NS = REPORTED_NS + 4 * GRID_NS
 """A longer pause in the service of a system that names no leader is taken for a failover."""
 LONGEST_EXTENSION_NS = 180 * SECOND
-"""After the planned time and this, no further scenario starts."""
+"""A run is extended by at most this and the wait for the first failover."""
 ONLY_ON_REQUEST = frozenset({"corrupt", "wipe", "upgrade"})
 """The first two destroy acknowledged data, which few systems claim to survive."""
 WEIGHTS = {"partition": 4.0, "power": 4.0, "kill": 2.0, "pause": 2.0, "delay": 2.0, "hog": 0.2}
@@ -107,8 +107,11 @@ class StormScheduler(ChainedConductor):
             self._now_ns, self._tick_ns = now_ns, (now_ns // GRID_NS + 1) * GRID_NS
             while self._awaited():
                 self._awaited = next(self._steps, lambda: False)
-        if self._extending and now_ns < self._planned_ns + LONGEST_EXTENSION_NS + self._offer.failover_ns:
+        if self.owes():
             self._last_until(self.world.now_ns() + 2 * GRID_NS)
+
+    def owes(self) -> bool:
+        return self._extending and self._now_ns < self._planned_ns + LONGEST_EXTENSION_NS + self._offer.failover_ns
 
     def _last_until(self, time_ns: int) -> None:
         if time_ns > self.plan.duration_ns:
