@@ -1,5 +1,79 @@
-"""The harness: worlds to run a plan in, clients, the record, checkers, searches for bugs, and the command line."""
+"""A fault-injection harness for distributed systems. ``docs/api.md`` describes the names that this module exports.
 
-from harness.moved import keep_old_paths
+They are imported on first use, so that ``import harness`` stays fast.
+"""
 
+from __future__ import annotations
+
+import sys
+from importlib import import_module
+from types import ModuleType
+
+from harness.moved import MOVED, FunctionAndModule, keep_old_paths
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from harness.api.checking import check
+    from harness.api.listener import Interrupted
+    from harness.api.reproducing import replay, shrink
+    from harness.api.running import run, simulate
+    from harness.checkers.checker import Checker, Inconclusive
+    from harness.errors import HarnessFault, UserError
+    from harness.systems.system import Refused, System
+    from harness.workloads.workload import Workload
+    from nemesis.faults import Fault
+    from nemesis.plan import Plan
+
+__all__ = [
+    "Checker",
+    "Fault",
+    "HarnessFault",
+    "Inconclusive",
+    "Interrupted",
+    "Plan",
+    "Refused",
+    "System",
+    "UserError",
+    "Workload",
+    "check",
+    "replay",
+    "run",
+    "shrink",
+    "simulate",
+]
+_HOMES = {
+    "harness.api.checking": ("check",),
+    "harness.api.listener": ("Interrupted",),
+    "harness.api.reproducing": ("replay", "shrink"),
+    "harness.api.running": ("run", "simulate"),
+    "harness.checkers.checker": ("Checker", "Inconclusive"),
+    "harness.errors": ("HarnessFault", "UserError"),
+    "harness.systems.system": ("Refused", "System"),
+    "harness.workloads.workload": ("Workload",),
+    "nemesis.faults": ("Fault",),
+    "nemesis.plan": ("Plan",),
+}
+
+
+class _Package(ModuleType):
+    """``run``, ``replay`` and ``shrink`` were released as modules, so these names are both function and module."""
+
+    def __getattr__(self, name: str) -> object:
+        home = next((home for home, names in _HOMES.items() if name in names), None)
+        if home is None:
+            raise AttributeError(f"module 'harness' has no attribute {name!r}")
+        value = getattr(import_module(home), name)
+        old = MOVED.get(f"harness.{name}")
+        vars(self)[name] = value if old is None else FunctionAndModule(value, old)
+        return vars(self)[name]
+
+    def __setattr__(self, name: str, value: object) -> None:
+        if not (name in __all__ and isinstance(value, ModuleType)):  # `import harness.run` would hide the function
+            super().__setattr__(name, value)
+
+    def __dir__(self) -> list[str]:
+        return sorted({*super().__dir__(), *__all__})
+
+
+sys.modules[__name__].__class__ = _Package
 keep_old_paths()

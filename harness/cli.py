@@ -21,32 +21,42 @@ import click
 
 from harness.commands.control_characters import escaped_output
 from harness.commands.plain_signs import write_plain_signs
+from harness.errors import HarnessFault, UserError
+from harness.errors import is_users_mistake as is_users_mistake
 
 EXIT_USAGE, EXIT_BROKE, EXIT_INTERRUPTED = 2, 70, 130
 EXIT_READER_GONE = 141
 """As if ended by SIGPIPE: whoever read the output (``| head``) had enough of it."""
 REFUSALS = {errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EACCES, errno.EPERM, errno.ENAMETOOLONG}
-"""What a disk answers that nobody but the user can help: full, write-protected, not his."""
+"""Errors of a disk that only the user can fix: full, read-only, no permission."""
 
+GROUPS = {
+    "Test your system": {
+        "init": "Write a system file to start from.",
+        "run": "Run a system under faults in real time, check it, and write a report.",
+        "simulate": "Run many fault plans in virtual time, on all cores.",
+        "replay": "Run a recorded run or a plan again.",
+        "shrink": "Find a smaller plan that fails in the same way.",
+        "check": "Check a recorded run again, or a history from another tool.",
+        "report": "Write the report of a run or a campaign again.",
+    },
+    "Look things up": {
+        "events": "Print what clients, nodes and faults did in a run.",
+        "list": "List runs, systems, backends, workloads, strategies, faults, checks and more.",
+        "doctor": "Check what this machine supports.",
+    },
+    "Other kinds of test": {
+        "maelstrom": "Test a program that speaks the Maelstrom protocol, with Maelstrom's flags.",
+        "gate": "Fail if recovery time or latency is worse than a stored baseline.",
+    },
+    "Develop the harness and its built-in Paxos": {
+        "matrix": "Measure which planted and known bugs are found, and how fast.",
+        "compare": "Compare the performance of two revisions or recordings.",
+        "costs": "Measure this machine's processing costs for the Paxos simulator.",
+    },
+}
 COMMANDS: dict[str, tuple[str, str]] = {
-    "init": ("harness.commands.init", "Write a file that describes a system of yours, to torture it."),
-    "run": ("harness.commands.run", "Torture a cluster of real processes, judge it and write the report."),
-    "maelstrom": ("harness.commands.maelstrom", "Torture a program of the Maelstrom protocol, with its flags."),
-    "simulate": ("harness.commands.simulate", "Run a campaign of simulated schedules over all cores."),
-    "replay": ("harness.commands.replay", "Run a plan, or the plan of a run, again: simulated, lockstep or free."),
-    "shrink": ("harness.commands.shrink", "Find the smallest plan that still breaks the same rule."),
-    "check": ("harness.commands.check", "Judge a recorded run again, or a history of another tool."),
-    "report": ("harness.commands.report", "Write the report of a run again."),
-    "events": ("harness.commands.events", "Print what clients, nodes and faults did in a run, in the order of time."),
-    "list": (
-        "harness.commands.list",
-        "List runs, strategies, planted bugs, faults, targets, checks, workloads, models, …",
-    ),
-    "matrix": ("harness.commands.matrix", "Measure which planted bugs are found, and how fast."),
-    "gate": ("harness.commands.gate", "Compare this code with the baseline, in virtual time; fail if it is worse."),
-    "compare": ("harness.commands.compare", "Compare two revisions, or what was recorded of them."),
-    "costs": ("harness.commands.costs", "Measure what size costs on this machine, for the simulator."),
-    "doctor": ("harness.commands.doctor", "Tell what this machine can do."),
+    name: (f"harness.commands.{name}", about) for group in GROUPS.values() for name, about in group.items()
 }
 
 
@@ -85,24 +95,26 @@ class LazyGroup(click.Group):
             raise click.UsageError(error.message + did_you_mean(args[0], COMMANDS), ctx) from error
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        with formatter.section("Commands"):
-            formatter.write_dl([(name, about) for name, (_, about) in COMMANDS.items()])
+        width = max(map(len, COMMANDS))
+        for title, group in GROUPS.items():
+            with formatter.section(title):
+                formatter.write_dl([(name.ljust(width), about) for name, about in group.items()])
 
 
 @click.group(
     cls=LazyGroup,
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 110},
-    epilog="Exit codes: 0 pass, 1 violation, 2 usage, 3 inconclusive, 4 regression, 70 harness broke, 130 interrupted.",
+    epilog="Exit codes: 0 pass, 1 violation, 2 usage, 3 inconclusive, 4 regression, 70 harness error, 130 interrupted.",
 )
 @click.version_option(package_name="paxos-torture", prog_name="torture")
 def torture() -> None:
-    """Find bugs in consensus: one fault plan drives a simulator and real processes alike.
+    """Find bugs in distributed systems: inject faults, then check what the clients saw.
 
-    Start with `torture run` (real processes, a good minute) or `torture simulate --for 30s`.
+    Start with `torture init my_store.py`, then `torture run --system my_store.py`. Without --system, commands test the built-in
+    Paxos.
     """
 
 
-@escaped_output()
 def main(args: list[str] | None = None) -> None:
     """Run the command line; never shows a traceback for a mistake of the user. With ``--json`` an error is an object too."""
     write_plain_signs()
@@ -134,7 +146,7 @@ def main(args: list[str] | None = None) -> None:
 
 @contextlib.contextmanager
 def _terminated_as_interrupted() -> Iterator[None]:
-    """While on, SIGTERM (a build server that cancels) does what Ctrl-C does: what there is is kept and told."""
+    """While on, SIGTERM (a build server that cancels) does what Ctrl-C does: the results so far are kept and printed."""
     ours = threading.current_thread() is threading.main_thread() and signal.getsignal(signal.SIGTERM) == signal.SIG_DFL
     if ours:
         signal.signal(signal.SIGTERM, _interrupt)
@@ -159,8 +171,6 @@ def _say_no_more() -> None:
 
 
 def _code_of(error: BaseException) -> int:
-    from harness.errors import UserError
-
     if isinstance(error, click.exceptions.Abort | KeyboardInterrupt):
         return EXIT_INTERRUPTED
     if isinstance(error, click.ClickException | UserError) or is_users_mistake(error) or _refusal(error):
@@ -170,8 +180,6 @@ def _code_of(error: BaseException) -> int:
 
 def _explain(error: BaseException, code: int) -> None:
     """Say on standard error what went wrong."""
-    from harness.errors import HarnessFault
-
     if isinstance(error, click.ClickException):
         error.show()
     elif code == EXIT_INTERRUPTED:
@@ -204,9 +212,3 @@ def _refusal(error: BaseException) -> str:
         return ""
     where = f"{error.filename}: " if error.filename else "output could not be written: "
     return f"{where}{error.strerror}; make room, or choose another place"
-
-
-def is_users_mistake(error: BaseException) -> bool:
-    """The packages below know nothing of the command line; these are their words for a mistake of the user."""
-    names = {"PlanError", "TriggerError", "UnknownStrategy", "MutantError", "HistoryError"}
-    return any(base.__name__ in names for base in type(error).__mro__)

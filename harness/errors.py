@@ -16,3 +16,9 @@ class HarnessFault(Exception):
 
 NOT_THE_TESTED_CODE = (HarnessFault, MemoryError)
 """What tested code may raise although it is not its doing: no verdict comes of it."""
+
+
+def is_users_mistake(error: BaseException) -> bool:
+    """Whether it is one of the errors by which packages that do not know ``UserError`` report a mistake of the user."""
+    names = {"PlanError", "TriggerError", "UnknownStrategy", "MutantError", "HistoryError"}
+    return any(base.__name__ in names for base in type(error).__mro__)

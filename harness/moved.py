@@ -152,12 +152,32 @@ def names_of(module: str) -> Callable[[str], Any]:
     return find
 
 
+def _now_in(module: str, names: str) -> dict[str, str]:
+    return {name: f"{module}:{name}" for name in names.split()}
+
+
 RENAMED = {
     "harness.checkers.registry": {
         name: f"harness.paxos.checkers.registry:{name}" for name in ("MODULES", "CHECKERS", "SIMULATED")
     },
     "harness.histories.edn": {"events": "harness.histories.jepsen_edn:client_events"},
     "harness.histories.events": {name: f"harness.histories.pairing:{name}" for name in ("collect", "of_one_client")},
+    "harness.search.shrink_by_trying": {"FEW": "harness.search.tactics:FEW_FAULTS"}
+    | _now_in("harness.search.blackbox_tactics", "AFTERWARDS_NS GAP_NS WARM_UP_NS earlier")
+    | _now_in("harness.search.recorded_runner", "DATA KINDS NO_DATA NO_RECOVERY"),
+    "harness.search.shrink": _now_in(
+        "harness.paxos.shrinking",
+        "CANDIDATE_S CANDIDATE_TIMES LEAVE_OUT_REPLAYS MANY_FAULTS PATIENT_REPLAYS "
+        "SEARCHED_FAULTS SEARCH_REPLAYS SEEDS TRIGGER_COUNT_MAX TRIGGER_KINDS",
+    ),
+    "harness.search.campaign": _now_in("harness.paxos.runners", "first_difference must_be_steady notes_of"),
+    "harness.search.replay": _now_in(
+        "harness.paxos.runners", "REAL_ELECTION_NS free in_real_time in_worker lockstep simulated"
+    ),
+    "harness.commands.run": _now_in("harness.paxos.planning", "LARGE_STATE_BYTES SEEDS_TRIED"),
+    "harness.commands.options": _now_in("harness.search.time_limit", "LOAD_S loading"),
+    "harness.commands.simulate": _now_in("harness.api.running", "REPORTS_AT_MOST")
+    | _now_in("harness.commands.campaign_output", "SITUATIONS_AT_MOST"),
     "nemesis.faults.fault": {"Kind": "nemesis.faults.kind:Kind"},
     "harness.runs.run": {
         "BOXED": "harness.backends.registry:BOXED",
@@ -183,3 +203,21 @@ def keep_old_names(module: str) -> None:
         return getattr(import_module(home), new_name)
 
     vars(sys.modules[module])["__getattr__"] = find
+
+
+class FunctionAndModule:
+    """A public function that has the name of a released module. Calling it calls the function; its other attributes are the
+    module's."""
+
+    def __init__(self, function: Callable[..., Any], module: str) -> None:
+        copied = {name: getattr(function, name) for name in ("__name__", "__qualname__", "__doc__", "__module__")}
+        vars(self).update(copied, __wrapped__=function, _module=module)
+
+    def __call__(self, *arguments: Any, **options: Any) -> Any:
+        return self.__wrapped__(*arguments, **options)
+
+    def __getattr__(self, name: str) -> Any:
+        return names_of(vars(self).get("_module", ""))(name)
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        setattr(import_module(self._module), name, value)

@@ -1,59 +1,66 @@
-"""A plugin for pytest: tests that torture a system of one's own. It is there once the package is installed.
+"""The pytest plugin, installed with the package. It is a thin layer over ``harness.run`` and ``harness.simulate``.
 
     def test_my_store_keeps_what_it_acknowledged(torture):
         torture("my_store.py", faults="kill,partition,power", duration="20s")
 
-Rules
-* The run is a process of its own (``torture run --json``): pytest's signals, threads and workers have nothing to do with it.
-* Only PASS passes. A run that shows nothing is a failure that says so.
-* The plan of a failure is remembered in pytest's cache. The next run of that test begins with it, until it has passed
-  ``QUIET`` times in a row: where nothing repeats exactly, one pass proves little.
-* Nothing of the harness is imported before a test asks for it.
+* Only PASS passes. An inconclusive run is a failure that says so.
+* A failing plan is remembered in pytest's cache, and the test starts with it next time, until it has passed ``QUIET`` times
+  in a row. In real time, one pass proves little.
+* The harness is not imported until a test uses the fixture.
 """
 
 from __future__ import annotations
 
 import hashlib
-import json
+import os
 import shlex
-import subprocess
-import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 import pytest
 
 if TYPE_CHECKING:
+    from harness.api.options import SystemLike
     from harness.record.results import Results, Violation
+    from harness.runs.result import RunResult
+    from harness.search.tally import CampaignResult
 
+Result = TypeVar("Result")
 QUIET = 3
 FAULTS_SHOWN = 6
+NUMBERS = {"nodes": int, "clients": int, "keys": int, "value_bytes": int, "seed": int, "rate": float}
+"""Options that may be given as text, as on the command line."""
 SENTENCES = {
     "FAIL": "",
-    "INCONCLUSIVE": "the run shows too little to pass: ",
-    "ERROR": "the harness broke: ",
+    "INCONCLUSIVE": "the run is inconclusive: ",
+    "ERROR": "the harness failed: ",
 }
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("torture")
     group.addoption(
-        "--torture-duration", metavar="TIME", help="How long each torture lasts, whatever its test says: 5m."
+        "--torture-duration", metavar="TIME", help="Duration of every run, such as 5m; overrides the tests."
     )
-    group.addoption("--torture-seed", type=int, help="The first seed of each torture, whatever its test says.")
+    group.addoption("--torture-seed", type=int, help="First seed of every test; overrides the tests.")
+    group.addoption(
+        "--torture-for",
+        metavar="TIME",
+        help="Real time for every torture.simulate(), such as 10m; overrides the tests.",
+    )
 
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers",
-        "torture(seeds=1, seed=None, duration=None): for tests with the fixture `torture`: how many plans are tried, from "
-        "which seed on, and how long each lasts.",
+        "torture(seeds=1, seed=None, duration=None): for tests with the fixture `torture`: the number of plans, the "
+        "first seed, and the duration of each run.",
     )
 
 
 class Torture:
-    """The fixture: call it with a system, and it fails the test if the system breaks a promise."""
+    """The fixture: call it, or its method ``simulate``, with a system. It fails the test unless the verdict is PASS."""
 
     def __init__(self, request: pytest.FixtureRequest) -> None:
         self._node = request.node
@@ -67,92 +74,120 @@ class Torture:
 
     def __call__(
         self,
-        system: str | Path | None = None,
+        system: SystemLike = None,
         *,
-        faults: str | Sequence[str] | None = None,
+        faults: str | Sequence[Any] | None = None,
         duration: str | None = None,
         workload: str | Path | None = None,
         seed: int | None = None,
         seeds: int | None = None,
         **options: Any,
     ) -> Results:
-        """Torture ``system``: a file that describes it, beside the test or where pytest was started, or a name of `torture list
-        systems`; none: the Paxos of this project. The other arguments are the options of `torture run`, with ``_`` for ``-``.
-        Returns the results of the last run."""
-        seeds = seeds or self._marked.get("seeds", 1)
-        seed = self._first(self._config.getoption("--torture-seed"), seed, self._marked.get("seed"))
-        duration = self._first(self._config.getoption("--torture-duration"), duration, self._marked.get("duration"))
-        given: dict[str, Any] = {"faults": faults, "duration": duration, "workload": workload, **options}
-        if workload is not None and (self._node.path.parent / workload).is_file():
-            given["workload"] = self._node.path.parent / workload
-        if system is not None:
-            given["system"] = self._place(str(system))
-        words = [word for name, value in given.items() if value is not None for word in _words(name, value)]
-        asked = shlex.join([self._node.nodeid, *(word for word in words if not word.startswith("--duration"))])
-        key = f"torture/{hashlib.sha256(asked.encode()).hexdigest()}"  # it becomes the name of a file
-        self._again(key)
-        results = None
-        for number in range(seeds):
-            results = self._run(key, [*words, *([] if seed is None else [f"--seed={seed + number}"])])
-        assert results is not None, "seeds: at least one plan must be tried"
-        return results
+        """Run ``seeds`` plans, one after the other, and return the results of the last. The other arguments are those of
+        ``harness.run``. Files are looked for beside the test first."""
+        from harness.api.running import run
 
-    @staticmethod
-    def _first(*values: Any) -> Any:
-        return next((value for value in values if value is not None), None)
+        if options.keys() & {"runs", "time_limit"}:
+            _fail("for several plans pass seeds=, or call torture.simulate(…)")
+        given = self._arguments(system, dict(options, faults=faults, duration=duration, workload=workload, seed=seed))
+        key = self._key(given)
+        self._run_remembered(key, given)
+        first = given.pop("seed")
+        for number in range(max(1, seeds or self._marked.get("seeds", 1))):
+            result = _guarded(run, **given, seed=None if first is None else first + number)
+            self._must_pass(key, result)
+        return result.results
 
-    def _place(self, system: str) -> str:
-        """The file beside the test, if there is one; words behind it stay."""
-        file, dot_py, more = system.partition(".py")
-        beside = self._node.path.parent / f"{file}.py"
-        return f"{shlex.quote(str(beside))}{more}" if dot_py and beside.is_file() else system
+    def simulate(self, system: SystemLike = None, **options: Any) -> CampaignResult:
+        """Run a campaign in virtual time. The arguments are those of ``harness.simulate``."""
+        from harness.api.running import simulate
 
-    def _again(self, key: str) -> None:
-        """Begin with the plan that failed last."""
-        if self._cache is None:
+        given = self._arguments(system, {"runs": self._marked.get("seeds"), **options})
+        key = self._key(given | {"simulated": True})
+        if time_limit := self._config.getoption("--torture-for"):
+            given |= {"runs": None, "time_limit": time_limit}
+        self._run_remembered(key, given)
+        campaign = _guarded(simulate, **given)
+        for failed in campaign.failed_runs[:1]:
+            self._must_pass(key, failed, f"{campaign.sentence}; see {campaign.report}\n")
+        self._node.user_properties.append(("torture_report", str(campaign.report)))
+        if campaign.verdict != "PASS":
+            _fail(f"{campaign.verdict}: {campaign.sentence}\n\nreport   {campaign.report}")
+        return campaign
+
+    def _arguments(self, system: SystemLike, options: dict[str, Any]) -> dict[str, Any]:
+        """The command line overrides the call, and the call overrides the marker."""
+        given = {"store": self._config.rootpath / "store", **options, "system": system}
+        for name in ("seed", "duration"):
+            choices = (self._config.getoption(f"--torture-{name}"), options.get(name), self._marked.get(name))
+            given[name] = next((value for value in choices if value is not None), None)
+        if "set" in given:
+            given["settings"] = given.pop("set")
+        for name, number in NUMBERS.items():
+            if isinstance(given.get(name), str) and given[name].replace(".", "", 1).isdigit():
+                given[name] = number(float(given[name]))
+        for name in ("workload", "plan"):
+            if isinstance(given.get(name), str | Path) and (self._node.path.parent / given[name]).is_file():
+                given[name] = self._node.path.parent / given[name]
+        if isinstance(system, str | os.PathLike):
+            file, dot_py, more = os.fspath(system).partition(".py")
+            beside = self._node.path.parent / f"{file}.py"
+            if dot_py and beside.is_file():
+                given["system"] = shlex.quote(str(beside)) + more
+        return given
+
+    def _key(self, given: dict[str, Any]) -> str:
+        """Identifies one call within a test, across sessions."""
+        plain = str | int | float | list | tuple | dict | Path
+        parts = [
+            f"{name}={value if isinstance(value, plain) else getattr(value, '__name__', type(value).__name__)}"
+            for name, value in sorted(given.items())
+            if value is not None and name not in ("seed", "duration")
+        ]
+        return f"torture/{hashlib.sha256(shlex.join([self._node.nodeid, *parts]).encode()).hexdigest()}"
+
+    def _run_remembered(self, key: str, given: dict[str, Any]) -> None:
+        """Run the plan that failed last, on its backend, with the system as it is now."""
+        from harness.api.running import run
+        from harness.record.store import read_environment
+
+        plan, quiet = (None if self._cache is None else self._cache.get(key, None)) or (None, 0)
+        if self._cache is None or plan is None:
             return
-        plan, quiet = self._cache.get(key, None) or (None, 0)
-        if plan is None:
-            return
-        if Path(plan).is_file():
-            self._run(key, [f"--plan={plan}"], f"the plan that failed last time ({plan}) fails again\n")
-        self._cache.set(key, [plan, quiet + 1] if Path(plan).is_file() and quiet + 1 < QUIET else None)
+        exists = Path(plan).is_file()
+        if exists:
+            facts = read_environment(Path(plan).parent)
+            same = {name: given.get(name) for name in ("system", "settings", "mutant", "store")}
+            result = _guarded(run, plan=plan, backend=facts.get("backend") or facts.get("world"), **same)
+            if result.verdict != "INCONCLUSIVE":  # a fixed system may never reach the plan's triggers
+                self._must_pass(key, result, f"the plan that failed last time ({plan}) fails again\n")
+        self._cache.set(key, [plan, quiet + 1] if exists and quiet + 1 < QUIET else None)
 
-    def _run(self, key: str, words: list[str], before: str = "") -> Results:
-        from harness.record.results import read_results
-
-        store = self._config.rootpath / "store"
-        command = [sys.executable, "-P", "-m", "harness", "run", "--json", f"--store={store}", *words]
-        ended = subprocess.run(command, capture_output=True, text=True, check=False)
-        try:
-            told = json.loads(ended.stdout)
-        except ValueError:
-            told = {}
-        if told.get("run_directory") is None:
-            said = told.get("error") or ended.stderr.strip() or f"it ended with exit code {ended.returncode}"
-            _fail(f"torture could not run: {said}\n\ncommand  {shlex.join(['torture', 'run', *words])}")
-        directory = Path(told["run_directory"])
-        self._node.user_properties.append(("torture_report", str(directory / "report.html")))
-        results = read_results(directory)
-        if told["verdict"] != "PASS":
-            if told["verdict"] == "FAIL" and self._cache is not None:
-                self._cache.set(key, [str(directory / "plan.json"), 0])
-            _fail(before + failure(results, directory))
-        return results
+    def _must_pass(self, key: str, result: RunResult, before: str = "") -> None:
+        self._node.user_properties.append(("torture_report", str(result.directory / "report.html")))
+        if result.verdict == "FAIL" and self._cache is not None:
+            self._cache.set(key, [str(result.directory / "plan.json"), 0])
+        if result.verdict != "PASS":
+            _fail(before + failure(result.results, result.directory))
 
 
 @pytest.fixture
 def torture(request: pytest.FixtureRequest) -> Iterator[Torture]:
-    """Tortures a system, and fails if it breaks a promise: `torture("my_store.py", faults="kill,power", duration="20s")`."""
+    """Tests a system under faults: `torture("my_store.py", duration="20s")`, or `torture.simulate(MyStore, runs=50)`."""
     yield Torture(request)
 
 
-def _words(name: str, value: Any) -> list[str]:
-    """An argument as options of `torture run`. A map is NAME=VALUE for each entry; only ``--set`` is repeated for several."""
-    if isinstance(value, dict):
-        value = [f"{key}={one}" for key, one in value.items()]
-    values = [str(one) for one in value] if isinstance(value, list | tuple) else [str(value)]
-    return [f"--{name.replace('_', '-')}={one}" for one in (values if name == "set" else [",".join(values)])]
+def _guarded(function: Callable[..., Result], **arguments: Any) -> Result:
+    """A mistake of the user, or a failure of the harness, fails the test with its message and no traceback."""
+    from harness.errors import HarnessFault, UserError, is_users_mistake
+
+    try:
+        return function(**arguments)
+    except Exception as error:
+        if not (isinstance(error, UserError | HarnessFault) or is_users_mistake(error)):
+            raise
+        problem = str(error)
+    _fail(f"torture could not run: {problem}")
 
 
 def _fail(text: str) -> NoReturn:
@@ -160,7 +195,7 @@ def _fail(text: str) -> NoReturn:
 
 
 def failure(results: Results, directory: Path) -> str:
-    """What a person needs: the verdict, the operations that prove it, the faults, the command and the report."""
+    """The failure message: the verdict, the operations that prove it, the faults, the command and the report."""
     lines = [f"{results.verdict}: {SENTENCES[results.verdict]}{results.sentence}"]
     violations = [one for check in results.checks for one in check.violations]
     if violations:

@@ -61,6 +61,8 @@ class SystemUsed(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     """What its clients ask for (``torture list workloads``); empty: the first that they offer all functions for."""
     settings: dict[str, str] = {}
     """Those of the system's settings that are not as usual, from ``--set NAME=VALUE``."""
+    pickled: str = ""
+    """The system object itself, if it was passed to the Python API and has no file that could stand for it."""
 
 
 class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -357,7 +359,7 @@ def decode_plan(
         data = data.decode(encoding, "replace").encode("utf-8", "replace")
     _expect_limits(data, where)
     try:
-        written = expand(msgspec.json.decode(data), Plan())
+        written = expand(msgspec.json.Decoder(float_hook=float).decode(data), Plan())
         plan = msgspec.convert(complete(written) if complete and isinstance(written, dict) else written, Plan)
     except ShorthandError as error:
         raise PlanError(where, [str(error)]) from None

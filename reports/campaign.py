@@ -1,15 +1,14 @@
-"""The page of a campaign: what was run, how it failed, what was never tried and which situations never came up. Offline
-like the report."""
+"""The report of a campaign: what ran, how it failed, and what was never reached. It works offline."""
 
 from __future__ import annotations
 
 from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path, PurePath
+from typing import Any
 
 import msgspec
 
-from harness.paxos.oracles.situations import SITUATIONS
 from nemesis.faults import KINDS, TARGET_CLASSES
 from reports.page import render, write_page
 from reports.wording import joined
@@ -52,24 +51,45 @@ class Campaign(msgspec.Struct, frozen=True):
     cells: dict[str, int] = {}
     situations: dict[str, int] = {}
     trouble: str = ""
-    """What ended it before its time."""
+    """The error that ended it early."""
+    backend: str = "simulator"
+    system: str = ""
+    undecided: tuple[Cluster, ...] = ()
+    mismatches: tuple[str, ...] = ()
+    untested: tuple[str, ...] = ()
+    coverage_points: dict[str, str] = {}
 
     @property
     def verdict(self) -> str:
-        if self.failures:
-            return "FAIL"
-        if self.trouble:
-            return "ERROR"
-        return "INCONCLUSIVE" if self.interrupted or not self.runs else "PASS"
+        return campaign_verdict(self)
 
     @property
     def sentence(self) -> str:
-        if self.failures:
-            verb = "breaks" if self.failures == 1 else "break"
-            return f"{self.failures:,} of {self.runs:,} schedules {verb} a rule"
-        if self.trouble:
-            return f"ended after {self.runs:,} schedules without a violation: {self.trouble}"
-        return f"{self.runs:,} schedules, no violation"
+        return campaign_sentence(self)
+
+
+def campaign_verdict(campaign: Any) -> str:
+    """Of a ``Campaign``, or of the ``CampaignResult`` that it was written from."""
+    undecided = {one.rule: one.count for one in campaign.undecided}
+    if campaign.failures:
+        return "FAIL"
+    if campaign.trouble or "ERROR" in undecided:
+        return "ERROR"
+    mostly_inconclusive = 2 * undecided.get("INCONCLUSIVE", 0) >= campaign.runs
+    return "INCONCLUSIVE" if campaign.interrupted or mostly_inconclusive else "PASS"
+
+
+def campaign_sentence(campaign: Any) -> str:
+    runs = "1 run" if campaign.runs == 1 else f"{campaign.runs:,} runs"
+    words = {"ERROR": "ended in an error", "INCONCLUSIVE": "inconclusive"}
+    others = "".join(f"; {one.count:,} {words[one.rule]}" for one in campaign.undecided)
+    others += "; some faults could not be tested" if campaign.untested else ""
+    cut = "interrupted: " if campaign.interrupted else ""
+    if campaign.failures:
+        return f"{cut}{campaign.failures:,} of {runs} broke a rule{others}"
+    if campaign.trouble:
+        return f"ended after {runs} without a violation: {campaign.trouble}"
+    return f"{cut}{runs}, no violation{others}"
 
 
 @dataclass
@@ -124,7 +144,8 @@ def write_campaign_page(directory: Path) -> Path:
             "campaign": campaign,
             "verdict": campaign.verdict,
             "clusters": [
-                _cluster_row(directory, campaign, cluster) for cluster in campaign.clusters[:CLUSTERS_AT_MOST]
+                _cluster_row(directory, campaign, cluster)
+                for cluster in (*campaign.clusters[:CLUSTERS_AT_MOST], *campaign.undecided)
             ],
             "strategies": strategies(directory, warnings),
             "grid": grid(campaign.cells),
@@ -167,7 +188,7 @@ def strategies(directory: Path, warnings: list[str]) -> list[Strategy]:
                     continue
                 _count(found.setdefault(row.strategy, Strategy(row.strategy)), row)
     except OSError as error:
-        warnings.append(f"rows.jsonl cannot be read ({error.strerror}): the schedules are not told by strategy")
+        warnings.append(f"rows.jsonl cannot be read ({error.strerror}): the table of strategies is empty")
     if damaged:
         warnings.append(f"rows.jsonl: {damaged:,} damaged rows are left out")
     return sorted(found.values(), key=lambda one: (-one.runs, one.name))
@@ -187,7 +208,9 @@ def _count(one: Strategy, row: Row) -> None:
 def situations(campaign: Campaign) -> list[tuple[str, str, int]]:
     """(name, what happens, in how many schedules) of each that the campaign counted, the rarest first."""
     counted = campaign.situations.items()
-    return [(name, SITUATIONS.get(name, ""), runs) for name, runs in sorted(counted, key=lambda one: one[1])]
+    return [
+        (name, campaign.coverage_points.get(name, ""), runs) for name, runs in sorted(counted, key=lambda one: one[1])
+    ]
 
 
 def possible(kind: str, target: str) -> bool:

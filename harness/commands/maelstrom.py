@@ -303,10 +303,11 @@ class _Watch:
     """Live counts, a first verdict as soon as there are answers, and what nodes print if that is asked for."""
 
     def __init__(self, plan: Plan, options: dict[str, Any]) -> None:
-        from harness.commands.run import _Watch as Counts
+        from harness.commands.progress import Terminal
         from nemesis.plan import members
 
-        self._counts = Counts(plan)
+        self._counts = Terminal()
+        self._counts.run_started(plan)
         self._plan = plan
         self._judged = options["workload"] not in SAFE_SO_FAR
         net = options["log_net_send"] or options["log_net_recv"]
@@ -318,7 +319,7 @@ class _Watch:
         self._directory: Path | None = None
 
     def show(self, status: Status) -> None:
-        self._counts.show(status)
+        self._counts.run_progress(status)
         if not self._judged and status.operations.get("ok", 0) >= FIRST_ANSWERS:
             self._judged = True
             self._first_verdict(status.directory)

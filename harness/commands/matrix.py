@@ -21,8 +21,9 @@ from harness.commands.matrix_output import (
     summary,
     verdict,
 )
-from harness.commands.options import Name, asked_for, emit, jobs_option, json_option, loading, only_with, strategy_names
+from harness.commands.options import Name, asked_for, emit, jobs_option, json_option, only_with, strategy_names
 from harness.errors import UserError
+from harness.search.time_limit import loading
 
 if TYPE_CHECKING:
     from harness.paxos.mutation.confirmation import Confirmation

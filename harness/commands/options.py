@@ -15,12 +15,11 @@ import click
 import msgspec
 from click.core import ParameterSource
 
-from harness.errors import UserError
+from harness.moved import keep_old_names
 
 if TYPE_CHECKING:
     from nemesis.plan import Plan
 
-LOAD_S = 10.0
 JOBS_MAX = 1024
 Function = TypeVar("Function", bound=Callable[..., Any])
 
@@ -53,7 +52,7 @@ class Rate(click.FloatRange):
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         rate = super().convert(value, param, ctx)
         if not math.isfinite(rate):
-            self.fail(f"{value!r} is no number that can be counted; 0 means as fast as they are answered", param, ctx)
+            self.fail(f"{value!r} is not a finite number; 0 means as fast as the system answers", param, ctx)
         return rate
 
 
@@ -99,7 +98,7 @@ def json_option(function: Function) -> Function:
         "as_json",
         is_flag=True,
         callback=_nothing_else,
-        help="One JSON object on standard output, nothing else.",
+        help="Print one JSON object, and nothing else, on standard output.",
     )(function)
 
 
@@ -138,7 +137,7 @@ def store_option(function: Function) -> Function:
         type=click.Path(path_type=Path, file_okay=False),
         default=Path("store"),
         show_default=True,
-        help="Where run directories are kept.",
+        help="Where results are stored.",
     )(function)
 
 
@@ -146,15 +145,47 @@ def mutant_option(function: Function) -> Function:
     return click.option(
         "--mutant",
         metavar="ID",
-        help="Plant this bug first: an id of `torture list mutants`, A+B for a pair, or FILE.py:ID.",
+        help="Built-in Paxos: plant a bug from `torture list mutants`, two as A+B, or your own as FILE.py:ID.",
     )(function)
+
+
+system_option = click.option(
+    "--system",
+    metavar="NAME|FILE.py",
+    help="The system to test: your own file (`torture init` writes one) or a name from `torture list systems`. Further words "
+    "inside the quotes are passed to every node.  [default: the built-in Paxos]",
+)
+settings_option = click.option(
+    "--set",
+    "settings",
+    metavar="NAME=VALUE",
+    multiple=True,
+    help="A setting of the system; see `torture list systems`. May be repeated.",
+)
+strategy_option = click.option(
+    "--strategy",
+    type=Name("strategy", strategy_names),
+    help="What generates the plans; see `torture list strategies`.  [default: depends on the system]",
+)
+cluster_option = click.option("--cluster", metavar="ADDRESS", help="Run the campaign on this Dask scheduler's workers.")
+
+
+def backend_option(default_text: str) -> Callable[[Function], Function]:
+    """--world is the released name."""
+    return click.option(
+        "--backend",
+        "--world",
+        "backend",
+        metavar="NAME",
+        help=f"Where the plan runs; see `torture list backends`.  [default: {default_text}]",
+    )
 
 
 def deployment_option(function: Function) -> Function:
     return click.option(
         "--deployment",
         type=Choice(["collapsed", "classic"]),
-        help="collapsed: every process plays all roles; classic: each role a process.",
+        help="Built-in Paxos: co-located roles (collapsed) or one process for each role (classic).",
     )(function)
 
 
@@ -162,8 +193,8 @@ def reads_option(function: Function) -> Function:
     return click.option(
         "--reads",
         type=Choice(["log", "index", "lease"]),
-        help="How leaders answer reads: through the log; or from their state, when a quorum has confirmed that they still "
-        "lead, or while they hold a lease. Collapsed deployment only.",
+        help="Built-in Paxos: the leader serves reads through the log, after a quorum confirms it (index), or under a "
+        "lease. The last two need co-located roles.",
     )(function)
 
 
@@ -182,7 +213,7 @@ def jobs_option(default: int | None, default_text: str = "", note: str = "") -> 
         type=click.IntRange(1, JOBS_MAX),
         default=default,
         show_default=default is not None,
-        help=f"Worker processes{note}." + (f"  [default: {default_text}]" if default_text else ""),
+        help=f"Number of runs at a time{note}." + (f"  [default: {default_text}]" if default_text else ""),
     )
 
 
@@ -204,40 +235,29 @@ def only_with(option: str, given: bool, *names: str) -> None:
         raise click.UsageError(f"{', '.join(lonely)}: only with {option}")
 
 
-def plant_of(mutant: str | None) -> Any:
-    """The planted bug as a plan carries it: id, hash of its source, the texts of files. None if none is asked for."""
-    if mutant is None:
-        return None
-    from nemesis.plan import Plant
-    from paxos_impl.mutants.registry import files_of, find, hash_of, held
+def api_options(options: dict[str, Any]) -> dict[str, Any]:
+    """The options that were given, as the public API takes them."""
+    types = {one.name: one.type for one in click.get_current_context().command.params}
+    return {
+        name: f"{value}ns" if isinstance(types[name], Duration) else value
+        for name, value in options.items()
+        if value is not None and (value != () or name == "faults")
+    }
 
-    with loading(mutant), held([mutant]):
-        return Plant(mutant, hash_of(find(mutant)), files_of(mutant))
+
+def plant_of(mutant: str | None) -> Any:
+    """The planted bug as a plan stores it; None if none is asked for."""
+    from harness.paxos import planning
+
+    return planning.plant_of(mutant)
 
 
 def note_changes(plan: Plan) -> None:
-    """Say so if a file of planted bugs is not any more what it was when the plan was made."""
-    if plan.mutant is None:
-        return
-    for path, text in plan.mutant.texts.items():
-        with contextlib.suppress(OSError, UnicodeDecodeError):
-            if Path(path).read_text() != text:
-                what = f"note: {path} is not what it was: the bug is run as the plan has it"
-                click.echo(f"{what}; --mutant {plan.mutant.id} plants it anew", err=True)
+    """Print a note if a file of planted bugs has changed since the plan was made."""
+    from harness.api.listener import Listener
+    from harness.paxos.planning import with_planted_bug
 
-
-@contextlib.contextmanager
-def loading(what: str) -> Iterator[None]:
-    """A file of planted bugs is code: that it loops for ever must become a message."""
-    from harness.search.time_limit import Hang, time_limit
-
-    try:
-        with time_limit(LOAD_S):
-            yield
-    except Hang as hang:
-        raise UserError(
-            f"{what} could not be loaded within {LOAD_S:g} s; what stands outside its classes must end"
-        ) from hang
+    with_planted_bug(plan, None, Listener().note)
 
 
 def emit(data: Any) -> None:
@@ -247,3 +267,6 @@ def emit(data: Any) -> None:
         click.echo(line, nl=False)
     while _kept is not None and line:
         line = line[os.write(_kept, line) :]
+
+
+keep_old_names(__name__)

@@ -3,66 +3,89 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 import click
 import msgspec
 
-from harness.commands.options import Choice, emit, json_option, mutant_option, note_changes, plant_of
+from harness.commands.options import api_options, backend_option, emit, json_option, mutant_option, settings_option
+from harness.commands.progress import Terminal
+
+if TYPE_CHECKING:
+    from harness.search.replay import ReplayResult
+
+other_system_option = click.option(
+    "--system", metavar="NAME|FILE.py", help="Use this system instead of the recorded one, for example after a fix."
+)
 
 
 @click.command()
 @click.argument("path", type=click.Path(path_type=Path), metavar="PLAN|RUN")
+@backend_option("the recorded one; Paxos: simulator")
 @click.option(
-    "--world",
-    type=Choice(["simulated", "lockstep", "free"]),
-    default="simulated",
+    "--tries",
+    type=click.IntRange(1),
+    default=1,
     show_default=True,
-    help="lockstep: real processes and logs, stepped by the simulator; free: real time.",
+    help="How often to run it. In real time it stops once the failure is reproduced.",
 )
-@click.option("--tries", type=click.IntRange(1), default=1, show_default=True, help="How often it is run.")
+@other_system_option
+@settings_option
 @mutant_option
 @json_option
-def command(path: Path, world: str, tries: int, mutant: str | None, as_json: bool) -> int:
-    """Run the plan, or the plan of a run directory, again, and say how many tries reproduced what was recorded."""
-    from harness.record.store import load_plan_or_run
-    from harness.search.campaign import must_be_steady
-    from harness.search.replay import replay_plan
+def command(path: Path, as_json: bool, **options: Any) -> int:
+    """Run a recorded run or a plan again, on the recorded system, and compare with the record.
 
-    plan, run = load_plan_or_run(path)
-    if mutant is not None:
-        plan, run = msgspec.structs.replace(plan, mutant=plant_of(mutant)), None
-    note_changes(plan)
-    result = replay_plan(plan, name=str(path), run=run, world=world, tries=tries)
-    if not result.deterministic:
-        must_be_steady(plan)
-    first = result.tries[0]
-    verdict = "FAIL" if any(one.rule for one in result.tries) else "PASS"
-    if as_json:
-        emit(
-            {
-                "verdict": verdict,
-                "exit_code": result.exit_code,
-                "run_directory": None if run is None else str(run),
-                "world": world,
-                "tries": len(result.tries),
-                "reproduced": result.reproduced,
-                "recorded_rule": result.recorded_rule,
-                "recorded_digest": result.recorded_digest,
-                "digest": first.digest,
-                "deterministic": result.deterministic,
-                "results": msgspec.to_builtins(result.tries),
-            }
-        )
+    On a deterministic backend the replay is exact, and the digests are compared. Exit code 0: as recorded; 3: not reproduced.
+    Without a record, or with another system, the exit code is that of the verdict.
+    """
+    from harness.api.reproducing import replay
+    from harness.record.store import find_run
+
+    run = str(find_run(path)) if path.is_dir() else None
+    with Terminal(quiet=as_json) as terminal:
+        result = replay(path, listener=terminal, **api_options(options))
+    if not as_json:
+        _print(result)
         return result.exit_code
+    same = ("world", "backend", "reproduced", "recorded_rule", "recorded_digest", "deterministic", "changed_programs")
+    emit(
+        {
+            "verdict": result.verdict,
+            "exit_code": result.exit_code,
+            "run_directory": run,
+            **{name: getattr(result, name) for name in same},
+            "tries": len(result.tries),
+            "digest": result.tries[0].digest,
+            "results": msgspec.to_builtins(result.tries),
+            "replay_directory": result.directory or None,
+        }
+    )
+    return result.exit_code
+
+
+def _print(result: ReplayResult) -> None:
+    from harness.commands.run import LONGEST_SENTENCE
+    from reports.wording import shown
+
     for number, one in enumerate(result.tries, 1):
         what = ": ".join(filter(None, (one.rule or "no rule broken", one.sentence)))
-        click.echo(f"try {number}: {what}" + (f"  [{one.digest}]" if one.digest else ""))
+        click.echo(f"try {number}: {shown(what, LONGEST_SENTENCE)}" + (f"  [{one.digest}]" if one.digest else ""))
     if not result.deterministic:
-        click.echo("the digests differ: the simulator is not deterministic (please report it with the plan)")
-    if result.recorded_rule is not None:
-        click.echo(
-            f"{result.reproduced} of {len(result.tries)} tries as recorded ({result.recorded_rule or 'no violation'})"
-        )
-        if result.recorded_digest and first.digest and first.digest != result.recorded_digest:
-            click.echo(f"the digest was {result.recorded_digest} when it was recorded: the code has changed since")
-    return result.exit_code
+        click.echo(f"the digests differ: {result.mismatch}")
+    if result.recorded_rule is None:
+        return
+    click.echo(
+        f"{result.reproduced} of {len(result.tries)} tries as recorded ({result.recorded_rule or 'no violation'})"
+    )
+    for program in result.changed_programs:
+        click.echo(f"{program} has changed since the run was recorded")
+    if result.exact:
+        click.echo("the digest is the recorded one: this replay was exact")
+    elif result.recorded_digest:
+        cause = "" if result.changed_programs else ": the code has changed since, or the run is not deterministic"
+        click.echo(f"the digest was {result.recorded_digest} when it was recorded{cause}")
+    elif not result.reproduced and not result.tries[0].digest:
+        click.echo("runs in real time differ from each other; try more often with --tries")
+    if result.directory:
+        click.echo(f"run        {result.directory}")

@@ -1,11 +1,9 @@
-"""`torture run`: the main job on real processes."""
+"""`torture run`: one run, or a campaign, in real time."""
 
 from __future__ import annotations
 
-import shutil
-import time
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -14,36 +12,30 @@ from harness.commands.options import (
     Duration,
     Name,
     Rate,
-    asked_for,
-    deployment_for,
+    api_options,
+    backend_option,
+    cluster_option,
     deployment_option,
     emit,
+    jobs_option,
     json_option,
     mutant_option,
-    only_with,
-    plant_of,
     reads_option,
+    settings_option,
     store_option,
-    strategy_names,
+    strategy_option,
+    system_option,
 )
-from harness.commands.system_plan import note_unsupported, system_plan
-from harness.errors import UserError
-from harness.systems.find import OURS
+from harness.commands.progress import PLAIN_EVERY_S as PLAIN_EVERY_S
+from harness.commands.progress import Terminal
+from harness.moved import keep_old_names
 
 if TYPE_CHECKING:
     from harness.record.results import Results
-    from harness.runs.run import Status
-    from nemesis.plan import Deployment, Plan
-
-PLAIN_EVERY_S = 5.0
-LARGE_STATE_BYTES = 1 << 20
-"""With a larger state the tiny pages that strategies draw are not used: nobody could catch up with them."""
-SEEDS_TRIED = 50
-"""How many plans are drawn until one has a fault of the kinds asked for, if the user names no seed."""
 
 
 class FaultKinds(click.ParamType[tuple[str, ...]]):
-    """Kinds of fault, with commas between them; ``none`` is no kind."""
+    """A comma-separated list of fault kinds, or ``none``."""
 
     name = "kinds"
 
@@ -74,236 +66,78 @@ class DirectoryName(click.ParamType[str]):
         return str(value)
 
 
-@click.command()
-@click.option(
-    "--plan", "plan_file", type=click.Path(path_type=Path, dir_okay=False), help="Run this plan instead of making one."
+plan_option = click.option(
+    "--plan",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="Run this plan instead of generating one. With --system, a list of faults is enough.",
 )
-@click.option(
-    "--system",
-    metavar="NAME|FILE.py",
-    help="Torture this program instead of our Paxos: a name of `torture list systems`, or a file of your own (`torture init`"
-    " writes one). Further words are passed on to every node.",
+faults_option = click.option(
+    "--faults", type=FaultKinds(), metavar="KIND,…", help="Generate only these kinds of fault, or none.  [default: all]"
 )
-@click.option(
-    "--set",
-    "settings",
-    metavar="NAME=VALUE",
-    multiple=True,
-    help="A setting of that system, such as reads=replica; `torture list systems` has them all. May be given more than once.",
-)
-@click.option(
+workload_option = click.option(
     "--workload",
     metavar="NAME|FILE.py",
-    help="What clients ask for: a name of `torture list workloads`; of our own cluster register, plain-register, set, append, "
-    "txn-register, bank, counter, unique-ids, queue or fifo-queue. Default: the first that they can serve.",
+    help="What the clients do; see `torture list workloads`.  [default: the first that the system's clients support]",
 )
-@click.option(
-    "--strategy",
-    type=Name("strategy", strategy_names),
-    default="torture",
-    show_default=True,
-    help="What makes the plan.",
-)
-@click.option("--seed", type=int, default=None, help="Seed of the plan. Default: the clock.")
+mix_option = click.option("--mix", metavar="F=SHARE,…", help="Share of each operation, such as read=0.9,write=0.1.")
+
+
+@click.command()
+@system_option
+@settings_option
+@workload_option
+@faults_option
+@click.option("--duration", type=Duration(), help="How long the load and the faults last.  [default: 30s; Paxos: 60s]")
+@strategy_option
+@click.option("--seed", type=int, help="Seed of the plan; in a campaign, of the first one.  [default: from the clock]")
+@plan_option
+@backend_option("the system's real-time backend")
+@click.option("--runs", type=click.IntRange(1), help="Run a campaign of this many seeds.")
+@click.option("--for", "time_limit", type=Duration(), help="Run a campaign, and start no run after this time.")
+@jobs_option(None, "1")
+@cluster_option
+@click.option("--nodes", type=click.IntRange(1, 15), help="Number of nodes.  [default: the system's, usually 3]")
+@click.option("--clients", type=click.IntRange(1, 10_000), help="Number of clients.")
+@click.option("--rate", type=Rate(), help="Operations per second; 0: as fast as the system answers.")
+@click.option("--keys", type=click.IntRange(1, 10_000_000), help="Number of keys.")
+@mix_option
+@click.option("--name", type=DirectoryName(), help="Folder of the run in the store.  [default: the system's name]")
 @deployment_option
 @reads_option
-@click.option(
-    "--nodes", type=click.IntRange(1, 15), help="Replicas, or acceptors in the classic deployment.  [default: 3]"
-)
-@click.option("--duration", type=Duration(), default="60s", show_default=True, help="Load and faults last this long.")
-@click.option(
-    "--faults",
-    "kinds",
-    type=FaultKinds(),
-    metavar="KIND,…",
-    help="Only these kinds of fault (none: no fault). Default: all.",
-)
-@click.option("--rate", type=Rate(), help="Operations a second intended; 0: as fast as they are answered.")
-@click.option("--clients", type=click.IntRange(1, 10_000), help="Logical clients.")
-@click.option("--keys", type=click.IntRange(1, 10_000_000), help="Keys of each kind.")
-@click.option("--mix", metavar="F=SHARE,…", help="For example read=0.5,write=0.5.")
-@click.option(
-    "--value-bytes", type=click.IntRange(1, 65_536), help="Size of the values written; longer ones are refused."
-)
-@click.option("--disk", type=Choice(["disk", "memory"]), help="Where the logs live.  [default: disk]")
-@click.option("--name", type=DirectoryName(), help="Name of the test in the store.  [default: torture]")
+@click.option("--value-bytes", type=click.IntRange(1, 65_536), help="Built-in Paxos: size of the written values.")
+@click.option("--disk", type=Choice(["disk", "memory"]), help="Built-in Paxos: where its logs are.  [default: disk]")
 @mutant_option
 @store_option
 @json_option
-def command(plan_file: Path | None, store: Path, as_json: bool, **options: Any) -> int:
-    """Torture a cluster of real processes, judge what was recorded and write the report.
+def command(as_json: bool, **options: Any) -> int:
+    """Run a system under faults in real time, check what its clients saw, and write a report.
 
-    Clients issue requests while processes are killed, stopped and slowed, links cut and disturbed, and the power fails.
-    Everything is healed at the end, also after Ctrl-C.
+    Clients send requests while nodes are killed, paused and partitioned, and lose power. With --runs or --for, this is
+    repeated for many seeds and the failures are grouped by rule. Ctrl-C stops the nodes and keeps the results so far.
     """
-    from harness.runs.judgement import index_store, judge_run, render
-    from harness.runs.run import run_real, with_time_to_settle
-    from nemesis.plan import scaled
+    from harness.api.listener import Interrupted
+    from harness.api.running import run
+    from harness.commands.campaign_output import campaign_summary, print_campaign
+    from harness.runs.result import RunResult
 
-    only_with("--system", options["system"] not in (None, OURS), "settings")
-    plan = _plan(plan_file, options)
-    if plan.system is not None:
-        note_unsupported(plan)
-    asked_ns, given_ns = scaled(plan, plan.timing.scale).settle_ns, with_time_to_settle(plan).settle_ns
-    if given_ns > asked_ns:
-        click.echo(
-            f"note: {asked_ns / 1e9:g} s to settle is too short for real processes; they have {given_ns / 1e9:g} s",
-            err=True,
-        )
-    watch = None if as_json else _Watch(plan)
-    try:
-        outcome = run_real(plan, store, progress=None if watch is None else watch.show, drawn=plan_file is None)
-    finally:
-        if watch is not None:
-            watch.close()
-    if watch is not None:
-        click.echo("judging …", err=True)
-    warnings: list[str] = []
-    try:
-        results = judge_run(outcome.directory, warnings, outcome.errors)
-        if results.verdict == "PASS":
-            shutil.rmtree(outcome.directory / "data", ignore_errors=True)
-        warnings += [*render(outcome.directory), *index_store(store)]
-    except KeyboardInterrupt:
-        click.echo(f"\nthe record is whole; judge it with: torture check {outcome.directory}", err=True)
-        raise
-    if as_json:
-        emit(summary(results, outcome.directory) | {"warnings": warnings})
-    else:
-        print_verdict(results, outcome.directory, warnings)
-    return results.exit_code
-
-
-def _plan(plan_file: Path | None, options: dict[str, Any]) -> Plan:
-    from msgspec.structs import replace
-
-    from nemesis.plan import Cluster, Plan, load_plan, validate
-    from nemesis.strategies import WITH_OWN_LOAD, generate
-    from nemesis.strategies.frame import Frame
-
-    if plan_file is not None:
-        if not plan_file.is_file():
-            raise UserError(f"no such plan file: {plan_file}")
-        plan = load_plan(plan_file)
-        ignored = asked_for(*(name for name in options if name != "mutant"))
-        if ignored:
-            raise UserError(f"{', '.join(ignored)}: the plan decides that; change it there, or leave out --plan")
-        mutant = plant_of(options["mutant"])
-        return plan if mutant is None else replace(plan, mutant=mutant)
-    if options["system"] not in (None, OURS):
-        return system_plan(options)
-    seed = options["seed"] if options["seed"] is not None else int(time.time()) % 1_000_000
-    base = Plan(name=options["name"] or "torture", mutant=plant_of(options["mutant"]))
-    workload = base.workload
-    for option in ("rate", "clients", "keys", "value_bytes"):
-        if options[option] is not None:
-            workload = replace(workload, **{option: options[option]})
-    if options["workload"]:
-        workload = replace(workload, mix=_mix_of(options["workload"]))
-    if options["mix"]:
-        workload = replace(workload, mix=_mix(options["mix"]))
-    disk = base.disk if options["disk"] is None else replace(base.disk, kind=options["disk"])
-    deployment = cast("Deployment", deployment_for(options["reads"], options["deployment"]) or "collapsed")
-    nodes = options["nodes"] or 3
-    base = replace(
-        base, workload=workload, disk=disk, cluster=Cluster(deployment=deployment, nodes=nodes, acceptors=nodes)
-    )
-    asks_for_load = asked_for("rate", "clients", "keys", "value_bytes", "workload", "mix")
-    frame = Frame(
-        base=base,
-        deployment=deployment,
-        nodes=nodes,
-        duration_ns=options["duration"],
-        workload=None if options["strategy"] in WITH_OWN_LOAD and not asks_for_load else workload,
-        reads=options["reads"],
-    )
-    seeds = range(seed, seed + (SEEDS_TRIED if options["seed"] is None else 1))
-    for seed in seeds:
-        plan = generate(options["strategy"], seed, frame)
-        if workload.keys * workload.value_bytes > LARGE_STATE_BYTES and plan.limits.page_bytes < base.limits.page_bytes:
-            plan = replace(plan, limits=replace(plan.limits, page_bytes=base.limits.page_bytes))
-        if options["kinds"] is not None:
-            plan = replace(plan, faults=tuple(fault for fault in plan.faults if fault.kind in options["kinds"]))
-        if plan.faults or not options["kinds"]:
-            validate(plan)
-            return plan
-    named, other = "", "another --strategy, such as fast_uniform,"
-    if options["seed"] is not None:
-        named, other = f" with seed {seed}", "another seed"
-    kinds = " or ".join(sorted(options["kinds"]))
-    raise UserError(
-        f"strategy {options['strategy']}{named} plans no {kinds} in this time; choose {other} or a longer --duration"
-    )
-
-
-def _mix_of(name: str) -> dict[str, float]:
-    """What our own cluster is asked for in a workload of the list."""
-    from harness.paxos.workload import MIXES
-    from harness.workloads.catalogue import find_workload
-
-    if name not in MIXES:
-        find_workload(name)
-        raise UserError(
-            f"--workload {name}: our own cluster serves {', '.join(MIXES)}; another --system may serve this one"
-        )
-    if asked_for("mix"):
-        raise UserError("--workload and --mix both say what clients ask for; leave one out")
-    return dict(MIXES[name])
-
-
-def _mix(text: str) -> dict[str, float]:
-    mix = {}
-    for part in text.split(","):
-        f, _, share = part.partition("=")
+    seconds = options["time_limit"] and options["time_limit"] / 1e9
+    with Terminal(quiet=as_json, runs=options["runs"], seconds=seconds) as terminal:
         try:
-            mix[f.strip()] = float(share)
-        except ValueError:
-            raise UserError(f"--mix {text!r}: {part!r} is not F=SHARE, for example read=0.5,write=0.5") from None
-    return mix
-
-
-class _Watch:
-    """Live counts: one line that changes on a terminal, else a line now and then."""
-
-    def __init__(self, plan: Plan) -> None:
-        from rich.console import Console
-        from rich.live import Live
-
-        self._console = Console(stderr=True)
-        self._next_s = 0.0
-        self._told = False
-        faults = "1 fault" if len(plan.faults) == 1 else f"{len(plan.faults)} faults"
-        faults = "faults generated as it runs" if plan.storm else faults
-        what = plan.cluster.deployment if plan.system is None else " ".join((plan.system.name, *plan.system.arguments))
-        who = f"{what}, {faults}, {plan.duration_ns / 1e9:g} s, seed {plan.seed}"
-        self._console.print(f"torture: {who}" + (f", planted bug {plan.mutant.id}" if plan.mutant else ""))
-        self._live = (
-            Live(console=self._console, refresh_per_second=8, transient=True) if self._console.is_terminal else None
-        )
-        if self._live is not None:
-            self._live.start()
-
-    def show(self, status: Status) -> None:
-        if status.interrupted and not self._told:
-            self._told = True
-            self._console.print("interrupted: all is healed and stopped, then what was recorded is judged")
-        counts = status.operations
-        of = f"/{status.duration_ns / 1e9:g} s" if status.elapsed_ns <= status.duration_ns else " s"
-        line = (
-            f"{status.phase:9} {status.elapsed_ns / 1e9:5.1f}{of}  "
-            f"ok {counts.get('ok', 0)}  fail {counts.get('fail', 0)}  unknown {counts.get('info', 0)}  "
-            f"leader {status.leader or '-'}  up {len(status.up)}/{len(status.up) + len(status.down)}  "
-            f"faults: {', '.join(status.active) or '-'}"
-        )
-        if self._live is not None:
-            self._live.update(line)
-        elif time.monotonic() >= self._next_s:
-            self._next_s = time.monotonic() + PLAIN_EVERY_S
-            click.echo(line, err=True)
-
-    def close(self) -> None:
-        if self._live is not None:
-            self._live.stop()
+            result = run(listener=terminal, **api_options(options))
+        except Interrupted as interrupt:
+            result = interrupt.result
+        except KeyboardInterrupt:
+            if terminal.recorded is not None:
+                click.echo(f"\nthe record is complete; check it with: torture check {terminal.recorded}", err=True)
+            raise
+    if as_json:
+        told = summary(result.results, result.directory) if isinstance(result, RunResult) else campaign_summary(result)
+        emit(told | {"warnings": terminal.warnings})
+    elif isinstance(result, RunResult):
+        print_verdict(result.results, result.directory, terminal.warnings)
+    else:
+        print_campaign(result, terminal.warnings)
+    return int(result.exit_code)
 
 
 def summary(results: Results, directory: Path) -> dict[str, Any]:
@@ -315,6 +149,7 @@ def summary(results: Results, directory: Path) -> dict[str, Any]:
         "sentence": results.sentence,
         "seed": results.seed,
         "world": results.world,
+        "backend": results.environment.get("backend", results.world),
         "deployment": results.deployment,
         "mutant": results.mutant,
         "interrupted": results.interrupted,
@@ -362,3 +197,6 @@ def print_verdict(results: Results, directory: Path, warnings: list[str]) -> Non
     if (directory / "report.html").exists():
         click.echo(f"report     {directory / 'report.html'}")
     click.echo(f"reproduce  {results.reproduce}")
+
+
+keep_old_names(__name__)

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable
 import msgspec
 
 from harness.errors import HarnessFault
-from harness.search.campaign import Task, first_difference, must_be_steady, notes_of
-from harness.search.replay import lockstep, simulated
+from harness.paxos.runners import first_difference, lockstep, must_be_steady, notes_of, simulated
+from harness.search.tasks import Task
 
 
 class Confirmation(msgspec.Struct, frozen=True):

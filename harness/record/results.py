@@ -151,6 +151,8 @@ class ShrinkFacts(msgspec.Struct, frozen=True):
     """One for each fault that is left."""
     share: str = ""
     """Where no run repeats another: in how many runs the plan shows it, ``4 of 5``."""
+    confirmation: str = ""
+    """For a plan that was shrunk in virtual time: how often it failed in real time."""
 
 
 def write_results(directory: Path, results: Results) -> None:

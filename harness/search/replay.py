@@ -1,190 +1,184 @@
-"""Replay: run a plan again, in any world, and say how often the same thing happened.
+"""Replay: run a plan again on a backend of its own system, and compare with what was recorded.
 
-In the simulator and in lockstep a replay is exact: same verdict, same digest. On free processes it is a matter of tries.
+On a deterministic backend a replay is exact: the same verdict and the same digest. In real time it may take several tries.
 """
 
 from __future__ import annotations
 
+import os
+import shutil
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import msgspec
 
+from harness.backends.registry import find_backend
 from harness.errors import HarnessFault, UserError
-from harness.record.results import Violation, read_results
+from harness.moved import keep_old_names
+from harness.record.results import Verdict, Violation, read_results
 from harness.record.store import load_plan_or_run, read_environment
-from nemesis.plan import MILLISECOND, Plan
+from harness.search import runner as runners
+from harness.search.backend_choice import search_backend
+from harness.search.runner import Attempt, runner_for
+from nemesis.plan import Plan
 
-if TYPE_CHECKING:
-    from harness.paxos.backends.simulated.world import SimulatedRun
-
-REAL_ELECTION_NS = 200 * MILLISECOND
-"""Lowest election timeout on free processes."""
+REPLAY = "replay"
+"""The directory of the latest replay, below the run that was replayed."""
 
 
 class Try(msgspec.Struct, frozen=True):
     """One replay."""
 
     rule: str
-    """Rule of the first violation; empty if none."""
+    """Of the first violation; empty if there is none."""
     sentence: str
-    """What broke it. Without a violation: why less could be expected than usual, or nothing."""
+    """The violation in words; without one, a remark or nothing."""
     digest: str
-    """Of the whole trace; empty in worlds that have none."""
+    """Empty unless the backend is deterministic."""
     rules: tuple[str, ...] = ()
-    """All rules that were broken, the first one first."""
+    """All rules that were broken."""
+    inconclusive: bool = False
 
 
 class ReplayResult(msgspec.Struct, frozen=True):
+    """The outcome of a replay."""
+
     plan: str
     world: str
     tries: tuple[Try, ...]
+    """Each has the ``rule`` that it broke (or ""), a ``sentence`` and a ``digest``."""
     recorded_rule: str | None
-    """What the run directory says; None if a bare plan was given."""
+    """The rule that the recorded run broke; "" if it passed; None for a plan without a record."""
     recorded_digest: str | None
     reproduced: int
-    """Tries that did what was recorded (see ``as_recorded``); of a bare plan: tries that broke a rule."""
+    """How many tries did what was recorded. For a plan without a record: how many broke a rule."""
     deterministic: bool
+    """False if two tries on a deterministic backend had different digests."""
+    backend: str = ""
+    """The backend that ran it."""
+    changed_programs: tuple[str, ...] = ()
+    """Programs whose content differs from the recorded run's."""
+    mismatch: str = ""
+    directory: str = ""
+    """The record of the last try, if one was kept."""
+
+    @property
+    def verdict(self) -> Verdict:
+        """FAIL if any try broke a rule."""
+        if any(one.rule for one in self.tries):
+            return Verdict.FAIL
+        return Verdict.INCONCLUSIVE if all(one.inconclusive for one in self.tries) else Verdict.PASS
+
+    @property
+    def violations(self) -> list[Violation]:
+        """The first violation of each try that had one."""
+        return [Violation(one.rule, one.sentence) for one in self.tries if one.rule]
+
+    @property
+    def exact(self) -> bool:
+        """Whether a try had the recorded digest."""
+        return any(one.digest == self.recorded_digest for one in self.tries)
 
     @property
     def exit_code(self) -> int:
-        """0 as recorded, 1 a violation in a plan without a record, 3 not reproduced, 70 two replays differ."""
+        """0: as recorded. 1: a plan without a record broke a rule. 3: not reproduced. 70: two tries differ."""
         if not self.deterministic:
             return 70
         if self.recorded_rule is None:
-            return 1 if any(one.rule for one in self.tries) else 0
-        digest_fits = self.recorded_digest is None or any(one.digest == self.recorded_digest for one in self.tries)
-        return 0 if self.reproduced and (digest_fits or self.world == "free") else 3
+            return {Verdict.FAIL: 1, Verdict.INCONCLUSIVE: 3}.get(self.verdict, 0)
+        return 0 if self.reproduced and (self.recorded_digest is None or self.exact) else 3
 
 
 Runner = Callable[[Plan], Try]
 
 
-def replay(path: Path, *, world: str = "simulated", tries: int = 1) -> ReplayResult:
+def replay(path: Path, *, world: str | None = None, tries: int = 1) -> ReplayResult:
     """Run the plan, or the plan of a run directory, ``tries`` times."""
     plan, run = load_plan_or_run(path)
     return replay_plan(plan, name=str(path), run=run, world=world, tries=tries)
 
 
 def replay_plan(
-    plan: Plan, *, name: str, run: Path | None = None, world: str = "simulated", tries: int = 1
+    plan: Plan, *, name: str, run: Path | None = None, world: str | None = None, tries: int = 1
 ) -> ReplayResult:
+    """``run``: the record to compare with. ``world``: a backend. In real time it stops at the first reproduced failure."""
     if tries < 1:
         raise UserError(f"--tries {tries}: at least one try is needed")
-    recorded_rule, recorded_digest = (None, None) if run is None else recorded(run)
-    once = runner(world)
-    if world == "simulated" and _may_end_the_process(plan, recorded_rule):
-        once = in_worker
+    rule, digest = (None, None) if run is None else recorded(run)
+    backend = runner_for(search_backend(plan, run, world))
     results: list[Try] = []
-    for _ in range(tries):
-        results.append(once(plan))
-        if world == "free" and results[-1].rule and as_recorded(results[-1], recorded_rule):
-            break
+    changed: tuple[str, ...] = ()
+    reproduced, kept = 0, ""
+    keeps = run is not None and not backend.in_memory and os.access(run, os.W_OK)
+    with tempfile.TemporaryDirectory(prefix=".replay-", dir=run if keeps else None) as scratch:
+        for _ in range(tries):
+            attempt = _attempt(backend, plan, Path(scratch), rule)
+            results.append(_try(attempt))
+            reproduced += as_recorded(results[-1], rule, backend.same_failure)
+            if reproduced and attempt.rule and not backend.deterministic:
+                break
+        if run is not None and attempt.directory:
+            changed = _changed_programs(run, Path(attempt.directory))
+        if run is not None and keeps:
+            shutil.rmtree(run / REPLAY, ignore_errors=True)
+            backend.keep(plan, attempt, run / REPLAY)
+            kept = str(run / REPLAY)
+    steady = len({one.digest for one in results}) == 1
     return ReplayResult(
         name,
-        world,
+        find_backend(plan, backend.backend).world,
         tuple(results),
-        recorded_rule,
-        recorded_digest if world != "free" else None,
-        sum(as_recorded(one, recorded_rule) for one in results),
-        world == "free" or len({one.digest for one in results}) == 1,
+        rule,
+        digest if backend.deterministic else None,
+        reproduced,
+        steady,
+        backend.backend,
+        changed,
+        "" if steady else backend.explain_mismatch(plan),
+        kept,
     )
 
 
-def _may_end_the_process(plan: Plan, rule: str | None) -> bool:
-    """Whether it is recorded that a worker died or hung over the plan; or nothing is, of a planted bug of the user's own."""
-    if rule is None:
-        return plan.mutant is not None and ":" in plan.mutant.id
-    return rule.startswith("harness/")
+def _attempt(backend: runners.Runner, plan: Plan, scratch: Path | None, recorded_rule: str | None) -> Attempt:
+    attempt = backend.guarded_attempt(plan, recorded_rule) or backend.attempt(plan, scratch)
+    if attempt.verdict is Verdict.ERROR:
+        raise HarnessFault(attempt.sentence)
+    return attempt
 
 
-def as_recorded(one: Try, rule: str | None) -> bool:
-    """Whether a try broke the recorded rule (among others, perhaps), or none if none was broken. ``rule`` None: nothing is
-    recorded; then whether it broke any."""
+def _try(attempt: Attempt) -> Try:
+    return Try(attempt.rule, attempt.sentence, attempt.digest, attempt.rules, attempt.verdict is Verdict.INCONCLUSIVE)
+
+
+def _changed_programs(recorded_run: Path, replayed_run: Path) -> tuple[str, ...]:
+    before, now = (read_environment(run).get("programs", {}) for run in (recorded_run, replayed_run))
+    return tuple(sorted(path for path in before if now.get(path, before[path]) != before[path]))
+
+
+def as_recorded(one: Try, rule: str | None, same: Callable[[str, str], bool] = str.__eq__) -> bool:
+    """Whether a try broke the recorded rule, perhaps among others, or none if none was broken. If nothing is recorded
+    (None): whether it broke any."""
     if rule is None:
         return bool(one.rules)
     if rule == "harness/worker" and "crash/exit" in one.rules:
-        return True  # what ends a worker in the simulator ends one agent's process in lockstep
-    return rule in one.rules if rule else not one.rules
+        return True  # what kills a worker in the simulator kills one agent's process in lockstep
+    return any(same(rule, other) for other in one.rules) if rule else not one.rules
 
 
 def runner(world: str) -> Runner:
-    """What runs a plan once in that world."""
-    if world == "simulated":
-        return simulated
-    if world == "lockstep":
-        return lockstep
-    if world == "free":
-        return free
-    raise UserError(f"unknown world {world!r}; there are simulated, lockstep, free")
-
-
-def simulated(plan: Plan) -> Try:
-    from harness.paxos.backends.simulated.world import simulate
-
-    return _tried(simulate(plan))
-
-
-def lockstep(plan: Plan) -> Try:
-    from harness.paxos.backends.lockstep.world import run_in_lockstep
-
-    return _tried(run_in_lockstep(plan))
-
-
-def free(plan: Plan) -> Try:
-    """One run on free processes, judged from its record. A plan in virtual time is stretched to real time."""
-    from harness.record.results import Verdict
-    from harness.runs.judgement import judge_run
-    from harness.runs.run import run_real
-
-    with tempfile.TemporaryDirectory(prefix="paxos-replay-") as store:
-        outcome = run_real(in_real_time(plan), Path(store))
-        results = judge_run(outcome.directory, errors=outcome.errors)
-    if outcome.interrupted:
-        raise KeyboardInterrupt
-    if results.verdict is Verdict.ERROR:
-        raise HarnessFault(results.sentence)
-    found = [violation for check in results.checks for violation in check.violations]
-    return _try(found, "")
-
-
-def in_worker(plan: Plan) -> Try:
-    """In a process of its own, for a plan over which a worker died or hung."""
-    from harness.paxos.system import make_parts
-    from harness.search.campaign import Task, run_alone
-
-    make_parts(plan)  # that its planted bug cannot be found is no finding
-    row = run_alone(Task(plan.strategy, plan.seed, plan=plan))
-    return Try(row.rule, row.sentence, row.digest, (row.rule,) if row.rule else ())
-
-
-def in_real_time(plan: Plan) -> Plan:
-    """Real pauses err by some 10 ms, so election timeouts below ``REAL_ELECTION_NS`` are stretched, with everything else."""
-    wanted = max(plan.timing.scale, REAL_ELECTION_NS / plan.timing.election_timeout_ns)
-    return msgspec.structs.replace(plan, timing=msgspec.structs.replace(plan.timing, scale=wanted))
-
-
-def _tried(run: SimulatedRun) -> Try:
-    tried = _try(run.violations, run.digest)
-    return tried if tried.rule else msgspec.structs.replace(tried, sentence=run.remark)
-
-
-def _try(violations: Sequence[Violation], digest: str) -> Try:
-    first = violations[0] if violations else None
-    rules = tuple(dict.fromkeys(one.rule for one in violations))
-    return Try(first.rule if first else "", first.sentence if first else "", digest, rules)
+    """A function that runs a plan once on that backend."""
+    return lambda plan: _try(_attempt(runner_for(search_backend(plan, None, world)), plan, None, ""))
 
 
 def recorded(run: Path) -> tuple[str | None, str | None]:
-    """(rule broken first or "", digest) as the run directory tells; the rule is None if it was never judged.
-
-    What the simulator found while it ran is in env.json; a run on free processes has only its results.
-    """
+    """The first rule that the run broke ("" if none, None if it was never checked), and its digest."""
     facts = read_environment(run)
     rule, digest = facts.get("rule"), facts.get("digest")
     if rule is None and (run / "results.json").is_file():
         results = read_results(run)
         rule = next((one.rule for check in results.checks for one in check.violations), "")
     return rule, digest
+
+
+keep_old_names(__name__)

@@ -1,4 +1,4 @@
-"""What a shrink leaves behind: the plan, a pytest test beside it that fails as long as the bug is there, and the run."""
+"""What shrinking leaves behind: the plan, a pytest test that fails while the bug exists, and the plan's run."""
 
 from __future__ import annotations
 
@@ -7,57 +7,78 @@ from pathlib import Path
 
 import msgspec
 
-from harness.paxos.simulated_run import write_simulated_run
 from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, ShrinkFacts
+from harness.search.runner import Attempt, runner_for
 from harness.search.shrink import ShrinkResult
-from nemesis.plan import encode_plan
+from nemesis.plan import Plan, encode_plan
+
+REAL_TIME_TRIES = 5
+
+
+def write_shrunk_plan(plan: Plan, directory: Path) -> Path:
+    """Atomically, since it is rewritten after every improvement."""
+    path, scratch = directory / "shrunk.json", directory / "shrunk.json.tmp"
+    scratch.write_bytes(encode_plan(plan))
+    return scratch.replace(path)
 
 
 def write_shrunk(result: ShrinkResult, directory: Path) -> tuple[Path, Path]:
-    """Store plan and test in ``directory``; their paths."""
-    plan_path = directory / "shrunk.json"
+    """Store the plan and the test in ``directory``; returns their paths."""
+    plan_path = write_shrunk_plan(result.plan, directory)
     test_path = directory / "test_shrunk.py"
-    plan_path.write_bytes(encode_plan(result.plan))
-    test_path.write_text(regression_test(result, plan_path.name))
+    test_path.write_text(regression_test(result, plan_path.name), encoding="utf-8")
     return plan_path, test_path
 
 
-def write_shrunk_run(result: ShrinkResult, directory: Path) -> Path:
-    """Run the shrunk plan once more, recorded and judged, in ``directory/shrunk/``; an older one there is replaced."""
+def write_shrunk_run(result: ShrinkResult, directory: Path, attempt: Attempt | None = None) -> Path:
+    """Store the shrunk plan's run, ``attempt`` or a new one, as ``directory/shrunk/``. An older one is replaced."""
+    runner = runner_for(result.backend)
     run = directory / SHRUNK_RUN
     if run.is_dir():
         shutil.rmtree(run)
-    run.mkdir()
-    write_simulated_run(result.plan, run)
-    facts = ShrinkFacts(
-        result.rule or "", result.faults_before, result.faults_after, result.replays, result.minimal, result.sentences
-    )
-    (run / SHRINK_FACTS).write_bytes(msgspec.json.format(msgspec.json.encode(facts), indent=2))
+    runner.keep(result.plan, attempt or runner.attempt(result.plan, directory), run)
+    write_shrink_facts(result, run)
     return run
 
 
+def write_shrink_facts(result: ShrinkResult, run: Path) -> None:
+    facts = ShrinkFacts(
+        result.rule or "",
+        result.faults_before,
+        result.faults_after,
+        result.replays,
+        result.minimal,
+        result.sentences,
+        f"{result.shown} of {result.share_runs}" if result.share_runs else "",
+        result.confirmation,
+    )
+    (run / SHRINK_FACTS).write_bytes(msgspec.json.format(msgspec.json.encode(facts), indent=2))
+
+
 def regression_test(result: ShrinkResult, plan_name: str) -> str:
-    """The text of a test beside the plan: fails while the rule is broken."""
+    """The text of a test that belongs beside the plan."""
     story = "\n".join(f"    * {sentence}" for sentence in result.sentences) or "    * no fault is needed"
-    return f'''"""Fails as long as this plan breaks {result.rule}.
+    tries = "" if runner_for(result.backend).deterministic else f", tries={REAL_TIME_TRIES}"
+    used = result.plan.system
+    copy = '\n    # The plan holds a copy of the system file. To test the current file, pass system="FILE".'
+    return f'''"""Fails as long as this plan breaks {_in_docstring(result.rule or "")}.
 
 {_in_docstring(result.sentence)}
 """
 
 from pathlib import Path
 
-from harness.paxos.backends.simulated.world import simulate
-from nemesis.plan import load_plan
+from harness import replay
 
 
 def test_plan_breaks_no_rule() -> None:
     """
 {_in_docstring(story)}
-    """
-    run = simulate(load_plan(Path(__file__).with_name("{plan_name}")))
-    assert [violation.sentence for violation in run.violations] == []
+    """{copy if used and used.text else ""}
+    result = replay(Path(__file__).with_name("{plan_name}"), backend="{result.backend}"{tries})
+    assert [violation.sentence for violation in result.violations] == []
 '''
 
 
 def _in_docstring(text: str) -> str:
-    return text.replace("\\", "\\\\").replace('"""', "'''")
+    return text.replace("\\", "\\\\").replace('"""', "'''").replace("\0", "\\0")

@@ -10,7 +10,10 @@ import threading
 from collections.abc import Iterator
 from types import FrameType
 
+from harness.errors import UserError
+
 LONGEST_TICK_S = 1.0
+LOAD_S = 10.0
 
 
 class Hang(BaseException):
@@ -58,3 +61,13 @@ def time_limit(seconds: float) -> Iterator[None]:
         ended.set()
         watcher.join()
         throw(thread, None)
+
+
+@contextlib.contextmanager
+def loading(what: str) -> Iterator[None]:
+    """Around loading a user's file: an endless loop in it becomes a UserError."""
+    try:
+        with time_limit(LOAD_S):
+            yield
+    except Hang as hang:
+        raise UserError(f"{what} could not be loaded within {LOAD_S:g} s; its top-level code must finish") from hang

@@ -28,6 +28,7 @@ import msgspec
 from harness.errors import UserError
 from harness.systems.declared import mistakes
 from harness.systems.hooks import has_hook, malformed
+from harness.systems.in_plan import unpickled
 from harness.systems.system import MAY_SAY, MUST_SAY, System
 from nemesis.plan import SystemUsed
 from nemesis.suggest import did_you_mean
@@ -91,6 +92,8 @@ def _named(text: str) -> SystemUsed:
 
 def load(used: SystemUsed) -> System:
     """The system that a plan names. Raises SystemMistake."""
+    if used.pickled:
+        return _with_settings(_complete(unpickled(used)), used)
     path, _, class_name = used.name.partition(".py:")
     if used.text is None:
         if used.name not in SHIPPED:
@@ -103,11 +106,20 @@ def load(used: SystemUsed) -> System:
         system = class_(used.arguments)
     except Exception as error:
         raise SystemMistake(f"{_where(error, file)}: {class_.__name__}() fails: {_said(error)}") from error
+    return _with_settings(system, used)
+
+
+def _complete(system: System) -> System:
+    _must_be_complete(type(system), Path(type(system).__module__))
+    return system
+
+
+def _with_settings(system: System, used: SystemUsed) -> System:
     for name, value in used.settings.items():
-        _must_be_setting(used.name, class_.settings, name, value)
+        _must_be_setting(used.name, system.settings, name, value)
     system.chosen = dict(used.settings)
     if mistake := next(chain(mistakes(system), malformed(system)), ""):
-        raise SystemMistake(f"{file}: {class_.__name__}.{mistake}")
+        raise SystemMistake(f"{used.name}: {type(system).__name__}.{mistake}")
     return system
 
 

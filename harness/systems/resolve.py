@@ -44,6 +44,10 @@ def system_name(plan: Plan) -> str:
     return plan.cluster.deployment if plan.system is None else plan.system.name
 
 
+def is_built_in(plan: Plan) -> bool:
+    return profile_of(plan) is BUILT_IN
+
+
 def system_used(plan: Plan) -> SystemUsed:
     """What a black-box plan says about its system."""
     assert plan.system is not None, "the built-in Paxos has no system file"

@@ -19,7 +19,6 @@ import psutil
 import pytest
 
 from harness.cli import COMMANDS, LazyGroup, main, torture
-from harness.commands import options
 from harness.errors import HarnessFault
 from harness.paxos.mutation.matrix import summarise
 from harness.paxos.simulated_run import write_simulated_run
@@ -170,13 +169,13 @@ def test_every_option_has_a_help_text() -> None:
         (["replay", "--world", "lockstp", "plan.json"], "did you mean 'lockstep'?"),
         (["check", "--format", "eden"], "did you mean 'edn'?"),
         (["run", "--disk", "ram"], "is not one of 'disk', 'memory'"),
-        (["run", "--rate", "nan"], "'nan' is no number that can be counted"),
+        (["run", "--rate", "nan"], "'nan' is not a finite number"),
         (["run", "--mix", "read=inf"], "workload.mix.read: must be finite"),
         (["run", "--faults", "kill,none"], "'none' means no fault; give it alone"),
         (["run", "--faults", "disk_full"], "choose another --strategy"),
         (["run", "--faults", "disk_full", "--seed", "1"], "with seed 1 plans no disk_full"),
         (["run", "--duration", "999999999h"], "is more than a week"),
-        (["simulate", "--rate", "inf"], "'inf' is no number that can be counted"),
+        (["simulate", "--rate", "inf"], "'inf' is not a finite number"),
         (["simulate", "--jobs", "9999"], "9999 is not in the range 1<=x<=1024"),
         (["matrix", "--gate"], "go to the project's directory"),
         (["compare", "nothing", "."], "or on both sides what was recorded"),
@@ -243,7 +242,7 @@ def test_whatever_ends_a_command_json_says_so(
         ('{"version": 2, "crystal_balls": 3}', "this program reads 1"),
         ('{"faults": [{"kind": "kill", "trigger": "first leaderr"}]}', "leaderr"),
         ('{"workload": {"clients": "many"}}', "workload.clients: expected int, got str"),
-        ('{"duration_ns": 1e400}', "duration_ns: number out of range"),
+        ('{"duration_ns": 1e400}', "duration_ns: expected int, got float"),
         ('{\n"seed": 1,\n', "line 3, column 1: not JSON: the text ends too early"),
         ('{"mutant": {"id": "Z99"}}', "no mutant 'Z99' in the registry"),
         ('{"mutant": {"id": "A04", "source_hash": "beef"}}', "the source of A04 is not the one"),
@@ -287,7 +286,7 @@ def test_what_the_disk_refuses_is_told_in_one_line(
     def refuse(*_: object, **__: object) -> None:
         raise OSError(number, os.strerror(number), "somewhere")
 
-    monkeypatch.setattr("harness.search.campaign.run_campaign", refuse)
+    monkeypatch.setattr("harness.api.running.run_campaign", refuse)
     ended = call("simulate", "--runs", 1)
     assert ended.code == code
     told = f"torture: somewhere: {os.strerror(number)}; make room, or choose another place"
@@ -298,7 +297,7 @@ def test_a_campaign_whose_store_is_full_still_tells_what_it_found(call: Call, mo
     def refuse(*_: object, **__: object) -> None:
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
-    monkeypatch.setattr("harness.search.campaign.write_simulated_run", refuse)
+    monkeypatch.setattr("harness.paxos.simulated_run.write_simulated_run", refuse)
     ended = call("simulate", "--runs", 8, "--jobs", 1, "--mutant", "P01")
     assert ended.code == 1
     assert "✘ FAIL" in ended.out
@@ -309,7 +308,7 @@ def test_a_fault_of_the_harness_ends_with_70(call: Call, good: Path, monkeypatch
     def broken(*args: object, **options: object) -> None:
         raise RuntimeError("never seen before")
 
-    monkeypatch.setattr("harness.search.replay.simulated", broken)
+    monkeypatch.setattr("harness.paxos.backends.simulated.world.simulate", broken)
     ended = call("replay", good)
     assert ended.code == 70
     assert "never seen before" in ended.err
@@ -933,7 +932,7 @@ def test_a_matrix_tells_of_a_bug_that_does_not_behave_the_same_twice(call: Call,
 def test_a_file_that_never_ends_is_the_users_mistake(
     call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(options, "LOAD_S", 0.2)
+    monkeypatch.setattr("harness.search.time_limit.LOAD_S", 0.2)
     (tmp_path / "bugs.py").write_text("while True: pass\n")
     ended = call("simulate", "--mutant", "bugs.py:MINE")
     assert ended.code == 2 and "could not be loaded within 0.2 s" in ended.err

@@ -16,6 +16,7 @@ FLOORS = (
     {"harness.cli"},
     {"harness.commands"},
     {"harness.paxos"},
+    {"harness.api"},
     {"harness.regression"},
     {"harness.known_bugs"},
     {"harness.search"},

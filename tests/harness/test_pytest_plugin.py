@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
-import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -11,7 +9,7 @@ import pytest
 
 from harness.paxos.simulated_run import write_simulated_run
 from harness.pytest_plugin import QUIET
-from harness.record.results import read_results
+from harness.runs.result import RunResult
 from nemesis.plan import MILLISECOND, Plan, Plant
 
 pytest_plugins = ["pytester"]
@@ -23,19 +21,16 @@ def test_my_store(torture):
 
 
 class Runs:
-    """Stands for `torture run`: notes what it is called with, and answers with a recorded run."""
+    """Stands in for ``harness.run``: notes its arguments, and answers with a recorded run."""
 
     def __init__(self, broken: Path, whole: Path) -> None:
         self.broken, self.whole = broken, whole
         self.fail = True
-        self.called: list[list[str]] = []
+        self.called: list[dict[str, Any]] = []
 
-    def run(self, command: list[str], **_: Any) -> subprocess.CompletedProcess[str]:
-        words = command[command.index("run") + 1 :]
-        self.called.append([word for word in words if not word.startswith(("--json", "--store"))])
-        run = self.broken if self.fail else self.whole
-        told = {"verdict": read_results(run).verdict, "run_directory": str(run)}
-        return subprocess.CompletedProcess(command, 0, json.dumps(told), "")
+    def run(self, **arguments: Any) -> RunResult:
+        self.called.append({name: one for name, one in arguments.items() if one is not None and name != "store"})
+        return RunResult(self.broken if self.fail else self.whole)
 
 
 @pytest.fixture
@@ -46,7 +41,7 @@ def runs(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> Runs:
         folder.mkdir(parents=True)
         write_simulated_run(Plan(duration_ns=plan.duration_ns, settle_ns=plan.settle_ns, mutant=mutant), folder)
     made = Runs(*folders)
-    monkeypatch.setattr("harness.pytest_plugin.subprocess.run", made.run)
+    monkeypatch.setattr("harness.api.running.run", made.run)
     pytester.makepyfile(TEST)
     pytester.path.joinpath("my_store.py").touch()
     return made
@@ -62,8 +57,8 @@ def test_a_broken_promise_reads_like_a_failed_test(pytester: pytest.Pytester, ru
     ended.stdout.fnmatch_lines(["FAIL: *", "rule     *", "repeat   torture *", f"report   {runs.broken}/report.html"])
     assert "Traceback" not in ended.stdout.str()
     assert f"{runs.broken}/report.html" in (pytester.path / "junit.xml").read_text()
-    system = f"--system={pytester.path / 'my_store.py'} --slow"
-    assert runs.called == [["--faults=kill", "--duration=2s", system]]
+    system = f"{pytester.path / 'my_store.py'} --slow"
+    assert runs.called == [{"faults": "kill", "duration": "2s", "system": system}]
 
 
 def test_what_failed_is_tried_first_until_it_has_passed_often_enough(pytester: pytest.Pytester, runs: Runs) -> None:
@@ -72,7 +67,8 @@ def test_what_failed_is_tried_first_until_it_has_passed_often_enough(pytester: p
     for _ in range(QUIET):
         runs.called.clear()
         run(pytester).assert_outcomes(passed=1)
-        assert runs.called[0] == [f"--plan={runs.broken / 'plan.json'}"] and len(runs.called) == 2
+        assert [one.get("plan") for one in runs.called] == [str(runs.broken / "plan.json"), None]
+        assert runs.called[0]["system"] == runs.called[1]["system"], "the current file runs, not the plan's copy"
     runs.called.clear()
     run(pytester).assert_outcomes(passed=1)
     assert len(runs.called) == 1
@@ -83,25 +79,30 @@ def test_a_marker_says_how_many_plans_are_tried_and_an_option_how_long(pytester:
     marked = "import pytest\n\n@pytest.mark.torture(seeds=2, seed=5)" + TEST.replace(', duration="2s"', "")
     pytester.makepyfile(marked.replace("\n\ndef", "\ndef"))
     run(pytester, "--torture-duration=7s").assert_outcomes(passed=1)
-    assert [words[-1] for words in runs.called] == ["--seed=5", "--seed=6"]
-    assert all("--duration=7s" in words for words in runs.called)
+    assert [one["seed"] for one in runs.called] == [5, 6]
+    assert all(one["duration"] == "7s" for one in runs.called)
 
 
-def test_what_cannot_run_says_why(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
-    refusal = subprocess.CompletedProcess([], 2, '{"run_directory": null, "error": "unknown system \'etdc\'"}', "")
-    monkeypatch.setattr("harness.pytest_plugin.subprocess.run", lambda *_, **__: refusal)
+def test_what_cannot_run_says_why(pytester: pytest.Pytester) -> None:
     pytester.makepyfile('def test_it(torture):\n    torture("etdc")\n')
     ended = run(pytester)
     ended.assert_outcomes(failed=1)
-    ended.stdout.fnmatch_lines(["torture could not run: unknown system 'etdc'"])
+    ended.stdout.fnmatch_lines(["torture could not run: unknown system 'etdc'*"])
 
 
 def test_lists_and_maps_become_options_and_no_cache_is_needed(pytester: pytest.Pytester, runs: Runs) -> None:
     pytester.makepyfile('def test_it(torture):\n    torture(faults=["kill", "power"], set={"a": 1, "b": 2})\n')
     run(pytester, "-p", "no:cacheprovider").stdout.fnmatch_lines(["FAIL: *"])
-    assert runs.called == [["--faults=kill,power", "--set=a=1", "--set=b=2"]]
+    assert runs.called == [{"faults": ["kill", "power"], "settings": {"a": 1, "b": 2}}]
 
 
 def test_a_marker_that_would_do_nothing_is_refused(pytester: pytest.Pytester) -> None:
     pytester.makepyfile('import pytest\n\n@pytest.mark.torture(time="1m")' + TEST)
     run(pytester).stdout.fnmatch_lines(["the marker torture takes seeds=, *"])
+
+
+@pytest.mark.slow
+def test_a_simulated_failure_is_reported_and_replayed_first_next_time(pytester: pytest.Pytester) -> None:
+    pytester.makepyfile('def test_it(torture):\n    torture.simulate(runs=2, jobs=1, mutant="P01", strategy="calm")\n')
+    pytester.runpytest_subprocess().stdout.fnmatch_lines(["2 of 2 runs broke a rule; see *report.html", "rule     *"])
+    pytester.runpytest_subprocess().stdout.fnmatch_lines(["the plan that failed last time * fails again"])

@@ -20,8 +20,9 @@ import msgspec
 from harness.errors import UserError
 from harness.paxos.mutation.matrix import Trial, first_violation, is_equivalent
 from harness.paxos.mutation.trial import plan_for
+from harness.paxos.runners import free, lockstep, simulated
 from harness.record.state_file import append
-from harness.search.replay import Try, free, lockstep, simulated
+from harness.search.replay import Try
 from harness.search.shrink import ShrinkResult, shrink
 from nemesis.plan import SECOND, Plan, Plant
 from paxos_impl.mutants.registry import find, plant

@@ -2,15 +2,14 @@
 
 import pytest
 
-from harness.commands.run import _plan, command
+from harness.api.options import normalized
+from harness.paxos.planning import real_time_tasks
 
 
 def plan_of(*arguments):
-    # click keeps the first help option that it makes for a command, so it must be the one of the real program
-    with command.make_context(
-        "run", ["--seed", "1", "--duration", "5s", *arguments], help_option_names=["-h", "--help"]
-    ) as context:
-        return _plan(None, context.params)
+    pairs = zip(arguments[::2], arguments[1::2], strict=True)
+    options = {name[2:].replace("-", "_"): int(value) if value.isdigit() else value for name, value in pairs}
+    return real_time_tasks(normalized({"duration": "5s", **options}))(1).make_plan()
 
 
 def workload_of(*arguments):

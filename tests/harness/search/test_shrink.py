@@ -11,7 +11,8 @@ import pytest
 
 from harness.errors import UserError
 from harness.paxos.backends.simulated.world import SimulatedRun, simulate
-from harness.search.shrink import Attempt, Shrinker, ShrinkResult, _Observed, _telling, shrink
+from harness.paxos.shrinking import SimulatorTactics, _Observed, _telling
+from harness.search.shrink import Attempt, ShrinkResult, shrink
 from harness.search.shrunk import regression_test, write_shrunk
 from harness.search.time_limit import Hang
 from nemesis.faults import Fault
@@ -87,13 +88,13 @@ def test_every_accepted_step_breaks_the_rule_and_passes_on_the_unmodified_code()
 def test_what_also_breaks_the_unmodified_code_is_not_accepted(monkeypatch: pytest.MonkeyPatch) -> None:
     """An unmodified code that fails whenever a fault is missing: nothing may be left out."""
     plan = plan_of(*FORGETS[5:], mutant="A02", final_power_cut=False)
-    attempt = Shrinker._attempt
+    attempt = SimulatorTactics._simulate
 
-    def unlucky(self: Shrinker, candidate: Plan, *, clean: bool = False) -> Attempt:
+    def unlucky(self: SimulatorTactics, candidate: Plan, *, clean: bool = False) -> Attempt:
         found = attempt(self, candidate, clean=clean)
         return msgspec.structs.replace(found, rule="liveness/down") if clean and len(candidate.faults) < 2 else found
 
-    monkeypatch.setattr(Shrinker, "_attempt", unlucky)
+    monkeypatch.setattr(SimulatorTactics, "_simulate", unlucky)
     assert shrink(plan).faults_after == 2
 
 

@@ -6,6 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from harness.record.results import CheckResult, Verdict, Violation
+from harness.search.recorded_runner import RecordedRunner
+from harness.search.runner import Attempt
 from harness.search.shrink_by_trying import TryingShrinker, earlier, kinds_of
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Cluster, Plan, SystemUsed
@@ -54,14 +56,18 @@ def test_a_disk_that_nobody_can_use_is_lost_data_too(rules: list[str], kinds: se
     assert kinds_of(SimpleNamespace(checks=checks)) == kinds
 
 
-def test_a_caller_that_knows_its_bug_keeps_the_plan_from_sliding_to_another(tmp_path: Path) -> None:
+def test_a_caller_that_knows_its_bug_keeps_the_plan_from_sliding_to_another(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     stale, gone = Violation("durability/lost-write", "stale"), Violation("durability/lost-write", "gone")
 
-    class TwoBugs(TryingShrinker):
-        def _run(self, plan: Plan) -> bool:
-            check = CheckResult("durability", Verdict.FAIL, "", (stale, gone) if plan.final_power_cut else (stale,))
-            return self._take(SimpleNamespace(checks=[check], faults=(), duration_ns=SECOND), tmp_path)
+    def two_bugs(self: RecordedRunner, plan: Plan, scratch: Path) -> Attempt:
+        check = CheckResult("durability", Verdict.FAIL, "", (stale, gone) if plan.final_power_cut else (stale,))
+        facts = {"started_ns": 0, "healed_ns": 0, "counts": {}, "environment": {}, "sentence": "", "untested": ()}
+        return self.read(SimpleNamespace(checks=[check], faults=(), verdict=Verdict.FAIL, **facts), tmp_path)
 
-    assert not TwoBugs(plan(), 20, tmp_path).shrink(None).plan.final_power_cut
-    shrunk = TwoBugs(plan(), 20, tmp_path, wanted=lambda results, _: results.checks[0].violations[1:]).shrink(None)
+    monkeypatch.setattr(RecordedRunner, "attempt", two_bugs)
+    assert not TryingShrinker(plan(), 20, tmp_path).shrink(None).plan.final_power_cut
+    shrinker = TryingShrinker(plan(), 20, tmp_path, wanted=lambda results, _: results.checks[0].violations[1:])
+    shrunk = shrinker.shrink(None)
     assert (shrunk.plan.final_power_cut, shrunk.sentence) == (True, "gone")

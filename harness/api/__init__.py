@@ -1,0 +1,1 @@
+"""The public functions. Import them from ``harness``; the command line and the pytest plugin are layers over them."""

@@ -1,0 +1,37 @@
+"""``check``."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+from harness.api.options import PathLike
+from harness.errors import UserError
+from harness.histories.files import check_file
+from harness.histories.source import is_history_folder
+from harness.own_files import errors_of
+from harness.record.results import CheckResult
+from harness.record.store import find_run
+from harness.runs.judgement import judge_run, render
+from harness.runs.result import RunResult
+
+
+def check(target: PathLike, **options: Any) -> RunResult | CheckResult:
+    """Check a recorded run again, which returns a ``RunResult``; or check a history file from another tool.
+
+    For a history, ``options`` are those of ``torture check``, such as ``model="register"``, ``level="serializable"`` or
+    ``fields={"start": "call_ms"}``, and the result has ``verdict``, ``summary`` and ``violations``.
+    """
+    path = Path(target)
+    if (path.is_file() and path.name != "plan.json") or is_history_folder(path):
+        try:
+            with errors_of(options.get("model", "auto")):
+                return check_file(path, **options)
+        except ValueError as error:
+            raise UserError(str(error)) from error
+    if options:
+        raise UserError(f"{', '.join(options)}: only for a history file; a run is checked as its plan says")
+    directory = find_run(path)
+    result = RunResult(directory, judge_run(directory))
+    render(directory)
+    return result

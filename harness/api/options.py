@@ -1,0 +1,125 @@
+"""The arguments that the public functions share."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping, Sequence
+from typing import Any, TypedDict
+
+from harness.errors import UserError
+from harness.systems.system import System
+from nemesis.durations import positive_duration
+from nemesis.faults import KINDS, Fault
+from nemesis.plan import Plan
+from nemesis.suggest import did_you_mean
+
+PathLike = str | os.PathLike[str]
+SystemLike = System | type[System] | PathLike | None
+Duration = str | float
+
+
+class Options(TypedDict, total=False):
+    """What to run. Each has the meaning of the command-line option of the same name."""
+
+    duration: Duration | None
+    """How long the load and the faults last: ``"20s"``, or seconds."""
+    faults: str | Sequence[str] | Sequence[Fault] | Sequence[Mapping[str, Any]] | None
+    """The kinds of fault to generate, ``"kill,partition"`` or ``"none"``. Or the faults themselves: a list of ``Fault``, or
+    of dicts as in a plan file."""
+    plan: Plan | PathLike | None
+    """A plan or plan file to run instead of a generated one."""
+    seed: int | None
+    """The seed of the plan; in a campaign, of the first plan."""
+    strategy: str | None
+    """What generates the plans."""
+    settings: Mapping[str, Any] | Sequence[str] | None
+    """Values for the system's ``settings``, like ``--set``."""
+    workload: PathLike | None
+    """A workload's name, or a file with a ``Workload`` class."""
+    nodes: int | None
+    """The number of nodes."""
+    clients: int | None
+    """The number of clients."""
+    rate: float | None
+    """Operations per second; 0: as fast as the system answers."""
+    keys: int | None
+    """The number of keys."""
+    mix: str | Mapping[str, float] | None
+    """The share of each operation: ``{"read": 0.9, "write": 0.1}``."""
+    settle: Duration | None
+    """How long the system may take to recover after the last fault."""
+    name: str | None
+    """The name of the run's folder in the store."""
+    mutant: str | None
+    """Built-in Paxos only: a bug to plant."""
+    deployment: str | None
+    """Built-in Paxos only: ``collapsed`` or ``classic``."""
+    reads: str | None
+    """Built-in Paxos only: ``log``, ``index`` or ``lease``."""
+    value_bytes: int | None
+    """Built-in Paxos only: the size of written values."""
+    disk: str | None
+    """Built-in Paxos only: ``disk`` or ``memory``."""
+
+
+def normalized(options: Mapping[str, Any]) -> dict[str, Any]:
+    """The options that were given, in one form each: ``duration_ns``, ``settle_ns``, ``kinds`` for fault kinds, ``faults`` for
+    actual faults, ``settings`` as NAME=VALUE. Raises UserError."""
+    given = {name: value for name, value in options.items() if value is not None}
+    known = Options.__annotations__
+    for name in given.keys() - known.keys():
+        raise UserError(f"unknown option {name!r}{did_you_mean(name, known)}; the options are {', '.join(known)}")
+    for name in ("duration", "settle"):
+        if name in given:
+            given[f"{name}_ns"] = nanoseconds(name, given.pop(name))
+    for name in ("nodes", "clients", "keys", "value_bytes"):
+        must_be_count(name, given.get(name))
+    if not isinstance(given.get("seed", 0), int):
+        raise UserError(f"seed: {given['seed']!r} is not an integer")
+    faults = given.get("faults")
+    if faults is not None and all(isinstance(one, str) for one in faults):
+        given["kinds"] = fault_kinds(given.pop("faults"))
+    for name in ("settings", "mix"):
+        if isinstance(given.get(name), Mapping):
+            given[name] = [f"{key}={value}" for key, value in given[name].items()]
+    if "settings" in given:
+        given["settings"] = (given["settings"],) if isinstance(given["settings"], str) else tuple(given["settings"])
+    if isinstance(given.get("mix"), list | tuple):
+        given["mix"] = ",".join(given["mix"])
+    if "workload" in given:
+        if not isinstance(given["workload"], str | os.PathLike):
+            raise UserError('workload: give a name, or the file of your class as "FILE.py:Class"')
+        given["workload"] = os.fspath(given["workload"])
+    return given
+
+
+def nanoseconds(name: str, value: Duration) -> int:
+    try:
+        return positive_duration(value)
+    except (TypeError, ValueError) as error:
+        raise UserError(f"{name}: {error}") from None
+
+
+def must_be_count(name: str, value: object) -> None:
+    if value is not None and (not isinstance(value, int) or value < 1):
+        raise UserError(f"{name}: {value!r} is not a positive integer")
+
+
+def fault_kinds(names: str | Sequence[str]) -> tuple[str, ...]:
+    kinds = tuple(one.strip() for one in (names.split(",") if isinstance(names, str) else names))
+    if kinds == ("none",):
+        return ()
+    for kind in kinds:
+        if kind == "none":
+            raise UserError("'none' means no fault; give it alone")
+        if kind not in KINDS:
+            raise UserError(
+                f"unknown kind of fault {kind!r}{did_you_mean(kind, KINDS)}; the kinds are {', '.join(KINDS)}"
+            )
+    return kinds
+
+
+def flags(names: Sequence[str]) -> str:
+    """Normalized option names as the command line spells them, for messages."""
+    spelled = {"kinds": "faults", "settings": "set"}
+    return ", ".join("--" + spelled.get(name, name).removesuffix("_ns").replace("_", "-") for name in names)

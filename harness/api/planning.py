@@ -1,0 +1,147 @@
+"""From a system and options to the tasks that are run."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Callable
+from pathlib import Path
+from pkgutil import resolve_name
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from harness.api.listener import Listener
+from harness.api.options import SystemLike, flags
+from harness.backends.registry import BACKENDS
+from harness.errors import UserError
+from harness.runs.plan_file import complete_plan, read_plan, stale_copy_note
+from harness.runs.system_plan import Asked, plan_for, system_used
+from harness.search.tasks import Task
+from harness.search.time_limit import loading
+from harness.systems.find import OURS
+from harness.systems.in_plan import stored
+from harness.systems.resolve import is_built_in
+from harness.systems.system import System
+from nemesis.plan import Plan, SystemUsed
+
+BUILT_IN = "harness.paxos.planning"
+PAXOS_ONLY = ("deployment", "reads", "mutant", "value_bytes", "disk")
+
+TaskMaker = Callable[[int | None], Task]
+"""The task for a seed. None: the plan's own seed, or one from the clock."""
+
+
+def task_maker(
+    system: SystemLike,
+    given: dict[str, Any],
+    listener: Listener,
+    *,
+    backend: str | None = None,
+    simulated: bool = False,
+) -> TaskMaker:
+    """``given``: normalized options. A system file is read once, so editing it does not affect a running campaign."""
+    named = _named(system)
+    if "plan" in given or "faults" in given:
+        plan = given_plan(system, given, listener)
+        return lambda seed: _task(plan if seed is None else replace(plan, seed=seed), generated=False)
+    if not named:
+        _refuse(given, ("settings",), "only with --system")
+        maker: TaskMaker = resolve_name(f"{BUILT_IN}:{'simulated_tasks' if simulated else 'real_time_tasks'}")(given)
+        return maker
+    _refuse(given, PAXOS_ONLY, "only for the built-in Paxos, not with --system")
+    asked = _asked(named, given)
+    virtual = simulated or (backend is not None and backend in BACKENDS and BACKENDS[backend].deterministic)
+    asked = replace(asked, system=system_used(asked), settings=(), virtual=virtual)
+
+    def task(seed: int | None) -> Task:
+        with loading(system_used(asked).name):
+            plan = plan_for(replace(asked, seed=seed))
+        # A plan that the scheduler has adapted would not replay exactly.
+        return _task(replace(plan, settle_ns=given.get("settle_ns", plan.settle_ns)), generated=not virtual)
+
+    return task
+
+
+def given_plan(system: SystemLike, given: dict[str, Any], listener: Listener) -> Plan:
+    """The plan of the option ``plan`` or ``faults``, completed from the system and the other options."""
+    named, source = _named(system), given.get("plan")
+    decided = ("strategy", "kinds", "settle_ns", *(() if source is None else ("faults",)))
+    _refuse(given, decided, "the plan decides that; change it there, or leave out --plan")
+    asked = _asked(named, given)
+    with loading("the system file"):
+        if source is None:
+            plan = complete_plan(msgspec.json.encode(_faults_alone(given, named)), "the list of faults", asked)
+        elif isinstance(source, Plan):
+            plan = complete_plan(msgspec.json.encode(_what_it_says(source, named)), "the plan", asked)
+        else:
+            plan = read_plan(Path(source), asked)
+    if not is_built_in(plan):
+        if system == OURS:
+            raise UserError(f"this plan runs another system, so --system {OURS} cannot run it")
+        _refuse(given, PAXOS_ONLY, "only for the built-in Paxos, and this plan runs another system")
+        if note := stale_copy_note(plan):
+            listener.note(note)
+        return plan
+    _refuse(given, ("settings",), "only with --system")
+    free = ("plan", "faults", "mutant", *(("duration_ns", "seed") if source is None else ()))
+    _refuse(
+        given,
+        [name for name in given if name not in free],
+        "the plan decides that; change it there, or leave out --plan",
+    )
+    planted: Plan = resolve_name(f"{BUILT_IN}:with_planted_bug")(plan, given.get("mutant"), listener.note)
+    return planted
+
+
+def _faults_alone(given: dict[str, Any], named: object) -> dict[str, Any]:
+    """For a user's system the options complete the plan later."""
+    return {
+        name: given[name] for name in (("faults",) if named else ("faults", "duration_ns", "seed")) if name in given
+    }
+
+
+def _what_it_says(plan: Plan, named: object) -> dict[str, Any]:
+    """In a ``Plan`` that is to be run on a system that it does not name, defaults give way to the system's."""
+    fields: dict[str, Any] = msgspec.to_builtins(plan)
+    return _without(fields, msgspec.to_builtins(Plan())) if named and is_built_in(plan) else fields
+
+
+def _without(fields: dict[str, Any], defaults: dict[str, Any]) -> dict[str, Any]:
+    changed = {name: value for name, value in fields.items() if value != defaults.get(name)}
+    return {
+        name: _without(value, defaults[name]) if isinstance(defaults.get(name), dict) and name != "mix" else value
+        for name, value in changed.items()
+    }
+
+
+def _named(system: SystemLike) -> str | SystemUsed:
+    """As ``Asked`` takes it; empty for the built-in Paxos."""
+    if isinstance(system, System) or (isinstance(system, type) and issubclass(system, System)):
+        return stored(system)
+    if isinstance(system, os.PathLike):
+        return shlex.quote(os.fspath(system))
+    if system is not None and not isinstance(system, str):
+        raise UserError(f"{system!r} is not a system; pass a name, a file, or a class or object derived from System")
+    if system == "":
+        raise UserError("--system names nothing; `torture list systems` lists the bundled systems")
+    return "" if system is None or system == OURS else system
+
+
+def _asked(named: str | SystemUsed, given: dict[str, Any]) -> Asked:
+    return Asked(named, **{name: value for name, value in given.items() if name in Asked.__struct_fields__})
+
+
+def _task(plan: Plan, *, generated: bool) -> Task:
+    return Task(plan.strategy or "given", plan.seed, plan=plan, generated=generated)
+
+
+def _refuse(given: dict[str, Any], names: Any, why: str) -> None:
+    if refused := [name for name in names if name in given]:
+        raise UserError(f"{flags(refused)}: {why}")
+
+
+def system_label(plan: Plan) -> str:
+    """The system as the user would name it."""
+    return OURS if plan.system is None else " ".join((plan.system.name, *plan.system.arguments))

@@ -1,0 +1,200 @@
+"""``replay`` and ``shrink``."""
+
+from __future__ import annotations
+
+import os
+import sys
+import tempfile
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from msgspec.structs import replace
+
+from harness.api.listener import Interrupted, Listener, signal_handlers_restored
+from harness.api.options import Duration, PathLike, SystemLike, must_be_count, nanoseconds, normalized
+from harness.api.planning import given_plan
+from harness.api.running import usable_cores
+from harness.backends.registry import find_backend, recorded_backend
+from harness.errors import HarnessFault, UserError
+from harness.record.results import SHRUNK_RUN, Verdict, read_results
+from harness.record.store import find_run, read_environment
+from harness.runs.judgement import render
+from harness.search.backend_choice import named_backend, search_backend
+from harness.search.recorded_runner import RecordedRunner
+from harness.search.replay import ReplayResult, replay_plan
+from harness.search.runner import Attempt, Runner, runner_for
+from harness.search.shrink import BUDGET, Shrinker, ShrinkResult, must_be_runnable
+from harness.search.shrunk import write_shrink_facts, write_shrunk, write_shrunk_plan, write_shrunk_run
+from nemesis.plan import Plan
+
+SHRINK_S = 120.0
+"""The default time limit for shrinking real programs on a deterministic backend."""
+CONFIRM_RUNS = 3
+
+
+def replay(
+    target: PathLike | Plan,
+    *,
+    backend: str | None = None,
+    tries: int = 1,
+    system: SystemLike = None,
+    settings: Mapping[str, Any] | Sequence[str] | None = None,
+    mutant: str | None = None,
+    listener: Listener | None = None,
+) -> ReplayResult:
+    """Run a recorded run's plan again, and compare with the record. ``target`` is a run directory, a ``RunResult``, a plan file
+    or a ``Plan``.
+
+    It uses the recorded system and backend; the built-in Paxos is replayed in its simulator. In real time it makes up to
+    ``tries`` tries. ``system`` and ``settings`` replace the recorded ones, to test a fix; nothing is compared then.
+    """
+    listener = listener or Listener()
+    plan, run, record = _resolve(target, system, {"settings": settings, "mutant": mutant}, listener)
+    backend = search_backend(plan, record, backend)
+    name = plan.name if isinstance(target, Plan) else os.fspath(target)
+    return replay_plan(plan, name=name, run=run, world=backend, tries=tries)
+
+
+def shrink(
+    target: PathLike | Plan,
+    *,
+    backend: str | None = None,
+    budget: int | None = None,
+    time_limit: Duration | None = None,
+    jobs: int | None = None,
+    confirm: int | None = None,
+    out: PathLike | None = None,
+    system: SystemLike = None,
+    mutant: str | None = None,
+    listener: Listener | None = None,
+) -> ShrinkResult:
+    """Find a smaller plan that fails in the same way, and save it with a pytest test and a report, beside ``target`` or in
+    ``out``.
+
+    The search ends after ``budget`` runs (default 400) or ``time_limit``. On the backend ``virtual`` the default is two minutes
+    on all cores, and the result is then tried ``confirm`` times in real time (default 3).
+    """
+    listener = listener or Listener()
+    for name, count in (("budget", budget), ("jobs", jobs)):
+        must_be_count(name, count)
+    plan, run, record = _resolve(target, system, {"mutant": mutant}, listener)
+    runner = runner_for(search_backend(plan, record, backend))
+    _must_be_runnable(plan, run, runner)
+    directory = _output_directory(Path(out) if out is not None else record or Path())
+    virtual = runner.deterministic and not runner.in_memory
+    seconds = None if time_limit is None else nanoseconds("time_limit", time_limit) / 1e9
+    if virtual and budget is None:
+        budget, seconds = sys.maxsize, seconds or SHRINK_S
+
+    def improved(smaller: Plan, replays: int) -> None:
+        write_shrunk_plan(smaller, directory)
+        listener.step(f"{replays:4} runs: {len(smaller.faults)} faults, {smaller.duration_ns / 1e9:.3g} s")
+
+    pace = "" if runner.deterministic else "; each candidate is run several times, so this takes minutes"
+    listener.step(f"shrinking {len(plan.faults)} faults on backend {runner.backend}{pace}")
+    with signal_handlers_restored(), tempfile.TemporaryDirectory(prefix=".shrink-", dir=directory) as scratch:
+        jobs = jobs or (usable_cores() if virtual else 1)
+        shrinker = Shrinker(
+            plan, budget or BUDGET, improved, runner=runner, seconds=seconds, jobs=jobs, scratch=Path(scratch)
+        )
+        elsewhere = run is not None and recorded_backend(plan, read_environment(run)).name != runner.backend
+        try:
+            result = shrinker.shrink(_recorded(run, runner, elsewhere), other_seeds=virtual and elsewhere)
+        except KeyboardInterrupt:
+            if not shrinker.rule:
+                raise
+            raise Interrupted(_save(shrinker.result("interrupted"), shrinker.last, directory)) from None
+        if result.rule is None:
+            return result
+        result = _save(result, shrinker.last, directory)
+    if virtual and confirm != 0:
+        result = _confirm(result, confirm or CONFIRM_RUNS, directory / SHRUNK_RUN, listener)
+    return _with_reports(result, directory, run, listener)
+
+
+def _resolve(
+    target: PathLike | Plan, system: SystemLike, changes: dict[str, Any], listener: Listener
+) -> tuple[Plan, Path | None, Path | None]:
+    """The plan; the run to compare with, unless the plan was changed; and the directory that the plan came from."""
+    given = normalized(changes)
+    changed = system is not None or bool(given)
+    if isinstance(target, Plan):
+        return given_plan(system, given | {"plan": target}, listener), None, None
+    path = Path(target)
+    if not path.exists():
+        raise UserError(f"no such plan file or run directory: {path}")
+    run = find_run(path) if path.is_dir() else None
+    plan = given_plan(system, given | {"plan": path if run is None else run / "plan.json"}, listener)
+    return plan, None if changed else run, run or path.parent
+
+
+def _must_be_runnable(plan: Plan, run: Path | None, runner: Runner) -> None:
+    """In-memory candidates run in this process, which must not hang or die with one of them."""
+    if run is not None:
+        facts = read_environment(run)
+        must_be_runnable(str(facts.get("rule", "")), str(facts.get("sentence", "")))
+    if (tried := runner.guarded_attempt(plan, None)) is not None:
+        must_be_runnable(tried.rule, tried.sentence)
+
+
+def _output_directory(directory: Path) -> Path:
+    try:
+        directory.mkdir(parents=True, exist_ok=True)
+        tempfile.TemporaryFile(dir=directory).close()
+    except OSError as error:
+        raise UserError(
+            f"cannot create files in {directory}: {error.strerror}; name another place with --out"
+        ) from error
+    return directory
+
+
+def _recorded(run: Path | None, runner: Runner, elsewhere: bool) -> Attempt | None:
+    """In real time the recorded failure may be the only one in many runs, so shrinking starts from it."""
+    if run is None or elsewhere or runner.deterministic or not isinstance(runner, RecordedRunner):
+        return None
+    return runner.read(read_results(run), run) if (run / "results.json").is_file() else None
+
+
+def _save(result: ShrinkResult, last: Attempt, directory: Path) -> ShrinkResult:
+    plan_file, test_file = write_shrunk(result, directory)
+    has_run = bool(last.directory) or runner_for(result.backend).in_memory
+    run = write_shrunk_run(result, directory, last) if has_run else None
+    return replace(result, plan_file=str(plan_file), test_file=str(test_file), run=str(run or ""))
+
+
+def _confirm(result: ShrinkResult, runs: int, run: Path, listener: Listener) -> ShrinkResult:
+    """Try the shrunk plan in real time. Whatever happens there, the result stands."""
+    real = runner_for(named_backend(result.plan, None))
+    missing = find_backend(result.plan, real.backend).unsupported_kinds().keys() & {
+        one.kind for one in result.plan.faults
+    }
+    shown = done = 0
+    problem = f"it cannot inject {', '.join(sorted(missing))}" if missing else ""
+    try:
+        while done < runs and not problem:
+            listener.step(f"trying it on backend {real.backend}: run {done + 1} of {runs}")
+            attempt = real.attempt(replace(result.plan, seed=result.plan.seed + done), None)
+            if attempt.verdict is Verdict.ERROR:
+                raise HarnessFault(attempt.sentence)
+            done += 1
+            shown += any(real.same_failure(result.rule or "", rule) for rule in attempt.rules)
+    except (UserError, HarnessFault) as error:
+        problem = str(error)
+    except KeyboardInterrupt:
+        raise Interrupted(result) from None
+    text = f"failed in {shown} of {done} runs on backend {real.backend}"
+    result = replace(result, confirmation=text if done else f"not tried on backend {real.backend}: {problem}")
+    write_shrink_facts(result, run)
+    return result
+
+
+def _with_reports(result: ShrinkResult, directory: Path, run: Path | None, listener: Listener) -> ShrinkResult:
+    """The original run's report links to the shrunk one, so it is written again."""
+    pages = [Path(result.run)] if result.run else []
+    if pages and run == directory and (directory / "results.json").is_file():
+        pages.append(directory)
+    for page in pages:
+        for warning in render(page):
+            listener.warning(warning)
+    return result

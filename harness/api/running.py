@@ -1,0 +1,206 @@
+"""``run`` and ``simulate``."""
+
+from __future__ import annotations
+
+import itertools
+import os
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Unpack, overload
+
+from harness.api.listener import Interrupted, Listener, signal_handlers_restored
+from harness.api.options import Duration, Options, PathLike, SystemLike, must_be_count, nanoseconds, normalized
+from harness.api.planning import TaskMaker, system_label, task_maker
+from harness.backends.registry import find_backend
+from harness.errors import UserError
+from harness.runs.execute import execute
+from harness.runs.judgement import index_store, render_campaign
+from harness.runs.result import RunResult
+from harness.runs.run import with_time_to_settle
+from harness.search.backend_choice import deterministic_backend, named_backend
+from harness.search.campaign import run_campaign
+from harness.search.dask_cluster import DaskExecutor, cluster_threads
+from harness.search.runner import HANG_S, runner_for
+from harness.search.tally import CampaignResult
+from harness.search.tasks import Task
+from harness.systems.hooks import near_misses
+from harness.systems.resolve import is_built_in, system_of
+from nemesis.plan import Plan, scaled
+
+RUNS, IN_MEMORY_RUNS = 100, 1000
+"""The size of a simulated campaign that has no other limit."""
+REPORTS_AT_MOST = 10
+"""Kept runs whose report is written at once. `torture report` writes the others."""
+
+
+@overload
+def run(
+    system: SystemLike = None,
+    *,
+    backend: str | None = None,
+    store: PathLike = "store",
+    listener: Listener | None = None,
+    **options: Unpack[Options],
+) -> RunResult: ...
+
+
+@overload
+def run(
+    system: SystemLike = None,
+    *,
+    runs: int | None = None,
+    time_limit: Duration | None = None,
+    jobs: int | None = None,
+    cluster: str | None = None,
+    backend: str | None = None,
+    store: PathLike = "store",
+    listener: Listener | None = None,
+    **options: Unpack[Options],
+) -> CampaignResult: ...
+
+
+def run(
+    system: SystemLike = None,
+    *,
+    runs: int | None = None,
+    time_limit: Duration | None = None,
+    jobs: int | None = None,
+    cluster: str | None = None,
+    backend: str | None = None,
+    store: PathLike = "store",
+    listener: Listener | None = None,
+    **options: Unpack[Options],
+) -> RunResult | CampaignResult:
+    """Run a system under faults, check what its clients saw, and write a report. Returns a ``RunResult``.
+
+    ``system`` is a ``System`` object or class, a system file, or the name of a bundled system; None is the built-in Paxos.
+    ``backend`` defaults to real time. Results are stored below ``store``.
+
+    With ``runs`` or ``time_limit`` it runs a campaign over consecutive seeds and returns a ``CampaignResult``: ``jobs`` runs at
+    a time (default 1), or on the Dask scheduler at the address ``cluster``.
+    """
+    listener, given = listener or Listener(), normalized(options)
+    single = runs is None and time_limit is None
+    if single and (jobs is not None or cluster is not None):
+        raise UserError(f"{'--cluster' if jobs is None else '--jobs'}: only with --runs or --for")
+    make = task_maker(system, given, listener, backend=backend)
+    if single:
+        return _single(make(given.get("seed")), backend, Path(store), listener)
+    seed = given["seed"] if "seed" in given else make(None).seed
+    chosen = named_backend(make(seed).make_plan(), backend)
+    return _campaign(make, seed, chosen, Path(store), listener, runs, time_limit, jobs, cluster)
+
+
+def simulate(
+    system: SystemLike = None,
+    *,
+    runs: int | None = None,
+    time_limit: Duration | None = None,
+    jobs: int | None = None,
+    cluster: str | None = None,
+    hang: Duration | None = None,
+    store: PathLike = "store",
+    listener: Listener | None = None,
+    **options: Unpack[Options],
+) -> CampaignResult:
+    """Run a campaign in virtual time, on all cores. Every failure can be replayed exactly.
+
+    It ends after ``runs`` runs or ``time_limit``, whichever comes first; by default after 100 runs (built-in Paxos: 1000).
+    Seeds start at 0. ``hang`` is the real time after which a run of the built-in Paxos counts as hung. The other arguments are
+    those of ``run``.
+    """
+    listener, given = listener or Listener(), normalized(options)
+    make = task_maker(system, given, listener, simulated=True)
+    seed = given.get("seed", 0)
+    backend = deterministic_backend(make(seed).make_plan())
+    in_memory = runner_for(backend).in_memory
+    if hang is not None and not in_memory:
+        raise UserError("--hang: only for the built-in Paxos; other runs have a watchdog")
+    if runs is None and time_limit is None:
+        runs = IN_MEMORY_RUNS if in_memory else RUNS
+    hang_s = HANG_S if hang is None else nanoseconds("hang", hang) / 1e9
+    return _campaign(make, seed, backend, Path(store), listener, runs, time_limit, jobs, cluster, hang_s)
+
+
+def _single(task: Task, backend: str | None, store: Path, listener: Listener) -> RunResult:
+    plan = task.make_plan()
+    backend = named_backend(plan, backend)
+    note_limits(plan, backend, listener)
+    listener.run_started(plan)
+    done = execute(
+        plan,
+        store,
+        backend=backend,
+        adaptive=task.generated,
+        progress=listener.run_progress,
+        recorded=listener.run_recorded,
+    )
+    for warning in done.warnings:
+        listener.warning(warning)
+    result = RunResult(done.directory, done.results)
+    if done.results.interrupted:
+        raise Interrupted(result)
+    return result
+
+
+def _campaign(
+    make: TaskMaker,
+    seed: int,
+    backend: str,
+    store: Path,
+    listener: Listener,
+    runs: int | None,
+    time_limit: Duration | None,
+    jobs: int | None,
+    cluster: str | None,
+    hang_s: float = HANG_S,
+) -> CampaignResult:
+    must_be_count("runs", runs)
+    must_be_count("jobs", jobs)
+    runner, first = runner_for(backend), make(seed).make_plan()
+    note_limits(first, backend, listener)
+    if jobs is None:
+        jobs = cluster_threads(cluster) if cluster is not None else usable_cores() if runner.deterministic else 1
+    tasks: Iterator[Task] = map(make, itertools.islice(itertools.count(seed), runs))
+    with signal_handlers_restored():
+        result = run_campaign(
+            tasks,
+            store=store,
+            seed=seed,
+            jobs=min(jobs, runs or jobs),
+            seconds=None if time_limit is None else nanoseconds("time_limit", time_limit) / 1e9,
+            hang_s=hang_s,
+            make_executor=None if cluster is None else lambda: DaskExecutor(cluster),
+            progress=listener.campaign_progress,
+            runner=runner,
+            system=system_label(first),
+        )
+        kept = [Path(one.directory) for one in (*result.clusters, *result.undecided)]
+        warnings = [f"not written: {one}; make room, or choose another place with --store" for one in result.unwritten]
+        warnings += render_campaign(Path(result.directory), [] if result.interrupted else kept[:REPORTS_AT_MOST])
+        for warning in (*warnings, *index_store(store)):
+            listener.warning(warning)
+    if result.interrupted:
+        raise Interrupted(result)
+    return result
+
+
+def usable_cores() -> int:
+    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+
+
+def note_limits(plan: Plan, backend: str, listener: Listener) -> None:
+    """Before anything runs: misspelt hooks, faults that cannot be injected here, and a settle time that is raised."""
+    entry = find_backend(plan, backend)
+    for remark in () if is_built_in(plan) else near_misses(system_of(plan)):
+        listener.note(remark)
+    planned = {*(fault.kind for fault in plan.faults), *((plan.storm.kinds or ["power"]) if plan.storm else ())}
+    kinds_by_reason: dict[str, list[str]] = {}
+    for kind, reason in entry.unsupported_kinds().items():
+        if kind in planned:
+            kinds_by_reason.setdefault(reason, []).append(kind)
+    for reason, kinds in kinds_by_reason.items():
+        listener.note(f"no {', '.join(kinds)} here: {reason}")
+    asked_ns, given_ns = scaled(plan, plan.timing.scale).settle_ns, with_time_to_settle(plan).settle_ns
+    if given_ns > asked_ns and not entry.own_loop:
+        listener.note(f"{asked_ns / 1e9:g} s to settle is too short for real processes; they have {given_ns / 1e9:g} s")

@@ -1,0 +1,125 @@
+"""Progress on standard error: one line that changes on a terminal, otherwise a line every few seconds."""
+
+from __future__ import annotations
+
+import sys
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING, Self
+
+import click
+
+from harness.api.listener import Listener
+
+if TYPE_CHECKING:
+    from rich.live import Live
+
+    from harness.runs.progress import Status
+    from harness.search.tally import CampaignState
+    from nemesis.plan import Plan
+
+PLAIN_EVERY_S = 5.0
+
+
+class Terminal(Listener):
+    """Use it in a ``with`` block. ``quiet``: print notes only. ``runs`` and ``seconds``: the limits of a campaign."""
+
+    def __init__(self, *, quiet: bool = False, runs: int | None = None, seconds: float | None = None) -> None:
+        self.warnings: list[str] = []
+        self.recorded: Path | None = None
+        self._quiet = quiet
+        self._runs, self._seconds = runs, seconds
+        self._next_s = 0.0
+        self._live: Live | None = None
+        self._announced: set[str] = set()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        live, self._live = self._live, None
+        if live is not None:
+            live.stop()
+
+    def note(self, text: str) -> None:
+        click.echo(f"note: {text}", err=True)
+
+    def warning(self, text: str) -> None:
+        self.warnings.append(text)
+
+    def step(self, text: str) -> None:
+        if not self._quiet:
+            self.close()
+            click.echo(text, err=True)
+
+    def run_started(self, plan: Plan) -> None:
+        what = plan.cluster.deployment if plan.system is None else " ".join((plan.system.name, *plan.system.arguments))
+        faults = "faults generated as it runs" if plan.storm else counted(len(plan.faults), "fault")
+        bug = f", planted bug {plan.mutant.id}" if plan.mutant else ""
+        self.step(f"torture: {what}, {faults}, {plan.duration_ns / 1e9:g} s, seed {plan.seed}{bug}")
+
+    def run_progress(self, status: Status) -> None:
+        if status.interrupted:
+            self._once("interrupted", "interrupted: stopping the nodes, then checking what was recorded")
+        counts = status.operations
+        of = f"/{status.duration_ns / 1e9:g} s" if status.elapsed_ns <= status.duration_ns else " s"
+        self._show(
+            f"{status.phase:9} {status.elapsed_ns / 1e9:5.1f}{of}  "
+            f"ok {counts.get('ok', 0)}  fail {counts.get('fail', 0)}  unknown {counts.get('info', 0)}  "
+            f"leader {status.leader or '-'}  up {len(status.up)}/{len(status.up) + len(status.down)}  "
+            f"faults: {', '.join(status.active) or '-'}"
+        )
+
+    def run_recorded(self, directory: Path) -> None:
+        self.recorded = directory
+        self.step("checking …")
+
+    def campaign_progress(self, state: CampaignState) -> None:
+        for rule in state.by_rule:
+            self._once(rule, f"found {rule} after {state.wall_s:.0f} s, seed {state.first[rule][1].seed}")
+        runs = counted(state.runs, "run") if self._runs is None else f"{state.runs}/{self._runs} runs"
+        of = "" if self._seconds is None else f"/{self._seconds:g}"
+        others = "".join(f"  {count} {verdict.lower()}" for verdict, count in state.undecided.items())
+        self._show(
+            f"{state.wall_s:4.0f}{of} s  {runs} ({pace(state.runs, state.wall_s)})  "
+            f"{counted(state.failures, 'failure')}{others}"
+        )
+
+    def _once(self, key: str, text: str) -> None:
+        if key not in self._announced:
+            self._announced.add(key)
+            self.step(text)
+
+    def _show(self, line: str) -> None:
+        if self._quiet:
+            return
+        if not (sys.stderr and sys.stderr.isatty()):
+            if time.monotonic() >= self._next_s:
+                self._next_s = time.monotonic() + PLAIN_EVERY_S
+                click.echo(line, err=True)
+            return
+        from rich.console import Console
+        from rich.live import Live
+        from rich.text import Text
+
+        if self._live is None:  # without a thread or redirected streams, which forked workers would inherit
+            console = Console(stderr=True)
+            self._live = Live(
+                console=console, auto_refresh=False, transient=True, redirect_stdout=False, redirect_stderr=False
+            )
+            self._live.start()
+        if time.monotonic() >= self._next_s:
+            self._next_s = time.monotonic() + 0.09
+            self._live.update(Text(line), refresh=True)
+
+
+def counted(number: int, what: str) -> str:
+    return f"{number} {what}" if number == 1 else f"{number:,} {what}s"
+
+
+def pace(runs: int, wall_s: float) -> str:
+    rate = runs / max(wall_s, 1e-9)
+    return f"{rate:.0f}/s" if rate >= 10 else f"{rate:.1f}/s" if rate >= 1 else f"{rate * 60:.1f}/min"

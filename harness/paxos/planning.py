@@ -1,0 +1,167 @@
+"""Plans for the built-in Paxos, from the normalized options of the public API."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from msgspec.structs import replace
+
+from harness.errors import UserError
+from harness.search.tasks import Task
+from harness.search.time_limit import loading
+from nemesis.plan import SECOND, Cluster, Deployment, Plan, Plant, Workload, validate
+from nemesis.strategies import WITH_OWN_LOAD, generate
+from nemesis.strategies.frame import Frame, settle_share
+
+DURATION_NS = 60 * SECOND
+LARGE_STATE_BYTES = 1 << 20
+"""With a larger state, the tiny pages that strategies choose are not used: no replica could catch up."""
+SEEDS_TRIED = 50
+"""Without a seed, this many plans are generated until one has a fault of the requested kinds."""
+LOAD = ("rate", "clients", "keys", "value_bytes")
+
+Given = dict[str, Any]
+
+
+def simulated_tasks(given: Given) -> Callable[[int | None], Task]:
+    """Short plans. The workers generate them, and choose at random whatever is not given."""
+    if "kinds" in given:
+        raise UserError("--faults: only with --system; choose the built-in Paxos's faults with --strategy")
+    load = _load(given)
+    frame = Frame(
+        _base(given),
+        deployment=_deployment(given),
+        nodes=given.get("nodes"),
+        duration_ns=given.get("duration_ns"),
+        settle_ns=given.get("settle_ns"),
+        workload=load and replace(load, settle_rate=settle_share(load.rate)),
+        reads=given.get("reads"),
+    )
+    return lambda seed: Task(given.get("strategy", "portfolio"), seed or 0, frame)
+
+
+def real_time_tasks(given: Given) -> Callable[[int | None], Task]:
+    strategy, nodes = given.get("strategy", "torture"), given.get("nodes", 3)
+    deployment, load = _deployment(given) or "collapsed", _load(given)
+    base = replace(_base(given), workload=load or Workload(), cluster=Cluster(deployment, nodes, acceptors=nodes))
+    frame = Frame(
+        base,
+        deployment=deployment,
+        nodes=nodes,
+        duration_ns=given.get("duration_ns", DURATION_NS),
+        settle_ns=given.get("settle_ns"),
+        workload=load if strategy in WITH_OWN_LOAD else base.workload,
+        reads=given.get("reads"),
+    )
+
+    def task(seed: int | None) -> Task:
+        plan = _real_time_plan(strategy, seed, frame, given.get("kinds"))
+        return Task(strategy, plan.seed, plan=plan, generated=True)
+
+    return task
+
+
+def _real_time_plan(strategy: str, seed: int | None, frame: Frame, kinds: tuple[str, ...] | None) -> Plan:
+    base = frame.base
+    first = int(time.time()) % 1_000_000 if seed is None else seed
+    for one in range(first, first + (SEEDS_TRIED if seed is None else 1)):
+        plan = generate(strategy, one, frame)
+        if base.workload.keys * base.workload.value_bytes > LARGE_STATE_BYTES:
+            page_bytes = max(plan.limits.page_bytes, base.limits.page_bytes)
+            plan = replace(plan, limits=replace(plan.limits, page_bytes=page_bytes))
+        if kinds is not None:
+            plan = replace(plan, faults=tuple(fault for fault in plan.faults if fault.kind in kinds))
+        if plan.faults or not kinds:
+            validate(plan)
+            return plan
+    named, other = (
+        ("", "another --strategy, such as fast_uniform,") if seed is None else (f" with seed {seed}", "another seed")
+    )
+    raise UserError(
+        f"strategy {strategy}{named} plans no {' or '.join(sorted(kinds or ()))} in this time; choose {other} or a longer "
+        "--duration"
+    )
+
+
+def _base(given: Given) -> Plan:
+    base = Plan(name=given.get("name", "torture"), mutant=plant_of(given.get("mutant")))
+    return replace(base, disk=replace(base.disk, kind=_one_of(given, "disk", ("disk", "memory")) or "disk"))
+
+
+def _deployment(given: Given) -> Deployment | None:
+    """The one that was asked for, or the one that the reads need."""
+    deployment: Deployment | None = _one_of(given, "deployment", ("collapsed", "classic"))
+    reads = _one_of(given, "reads", ("log", "index", "lease"))
+    if reads in (None, "log"):
+        return deployment
+    if deployment == "classic":
+        raise UserError(f"--reads {reads} needs --deployment collapsed: a classic leader has no state to read")
+    return "collapsed"
+
+
+def _one_of(given: Given, name: str, choices: tuple[str, ...]) -> Any:
+    if given.get(name, choices[0]) not in choices:
+        raise UserError(f"{name}: {given[name]!r} is not one of {', '.join(choices)}")
+    return given.get(name)
+
+
+def _load(given: Given) -> Workload | None:
+    """None if no option concerns the load."""
+    fields = {name: given[name] for name in LOAD if name in given}
+    if "workload" in given and "mix" in given:
+        raise UserError("--workload and --mix both say what clients ask for; leave one out")
+    if "workload" in given:
+        fields["mix"] = _mix_of(given["workload"])
+    if "mix" in given:
+        fields["mix"] = _mix(given["mix"])
+    return Workload(**fields) if fields else None
+
+
+def _mix_of(workload: str) -> dict[str, float]:
+    from harness.paxos.workload import MIXES
+    from harness.workloads.catalogue import find_workload
+
+    if workload not in MIXES:
+        find_workload(workload)
+        raise UserError(
+            f"--workload {workload}: the built-in Paxos serves {', '.join(MIXES)}; another --system may serve this one"
+        )
+    return dict(MIXES[workload])
+
+
+def _mix(text: str) -> dict[str, float]:
+    mix = {}
+    for part in text.split(","):
+        f, _, share = part.partition("=")
+        try:
+            mix[f.strip()] = float(share)
+        except ValueError:
+            raise UserError(f"--mix {text!r}: {part!r} is not F=SHARE, for example read=0.5,write=0.5") from None
+    return mix
+
+
+def plant_of(mutant: str | None) -> Plant | None:
+    """The planted bug as a plan stores it: its id, the hash of its source, and the text of its files."""
+    if mutant is None:
+        return None
+    from paxos_impl.mutants.registry import files_of, find, hash_of, held
+
+    with loading(mutant), held([mutant]):
+        return Plant(mutant, hash_of(find(mutant)), files_of(mutant))
+
+
+def with_planted_bug(plan: Plan, mutant: str | None, note: Callable[[str], None]) -> Plan:
+    """The plan with ``mutant`` planted. Without one, notes if the file of the plan's own bug has changed."""
+    if mutant is not None:
+        return replace(plan, mutant=plant_of(mutant))
+    for path, text in () if plan.mutant is None else plan.mutant.texts.items():
+        with contextlib.suppress(OSError, UnicodeDecodeError):
+            if plan.mutant is not None and Path(path).read_text() != text:
+                note(
+                    f"{path} has changed; the copy in the plan is running. --mutant {plan.mutant.id} plants the current one"
+                )
+    return plan

@@ -1,0 +1,168 @@
+"""How campaigns, replay and shrinking run the built-in Paxos (see ``harness.search.runner``)."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from msgspec.structs import replace
+
+from harness.errors import UserError
+from harness.paxos.oracles.situations import SITUATIONS
+from harness.paxos.system import make_parts
+from harness.record.results import Verdict
+from harness.record.store import environment, write_environment, write_plan
+from harness.search.recorded_runner import RecordedRunner
+from harness.search.replay import Try, runner
+from harness.search.runner import HANG_S, Attempt, first_of_each_rule
+from harness.search.tactics import Tactics
+from harness.search.tasks import Task, run_alone
+from harness.search.time_limit import Hang, time_limit
+from nemesis.plan import MILLISECOND, Plan
+
+if TYPE_CHECKING:
+    from harness.paxos.backends.simulated.world import SimulatedRun
+
+REAL_ELECTION_NS = 200 * MILLISECOND
+"""The lowest election timeout for processes in real time."""
+
+
+class SimulatorRunner:
+    """Runs and checks in memory. A run is recorded only when it is kept, by running it again."""
+
+    deterministic = True
+    in_memory = True
+    coverage_points = SITUATIONS
+
+    def __init__(self, backend: str) -> None:
+        self.backend = backend
+
+    def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
+        from harness.paxos.backends.simulated.world import simulate
+
+        try:
+            with time_limit(limit_s):
+                return _attempt_of(simulate(plan))
+        except Hang:
+            sentence = f"the schedule did not end within {limit_s:g} s of real time"
+            return Attempt("harness/hang", sentence, verdict=Verdict.FAIL)
+
+    def guarded_attempt(self, plan: Plan, recorded_rule: str | None) -> Attempt | None:
+        """For a plan that is recorded to have hung or killed a worker, or has no record and a user's own planted bug."""
+        own_bug = plan.mutant is not None and ":" in plan.mutant.id
+        if not (own_bug if recorded_rule is None else recorded_rule.startswith("harness/")):
+            return None
+        tried = in_worker(plan)
+        return Attempt(tried.rule, tried.sentence, digest=tried.digest)
+
+    def keep(self, plan: Plan, attempt: Attempt, directory: Path) -> None:
+        from harness.paxos.simulated_run import write_simulated_run
+
+        directory.mkdir()
+        write_plan(directory, plan)
+        if attempt.rule.startswith("harness/"):
+            facts = {"world": "simulated", "rule": attempt.rule, "sentence": attempt.sentence}
+            write_environment(directory, environment() | facts)
+        else:
+            write_simulated_run(plan, directory)
+
+    def explain_mismatch(self, plan: Plan) -> str:
+        must_be_steady(plan)
+        return f"the simulator is not deterministic; {first_difference(notes_of(plan), notes_of(plan))}"
+
+    def same_failure(self, rule: str, other: str) -> bool:
+        return rule == other
+
+    def tactics(self, *, as_recorded: bool = False) -> Tactics:
+        from harness.paxos.shrinking import SimulatorTactics
+
+        return SimulatorTactics(as_recorded=as_recorded)
+
+
+class LockstepRunner(SimulatorRunner):
+    """The simulator, stepping real processes. They give the same digests, so kept runs are the simulator's."""
+
+    def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
+        from harness.paxos.backends.lockstep.world import run_in_lockstep
+
+        return _attempt_of(run_in_lockstep(plan))
+
+    def guarded_attempt(self, plan: Plan, recorded_rule: str | None) -> Attempt | None:
+        return None
+
+
+class ProcessRunner(RecordedRunner):
+    """Processes in real time. A plan that was made for the simulator is stretched."""
+
+    def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
+        return super().attempt(in_real_time(plan), scratch, generated=generated)
+
+    def same_failure(self, rule: str, other: str) -> bool:
+        return rule == other
+
+
+def _attempt_of(run: SimulatedRun) -> Attempt:
+    first = run.violations[0] if run.violations else None
+    return Attempt(
+        first.rule if first else "",
+        first.sentence if first else run.remark,
+        first.time_ns if first else 0,
+        operations=run.commands,
+        violations=first_of_each_rule(run.violations),
+        verdict=Verdict.FAIL if first else Verdict.PASS,
+        digest=run.digest,
+        events=run.steps,
+        reached=dict.fromkeys(run.situations, 1),
+    )
+
+
+def in_real_time(plan: Plan) -> Plan:
+    """Real pauses are off by some 10 ms, so a plan with election timeouts below ``REAL_ELECTION_NS`` is stretched."""
+    wanted = max(plan.timing.scale, REAL_ELECTION_NS / plan.timing.election_timeout_ns)
+    return replace(plan, timing=replace(plan.timing, scale=wanted))
+
+
+def simulated(plan: Plan) -> Try:
+    return runner("simulator")(plan)
+
+
+def lockstep(plan: Plan) -> Try:
+    return runner("lockstep")(plan)
+
+
+def free(plan: Plan) -> Try:
+    return runner("processes")(plan)
+
+
+def in_worker(plan: Plan) -> Try:
+    """Simulate the plan in a separate process."""
+    make_parts(plan)  # a planted bug that cannot be loaded is not a finding
+    row = run_alone(Task(plan.strategy, plan.seed, plan=plan))
+    return Try(row.rule, row.sentence, row.digest, (row.rule,) if row.rule else ())
+
+
+def notes_of(plan: Plan) -> list[Any]:
+    """Everything that goes into a run's digest, in order."""
+    from harness.paxos.backends.simulated.world import SimulatedWorld
+
+    world = SimulatedWorld(plan, keep_notes=True)
+    world.run()
+    assert world.notes is not None
+    return world.notes
+
+
+def must_be_steady(plan: Plan) -> None:
+    """Two runs of this plan differed. Raises UserError if the user's own planted bug is the likely cause."""
+    if plan.mutant is not None and ":" in plan.mutant.id:
+        raise UserError(
+            f"{plan.mutant.id} does not behave the same twice (strategy {plan.strategy}, seed {plan.seed}): draw by "
+            "self.context.draw() (a client by self._draw()), read no clock, and keep no state in the class or the module"
+        )
+
+
+def first_difference(one: list[Any], other: list[Any]) -> str:
+    """Where two runs diverge, in words."""
+    for place, (left, right) in enumerate(zip(one, other, strict=False)):
+        if left != right:
+            return f"event {place}: {left!r} in one run, {right!r} in the other"
+    return f"one run has {len(one)} events, the other {len(other)}; the first {min(len(one), len(other))} are equal"

@@ -1,0 +1,323 @@
+"""Shrinking tactics for the Paxos simulator, which can also reduce the cluster and turn times into triggers.
+
+* With a planted bug, the correct code must pass every accepted plan. Otherwise the plan shows something else.
+* A candidate that hangs or cannot be run is rejected.
+
+Each link and fault has its own random stream. Even so, leaving out a fault changes everything after it, because another
+agent leads. A bug that needs luck then disappears, and only other seeds bring it back.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+from msgspec.structs import replace
+
+from harness.errors import NOT_THE_TESTED_CODE
+from harness.paxos.backends.simulated.world import SimulatedWorld
+from harness.search.runner import HANG_S, Attempt, Begun, Runner, first_of_each_rule
+from harness.search.tactics import (
+    FEW_FAULTS,
+    Best,
+    Move,
+    Moves,
+    in_order,
+    simpler_faults,
+    with_fault,
+    without_one_fault,
+)
+from harness.search.time_limit import Hang, time_limit
+from nemesis.draws import Draw, below, between, choice, sample
+from nemesis.faults import ALL_CLIENTS, Fault
+from nemesis.plan import MILLISECOND, Plan, members
+from nemesis.port import Evidence
+from nemesis.triggers import FORESEEN, WATCHABLE, parse_trigger
+from paxos_impl.mutants.registry import MutantError
+from paxos_impl.parts import CORRECT
+
+TRIGGER_KINDS = ("leader", "prepare", "promised", "propose", "accepted", "chosen", "applied", "snapshot", "installed")
+"""Events that are useful in a trigger, the most informative first."""
+TRIGGER_COUNT_MAX = 20
+"""A trigger such as "84th applied" says no more than a time."""
+MANY_FAULTS = 5
+SEEDS = 3
+"""Seeds for a candidate where leaving out faults needs luck."""
+LEAVE_OUT_REPLAYS = 30
+SEARCH_REPLAYS = 20
+PATIENT_REPLAYS = 150
+"""For rare bugs, where leaving out faults did not help."""
+SEARCHED_FAULTS = 8
+"""The random search picks from this many of the latest faults."""
+CANDIDATE_S = 5.0
+"""A candidate may take this much real time, plus ``CANDIDATE_TIMES`` the time of the first replay."""
+CANDIDATE_TIMES = 20
+
+
+class _Observed(SimulatedWorld):
+    """Notes who led when each fault began."""
+
+    def __init__(self, plan: Plan, **options: Any) -> None:
+        self.begun: dict[int, Begun] = {}
+        super().__init__(plan, stop_at_first=True, **options)
+
+    def _record_fault(self, edge: Any, fault: int, kind: str, targets: tuple[str, ...], evidence: Evidence) -> None:
+        super()._record_fault(edge, fault, kind, targets, evidence)
+        if edge == "begin" and fault >= 0:
+            leader = self.leader()
+            name = "" if leader is None else self.processes[leader].name
+            self.begun[fault] = Begun(self.loop.now_ns, targets, name)
+
+
+class SimulatorTactics:
+    """See ``Tactics``."""
+
+    tries = 1
+    final_runs = 0
+    many_faults = MANY_FAULTS
+    search_replays = (SEARCH_REPLAYS, PATIENT_REPLAYS)
+    leave_out_replays = LEAVE_OUT_REPLAYS
+
+    def __init__(self, *, as_recorded: bool = False) -> None:
+        self._as_recorded = as_recorded
+        self._limit_s: float | None = None
+
+    def attempt(self, runner: Runner, plan: Plan, scratch: Path) -> Attempt:
+        began_s = time.monotonic()
+        attempt = self._simulate(plan)
+        self._limit_s = self._limit_s or min(HANG_S, CANDIDATE_S + CANDIDATE_TIMES * (time.monotonic() - began_s))
+        return attempt
+
+    def confirms(self, best: Best, candidate: Plan) -> bool:
+        if candidate.mutant is None:
+            return True
+        best.count_replay()
+        return not self._simulate(candidate, clean=True).rule
+
+    def _simulate(self, plan: Plan, *, clean: bool = False) -> Attempt:
+        limit_s = self._limit_s or HANG_S
+        try:
+            with time_limit(limit_s):
+                world = _Observed(plan, parts=CORRECT if clean else None, as_recorded=self._as_recorded)
+                run = world.run()
+        except Hang:
+            return Attempt("harness/hang", f"the schedule did not end within {limit_s:g} s of real time")
+        except (*NOT_THE_TESTED_CODE, MutantError):
+            raise
+        except (Exception, SystemExit) as error:
+            if clean or plan.mutant is None:
+                raise
+            return Attempt("harness/raised", f"{type(error).__name__}: {error}")
+        if not run.violations:
+            return Attempt("", "")
+        first = run.violations[0]
+        invoked = sum(row.type == "invoke" for row in world.history)
+        return Attempt(
+            first.rule, first.sentence, first.time_ns, run.healed_ns, invoked, world.begun, first_of_each_rule([first])
+        )
+
+    def cut(self, best: Best) -> Iterator[Move]:
+        return _cut_after_violation(best)
+
+    def suspects(self, best: Best) -> list[int]:
+        return in_order(best)
+
+    def with_only(self, best: Best, kept: Sequence[int], *, persist: bool) -> Iterator[Plan]:
+        plan = best.plan
+        faults = tuple(plan.faults[index] for index in kept)
+        return (replace(plan, faults=faults, seed=plan.seed + step) for step in range(SEEDS if persist else 1))
+
+    def random_candidate(self, best: Best, draw: Draw) -> Plan | None:
+        """A few of the latest faults, soon after the start; or all but a few."""
+        latest = in_order(best)[-SEARCHED_FAULTS:]
+        if len(latest) < 2:
+            return None
+        count = between(draw, 1, min(FEW_FAULTS, len(latest) - 1))
+        if draw() < 0.4:
+            return _thinned(best, draw)
+        # Half of the time only the latest: the cause is usually close to the violation.
+        return _early(best, latest[-count:] if draw() < 0.5 else sorted(sample(draw, latest, count)), draw)
+
+    def simplifications(self) -> Sequence[Moves]:
+        return (without_one_fault, _smaller_runs, simpler_faults, _foresight, self._triggers)
+
+    def _triggers(self, best: Best) -> Iterator[Move]:
+        """Times become triggers: what happened just before the fault began."""
+        if not any(fault.at_ns is not None for fault in best.plan.faults):
+            return
+        happened = self._events(best)
+        for index, fault in enumerate(best.plan.faults):
+            if fault.at_ns is None or index not in best.last.begun:
+                continue
+            before = [event for event in happened if event[0] <= best.last.begun[index].time_ns]
+            for trigger in _telling(before)[:2]:
+                yield f"{index} {trigger}", with_fault(best.plan, index, replace(fault, at_ns=None, trigger=trigger))
+
+    def _events(self, best: Best) -> list[tuple[int, str, str]]:
+        """(time, kind, agent) of everything a trigger could name, in order."""
+        best.count_replay()
+        try:
+            with time_limit(self._limit_s or HANG_S):
+                run = SimulatedWorld(best.plan, record=True, stop_at_first=True).run()
+        except Hang:
+            return []
+        assert run.recording is not None
+        events = [
+            (row.time_ns, row.kind, agent)
+            for (agent, _), rows in run.recording.events.items()
+            for row in rows
+            if row.kind in WATCHABLE
+        ]
+        return sorted(events, key=lambda event: event[0])
+
+
+def _cut_after_violation(best: Best) -> Iterator[Move]:
+    """What comes after the violation cannot have caused it."""
+    plan, last = best.plan, best.last
+    if best.last.rule.startswith("liveness/"):
+        quiet_ns = _faults_end_ns(best) + plan.timing.election_timeout_ns
+        if quiet_ns < plan.duration_ns:
+            yield "short", replace(plan, duration_ns=quiet_ns)
+    elif last.time_ns:
+        end_ns = min((last.time_ns // MILLISECOND + 1) * MILLISECOND, plan.duration_ns)
+        kept = tuple(
+            fault
+            for index, fault in enumerate(plan.faults)
+            if index in last.begun and last.begun[index].time_ns <= last.time_ns
+        )
+        ended = replace(plan, duration_ns=end_ns, final_power_cut=False)
+        if not last.healed_ns:
+            yield "all", replace(ended, faults=kept, settle_ns=0)
+            yield "end", replace(ended, settle_ns=0)
+        else:
+            settle_ns = min(plan.settle_ns, 5 * plan.timing.election_timeout_ns)
+            yield "all", replace(ended, faults=kept, settle_ns=settle_ns)
+            yield "faults", replace(plan, faults=kept)
+            yield "end", replace(plan, duration_ns=end_ns, settle_ns=settle_ns)
+    if plan.final_power_cut:
+        yield "power", replace(plan, final_power_cut=False)
+
+
+def _faults_end_ns(best: Best) -> int:
+    """When the last fault is over by itself."""
+    begun = best.last.begun
+    return max(
+        (
+            begun[index].time_ns + max(fault.duration_ns, 0)
+            for index, fault in enumerate(best.plan.faults)
+            if index in begun
+        ),
+        default=0,
+    )
+
+
+def _thinned(best: Best, draw: Draw) -> Plan:
+    """Without one to three of the faults."""
+    faults = best.plan.faults
+    out = sample(draw, range(len(faults)), between(draw, 1, 3))
+    kept = tuple(fault for index, fault in enumerate(faults) if index not in out)
+    return replace(best.plan, faults=kept, seed=best.plan.seed + 1 + below(draw, 1_000_000))
+
+
+def _early(best: Best, chosen: list[int], draw: Draw) -> Plan:
+    """The chosen faults alone, moved to soon after the first election, aimed at whoever plays the same part then."""
+    plan, begun = best.plan, best.last.begun
+    unit_ns = plan.timing.election_timeout_ns
+    first_ns = min(begun[index].time_ns for index in chosen)
+    shift_ns = max(0, first_ns - between(draw, 2, 5) * unit_ns)
+    faults = []
+    for index in chosen:
+        fault = plan.faults[index]
+        at_ns = begun[index].time_ns - shift_ns
+        aimed = _aimed(best, fault, begun[index], draw)
+        faults.append(replace(aimed, at_ns=at_ns // MILLISECOND * MILLISECOND, trigger=None))
+    end_ns = plan.duration_ns - shift_ns + 2 * unit_ns
+    seed = plan.seed + 1 + below(draw, 1_000_000)
+    return replace(plan, faults=tuple(faults), duration_ns=end_ns, seed=seed)
+
+
+def _aimed(best: Best, fault: Fault, begun: Begun, draw: Draw) -> Fault:
+    if not begun.targets or fault.target in ("leader", "one", "minority", "majority", "all", "others"):
+        return fault
+    if begun.targets == (begun.leader,):
+        return replace(fault, target="leader")
+    if fault.target == "it":
+        role = dict(members(best.plan.cluster))[begun.targets[0]]
+        return replace(fault, target=choice(draw, ("leader", f"role:{role}")))
+    return fault
+
+
+def _smaller_runs(best: Best) -> Iterator[Move]:
+    plan = best.plan
+    cluster, workload = plan.cluster, plan.workload
+    least = replace(workload, clients=1, keys=1)
+    if workload != least:
+        yield "least", replace(plan, workload=least)
+    yield from _earlier(best)
+    if cluster.deployment == "collapsed" and cluster.nodes > 3:
+        yield "nodes", replace(plan, cluster=replace(cluster, nodes=3))
+    if cluster.deployment == "classic":
+        if cluster.acceptors > 3:
+            yield "acceptors", replace(plan, cluster=replace(cluster, acceptors=3))
+        if cluster.learners > 1:
+            yield "learners", replace(plan, cluster=replace(cluster, learners=1))
+    for clients in (1, 2):
+        if clients < workload.clients:
+            yield f"clients {clients}", replace(plan, workload=replace(workload, clients=clients))
+    if workload.malformed:
+        yield "malformed", replace(plan, workload=replace(workload, malformed=0.0))
+    if workload.keys > 1:
+        yield "keys", replace(plan, workload=replace(workload, keys=1))
+    for f in ("write", "read", "append"):
+        if f in workload.mix and len(workload.mix) > 1:
+            yield f"only {f}", replace(plan, workload=replace(workload, mix={f: 1.0}))
+    for operations in (1, 3, 10, best.last.operations):
+        if not workload.operations or operations < workload.operations:
+            yield f"operations {operations}", replace(plan, workload=replace(workload, operations=operations))
+    if plan.client_links_faulty and all(fault.params.get("peer") != ALL_CLIENTS for fault in plan.faults):
+        yield "clients' links", replace(plan, client_links_faulty=False)
+
+
+def _earlier(best: Best) -> Iterator[Move]:
+    """A quiet beginning is cut."""
+    plan = best.plan
+    times = [fault.at_ns for fault in plan.faults if fault.at_ns is not None]
+    if not times or len(times) < len(plan.faults):
+        return
+    for timeouts in (2, 4):
+        shift_ns = min(times) - timeouts * plan.timing.election_timeout_ns
+        if shift_ns > 0:
+            moved = tuple(replace(fault, at_ns=(fault.at_ns or 0) - shift_ns) for fault in plan.faults)
+            for step in (0, 1):
+                yield (
+                    f"earlier {timeouts}/{step}",
+                    replace(plan, faults=moved, duration_ns=plan.duration_ns - shift_ns, seed=plan.seed + step),
+                )
+
+
+def _foresight(best: Best) -> Iterator[Move]:
+    """A fault that begins when an agent would forget something gets that time instead, since processes in real time
+    cannot notice it."""
+    for index, fault in enumerate(best.plan.faults):
+        begun = best.last.begun.get(index)
+        if fault.trigger is None or begun is None or parse_trigger(fault.trigger).kind not in FORESEEN:
+            continue
+        # A moment later. At that very time it would come before the sync after which the restart was tried.
+        target = f"agent:{','.join(begun.targets)}" if fault.target == "it" else fault.target
+        timed = replace(fault, trigger=None, at_ns=begun.time_ns + 1, target=target)
+        yield str(index), with_fault(best.plan, index, timed)
+
+
+def _telling(before: list[tuple[int, str, str]]) -> list[str]:
+    """Triggers that name the latest event before a fault, the rarest first."""
+    found = []
+    latest = before[-12:]
+    for kind in TRIGGER_KINDS:
+        match = next((event for event in reversed(latest) if event[1] == kind), None)
+        if match is not None:
+            count = sum(event[1] == kind and event[2] == match[2] for event in before)
+            if count <= TRIGGER_COUNT_MAX:
+                found.append((count, f"{'first' if count == 1 else ordinal(count)} agent {match[2]} {kind}"))
+    return [text for _, text in sorted(found, key=lambda item: item[0])]

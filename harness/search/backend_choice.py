@@ -1,0 +1,35 @@
+"""Which backend replays, shrinks or simulates a plan. Only a backend that runs the plan's own system is ever chosen."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from harness.backends.registry import backends_for, find_backend, recorded_backend
+from harness.errors import UserError
+from harness.record.store import read_environment
+from nemesis.plan import Plan
+
+REAL_TIME = "free"
+"""The released name for "whichever backend runs this system in real time"."""
+
+
+def named_backend(plan: Plan, name: str | None) -> str:
+    """The backend with this name or old name; None: the real-time one. Raises UserError if it cannot run the plan."""
+    return find_backend(plan, None if name == REAL_TIME else name).name
+
+
+def search_backend(plan: Plan, record: Path | None = None, asked: str | None = None) -> str:
+    """For replay and shrinking: the backend asked for; else the system's own simulator; else the backend of the run that is
+    recorded in the directory ``record``; else the real-time one."""
+    if asked is not None:
+        return named_backend(plan, asked)
+    simulator = next((entry for entry in backends_for(plan) if entry.own_loop), None)
+    return (simulator or recorded_backend(plan, {} if record is None else read_environment(record))).name
+
+
+def deterministic_backend(plan: Plan) -> str:
+    """For simulation. Raises UserError if the system has none."""
+    for entry in backends_for(plan):
+        if entry.deterministic:
+            return entry.name
+    raise UserError("no deterministic backend can run this system; use `torture run --runs N` for a real-time campaign")

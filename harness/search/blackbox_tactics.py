@@ -1,0 +1,182 @@
+"""Shrinking tactics for a system that is known only from outside.
+
+A run costs roughly its duration, so the faults that remain are moved to the start and the plan ends soon after them.
+
+* In real time no run repeats another. A candidate is rejected after ``tries`` passing runs, so one that fails half of the
+  time is rejected by mistake with probability ``0.5 ** tries``.
+* On a deterministic backend, removing a fault changes everything after it, so a candidate is tried under several seeds.
+  Cutting the end of a plan changes nothing before the cut, which makes that the cheapest step.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from harness.search.runner import Attempt, Begun, Runner
+from harness.search.tactics import FEW_FAULTS, Best, Move, Moves, in_order, simpler_faults, without_one_fault
+from nemesis.draws import Draw, below, between, sample
+from nemesis.faults import Fault
+from nemesis.plan import MILLISECOND, SECOND, Plan
+
+TRIES = 5
+WARM_UP_NS = SECOND
+"""Load before the first fault."""
+AFTERWARDS_NS = SECOND
+GAP_NS = 2 * SECOND
+"""Longest pause between faults that did not overlap."""
+SEEDS = 3
+SCENARIOS_TRIED = 12
+SEARCHED_FAULTS = 8
+"""The random search picks from this many of the latest faults."""
+UNLIMITED = 1 << 30
+
+
+class BlackBoxTactics:
+    """See ``Tactics``."""
+
+    many_faults = FEW_FAULTS
+
+    def __init__(self, *, deterministic: bool, tries: int = TRIES) -> None:
+        self._deterministic = deterministic
+        self.tries = 1 if deterministic else tries
+        self.final_runs = 2 if deterministic else tries
+        self.search_replays = (12, 60) if deterministic else (0, 0)
+        self.leave_out_replays = 60 if deterministic else UNLIMITED
+
+    def attempt(self, runner: Runner, plan: Plan, scratch: Path) -> Attempt:
+        return runner.attempt(plan, scratch)
+
+    def confirms(self, best: Best, candidate: Plan) -> bool:
+        return True
+
+    def cut(self, best: Best) -> Iterator[Move]:
+        """No fault at all; one scenario alone; only the faults before the violation; then, since a violation is often seen
+        long after its cause, ever longer prefixes."""
+        plan, suspects = best.plan, self.suspects(best)
+        if plan.faults:
+            yield "none", _early(best, ())
+        scenarios = _scenarios(plan, suspects)
+        for step in range(SEEDS - 1 if self._deterministic else 1) if len(scenarios) > 1 else ():
+            for number, scenario in enumerate(scenarios[: SCENARIOS_TRIED if self._deterministic else 2]):
+                yield f"scenario {number}/{step}", replace(_early(best, scenario), seed=plan.seed + step)
+        count = len(suspects) if self._deterministic else 0
+        for keep in dict.fromkeys((count, *(count - (count >> shift) for shift in range(1, count.bit_length())))):
+            if 0 < keep < len(plan.faults):
+                yield f"first {keep}", _in_place(best, sorted(suspects[:keep]))
+
+    def suspects(self, best: Best) -> list[int]:
+        last = best.last
+        return [index for index in in_order(best) if not last.time_ns or last.begun[index].time_ns <= last.time_ns]
+
+    def with_only(self, best: Best, kept: Sequence[int], *, persist: bool) -> Iterator[Plan]:
+        plan = best.plan
+        early = _early(best, kept)
+        if not self._deterministic:
+            yield early
+            return
+        yield from (_in_place(best, kept), early)
+        if persist or len(kept) <= FEW_FAULTS:
+            yield from (replace(early, seed=plan.seed + step) for step in range(1, SEEDS))
+
+    def random_candidate(self, best: Best, draw: Draw) -> Plan | None:
+        latest = self.suspects(best)[-SEARCHED_FAULTS:]
+        if len(latest) < 2:
+            return None
+        count = between(draw, min(2, len(latest) - 1), min(FEW_FAULTS, len(latest) - 1))
+        start = below(draw, len(latest) - count + 1)
+        chosen = latest[start : start + count] if draw() < 0.5 else sample(draw, latest, count)
+        return replace(_early(best, sorted(chosen)), seed=best.plan.seed + 1 + below(draw, 1_000_000))
+
+    def simplifications(self) -> Sequence[Moves]:
+        if not self._deterministic:
+            return (_without_final_power_cut,)
+        return (without_one_fault, _without_final_power_cut, _smaller_run, simpler_faults)
+
+
+def _scenarios(plan: Plan, indexes: list[int]) -> list[list[int]]:
+    """The faults that were generated together, the latest scenario first."""
+    by_start: dict[int, list[int]] = {}
+    for index in indexes:
+        if (from_ns := plan.faults[index].from_ns) is not None:
+            by_start.setdefault(from_ns, []).append(index)
+    return [sorted(by_start[start]) for start in sorted(by_start, reverse=True)]
+
+
+def _end_ns(best: Best, index: int) -> int:
+    """When the fault was over in the last run. One that ends at an event may have been much shorter than its limit."""
+    begun, length_ns = best.last.begun[index], best.plan.faults[index].duration_ns
+    planned_ns = best.plan.duration_ns if length_ns < 0 else begun.time_ns + length_ns
+    return min(planned_ns, begun.end_ns or planned_ns)
+
+
+def _in_place(best: Best, kept: Sequence[int]) -> Plan:
+    """Only these faults. If later ones were dropped, the load ends soon after them."""
+    plan, begun = best.plan, [index for index in kept if index in best.last.begun]
+    faults = tuple(plan.faults[index] for index in begun)
+    if not begun or in_order(best)[-1] in begun:
+        return replace(plan, faults=faults)
+    end_ns = max(_end_ns(best, index) for index in begun)
+    return replace(plan, faults=faults, duration_ns=min(plan.duration_ns, _rounded_up(end_ns + GAP_NS)))
+
+
+def _early(best: Best, kept: Sequence[int]) -> Plan:
+    """Only these faults, moved to the start."""
+    begun = best.last.begun
+    spans = [(_timed(best.plan.faults[index], begun[index]), _end_ns(best, index)) for index in kept if index in begun]
+    return _compacted(best.plan, spans)
+
+
+def _timed(fault: Fault, begun: Begun) -> Fault:
+    """A trigger that counts from the start of the run cannot be moved, so it becomes the time at which it fired."""
+    if fault.trigger is None or fault.from_ns is not None:
+        return fault
+    target = f"agent:{','.join(begun.targets)}" if fault.target in ("it", "others") and begun.targets else fault.target
+    return replace(fault, trigger=None, after_ns=0, at_ns=max(0, begun.time_ns), target=target)
+
+
+def earlier(plan: Plan) -> Plan:
+    """The plan with its faults at the start and no long pauses between them; it ends soon after the last one. Faults that
+    overlapped still do. A plan with triggers is returned unchanged."""
+    if any(fault.trigger is not None for fault in plan.faults):
+        return plan
+    return _compacted(plan, [(fault, (fault.at_ns or 0) + max(0, fault.duration_ns)) for fault in plan.faults])
+
+
+def _compacted(plan: Plan, spans: list[tuple[Fault, int]]) -> Plan:
+    """``spans``: each fault, and when it ends. The faults of a scenario move together."""
+    faults: list[Fault] = []
+    shift_ns = busy_until_ns = 0
+    for fault, end_ns in sorted(spans, key=lambda span: _start_ns(span[0])):
+        gap_ns = _start_ns(fault) - shift_ns - busy_until_ns
+        shift_ns += max(0, gap_ns - (GAP_NS if faults else WARM_UP_NS))
+        busy_until_ns = max(busy_until_ns, end_ns - shift_ns)
+        times = {
+            name: time_ns - shift_ns for name in ("at_ns", "from_ns") if (time_ns := getattr(fault, name)) is not None
+        }
+        faults.append(replace(fault, **times))
+    duration_ns = min(plan.duration_ns, _rounded_up(busy_until_ns + AFTERWARDS_NS + WARM_UP_NS))
+    return replace(plan, faults=tuple(faults), duration_ns=duration_ns)
+
+
+def _start_ns(fault: Fault) -> int:
+    return fault.at_ns or 0 if fault.from_ns is None else fault.from_ns
+
+
+def _rounded_up(time_ns: int) -> int:
+    return -(-time_ns // MILLISECOND) * MILLISECOND
+
+
+def _without_final_power_cut(best: Best) -> Iterator[Move]:
+    if best.plan.final_power_cut:
+        yield "power", replace(best.plan, final_power_cut=False)
+
+
+def _smaller_run(best: Best) -> Iterator[Move]:
+    plan = best.plan
+    yield "earlier", _early(best, range(len(plan.faults)))
+    for clients in (1, 2, 4):
+        if clients < plan.workload.clients:
+            yield f"clients {clients}", replace(plan, workload=replace(plan.workload, clients=clients))

@@ -1,0 +1,56 @@
+"""Calls a function in a long-lived child process of the calling thread.
+
+Dask runs tasks in threads of a daemon process. Backends need a main thread, and a daemon may not use ``multiprocessing``.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import pickle
+import subprocess
+import sys
+import threading
+from collections.abc import Callable
+from typing import Any
+
+from harness.search.pool import WorkerDied
+
+_thread = threading.local()
+
+
+def call_in_own_process(function: Callable[..., Any], *arguments: Any) -> Any:
+    """Returns or raises what the function does. Raises WorkerDied if the process dies; the next call starts a new one."""
+    child: subprocess.Popen[bytes] | None = getattr(_thread, "child", None)
+    if child is None or child.poll() is not None:
+        command = [sys.executable, "-P", "-m", __name__]
+        child = _thread.child = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    assert child.stdin is not None and child.stdout is not None
+    try:
+        pickle.dump((function, arguments), child.stdin)
+        child.stdin.flush()
+        returned, value = pickle.load(child.stdout)
+    except (EOFError, BrokenPipeError, pickle.UnpicklingError) as error:
+        raise WorkerDied(f"exit code {child.wait()}") from error
+    if returned:
+        return value
+    raise value
+
+
+def _serve() -> None:
+    """Until the parent closes the pipe. The standard streams are left to the functions."""
+    with os.fdopen(os.dup(0), "rb") as calls, os.fdopen(os.dup(1), "wb") as answers, contextlib.suppress(EOFError):
+        os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+        os.dup2(2, 1)
+        while True:
+            function, arguments = pickle.load(calls)
+            try:
+                answer = True, function(*arguments)
+            except Exception as error:
+                answer = False, error
+            pickle.dump(answer, answers)
+            answers.flush()
+
+
+if __name__ == "__main__":
+    _serve()

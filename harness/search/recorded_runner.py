@@ -1,0 +1,118 @@
+"""The runner for any registered backend: record a run, then check the record."""
+
+from __future__ import annotations
+
+import shutil
+import tempfile
+from collections import Counter
+from collections.abc import Iterable
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from harness.backends.registry import BACKENDS
+from harness.record.results import Results, Violation, times_ns
+from harness.runs.execute import execute
+from harness.runs.judgement import judge_run
+from harness.search.blackbox_tactics import BlackBoxTactics
+from harness.search.runner import HANG_S, Attempt, Begun, Wanted, first_of_each_rule
+from harness.search.tactics import Tactics
+from nemesis.plan import Plan, load_plan
+
+DATA, NO_RECOVERY = "lost or wrong data", "no recovery"
+KINDS = {"durability": (DATA,), "linearizability": (DATA,), "recovery": (NO_RECOVERY,)}
+"""First part of a rule -> kind of failure. One bug shows as different rules from run to run, but as one kind."""
+NO_DATA = ("recovery/node-lost", "recovery/node-ended")
+"""A node cannot use what a power cut left on its disk. A missing sync shows as this or as lost writes, by chance."""
+
+
+class RecordedRunner:
+    """See ``Runner``. With ``wanted``, exactly the violations that it selects count, whatever their kind."""
+
+    in_memory = False
+
+    def __init__(self, backend: str, wanted: Wanted | None = None) -> None:
+        self.backend = backend
+        self.deterministic = BACKENDS[backend].deterministic
+        self.coverage_points: dict[str, str] = {}
+        self._wanted = wanted
+
+    def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
+        if scratch is None:
+            with tempfile.TemporaryDirectory(prefix="torture-") as temporary:
+                return replace(self.attempt(plan, Path(temporary), generated=generated), directory="")
+        directory = Path(tempfile.mkdtemp(prefix="run-", dir=scratch))
+        directory.chmod(0o755)  # like any run directory: nodes may run as another user
+        done = execute(plan, scratch, backend=self.backend, directory=directory, adaptive=generated, report=False)
+        if done.results.interrupted:
+            raise KeyboardInterrupt
+        return replace(
+            self.read(done.results, directory), plan=load_plan(directory / "plan.json"), directory=str(directory)
+        )
+
+    def guarded_attempt(self, plan: Plan, recorded_rule: str | None) -> Attempt | None:
+        return None
+
+    def read(self, results: Results, directory: Path) -> Attempt:
+        """A checked run as an attempt."""
+        found = [one for check in results.checks for one in check.violations]
+        if self._wanted is not None:
+            found = list(self._wanted(results, directory))
+        evident: dict[str, int] = {}
+        for one in found:
+            time_ns = _evident_ns(one, results.started_ns)
+            evident[one.rule] = min(time_ns, evident.get(one.rule, time_ns))
+        violations = tuple(replace(one, time_ns=evident[one.rule]) for one in first_of_each_rule(found))
+        first = violations[0] if violations else Violation("", results.sentence)
+        return Attempt(
+            first.rule,
+            first.sentence,
+            first.time_ns,
+            healed_ns=results.healed_ns or 0,
+            operations=results.counts.get("by_type", {}).get("ok", 0),
+            begun={
+                fault.index: Begun(fault.begin_ns, fault.targets, "", fault.end_ns)
+                for fault in results.faults
+                if fault.begin_ns is not None
+            },
+            violations=violations,
+            verdict=results.verdict,
+            digest=str(results.environment.get("digest", "")),
+            events=results.counts.get("operations", 0),
+            reached=_reached(results),
+        )
+
+    def keep(self, plan: Plan, attempt: Attempt, directory: Path) -> None:
+        shutil.move(attempt.directory, directory)
+        judge_run(directory)  # the results name their own directory
+
+    def explain_mismatch(self, plan: Plan) -> str:
+        return "the backend cannot say where the runs diverge"
+
+    def same_failure(self, rule: str, other: str) -> bool:
+        return self._wanted is not None or not kinds_of_rules([rule]).isdisjoint(kinds_of_rules([other]))
+
+    def tactics(self, *, as_recorded: bool = False) -> Tactics:
+        return BlackBoxTactics(deterministic=self.deterministic)
+
+
+def kinds_of_rules(rules: Iterable[str]) -> frozenset[str]:
+    """The kinds of failure that violations of these rules show."""
+    kinds: set[str] = set()
+    for rule in rules:
+        family = rule.partition("/")[0]
+        kinds.update(KINDS.get(family, (family,)), (DATA,) if rule in NO_DATA else ())
+    return frozenset(kinds)
+
+
+def _evident_ns(violation: Violation, started_ns: int) -> int:
+    """When the last operation of its proof had ended."""
+    ends_ns = (times_ns(operation, started_ns)[1] or 0 for operation in violation.operations)
+    return max([violation.time_ns, *ends_ns])
+
+
+def _reached(results: Results) -> dict[str, int]:
+    reached: Counter[str] = Counter()
+    for part in (results.counts, *(check.stats for check in results.checks)):
+        reached.update(part.get("reached", {}))
+    return dict(reached)

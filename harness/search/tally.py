@@ -1,0 +1,139 @@
+"""The counts of a campaign: live, and final."""
+
+from __future__ import annotations
+
+import hashlib
+import time
+from collections import Counter
+from collections.abc import Iterable
+from pathlib import Path
+
+import msgspec
+
+from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict, Violation
+from harness.runs.result import RunResult
+from harness.search.tasks import RunRow, Task
+from reports.campaign import campaign_sentence, campaign_verdict
+
+DIGEST_BYTES = 16
+
+
+class FailureCluster(msgspec.Struct):
+    """The runs that broke one rule first."""
+
+    rule: str
+    count: int
+    first: RunRow
+    directory: str
+    """Where the first of them is kept."""
+
+
+class CampaignResult(msgspec.Struct):
+    """The outcome of a campaign, also of an interrupted one."""
+
+    runs: int
+    """How many runs finished."""
+    events: int
+    commands: int
+    failures: int
+    """How many runs broke a rule."""
+    reruns: int
+    """How many runs were repeated to check determinism."""
+    wall_s: float
+    interrupted: bool
+    clusters: list[FailureCluster]
+    """The failures by rule, the most frequent first. Each has ``rule``, ``count`` and the ``directory`` of its first run."""
+    strategies: dict[str, int]
+    directory: str
+    """Where the campaign is stored."""
+    cells: dict[str, int] = {}
+    situations: dict[str, int] = {}
+    """Coverage point -> number of runs that reached it."""
+    digest: str = ""
+    unwritten: tuple[str, ...] = ()
+    trouble: str = ""
+    """The error that ended the campaign early, if any."""
+    backend: str = "simulator"
+    system: str = ""
+    undecided: list[FailureCluster] = []
+    """The runs that ended INCONCLUSIVE or in ERROR, grouped likewise."""
+    mismatches: tuple[str, ...] = ()
+    """One line for each repeated run whose digest differed."""
+    untested: tuple[str, ...] = ()
+    """What the backend could not test."""
+    coverage_points: dict[str, str] = {}
+
+    @property
+    def verdict(self) -> Verdict:
+        """FAIL if any run failed. PASS only if the campaign was complete, no run ended in ERROR, and most runs passed."""
+        return Verdict(campaign_verdict(self))
+
+    @property
+    def sentence(self) -> str:
+        """The verdict in one sentence."""
+        return campaign_sentence(self)
+
+    @property
+    def failed_runs(self) -> list[RunResult]:
+        """The first run that broke each rule."""
+        kept = (Path(one.directory) for one in self.clusters)
+        return [RunResult(directory) for directory in kept if (directory / "results.json").is_file()]
+
+    @property
+    def violations(self) -> list[Violation]:
+        """The first violation of each rule."""
+        return [Violation(one.rule, one.first.sentence, one.first.violated_ns) for one in self.clusters]
+
+    @property
+    def report(self) -> Path:
+        """The campaign's HTML report."""
+        return Path(self.directory, "report.html")
+
+    @property
+    def exit_code(self) -> int:
+        return EXIT_INTERRUPTED if self.interrupted and not self.failures else EXIT_CODES[self.verdict]
+
+
+class CampaignState:
+    """Live counts, for progress."""
+
+    def __init__(self, coverage_points: Iterable[str] = ()) -> None:
+        self.started_s = time.monotonic()
+        """Moved forward by the time for which the process was stopped."""
+        self.runs = self.events = self.commands = self.failures = self.reruns = 0
+        self.by_rule: Counter[str] = Counter()
+        self.undecided: Counter[str] = Counter()
+        self.by_strategy: Counter[str] = Counter()
+        self.cells: Counter[str] = Counter()
+        self.situations: Counter[str] = Counter(dict.fromkeys(coverage_points, 0))
+        self.untested: set[str] = set()
+        self.first: dict[str, tuple[Task, RunRow]] = {}
+        """Rule, or undecided verdict -> its first run."""
+        self._digests = 0
+
+    @property
+    def wall_s(self) -> float:
+        return time.monotonic() - self.started_s
+
+    @property
+    def digest(self) -> str:
+        """Of all runs' digests. It is a sum, so that the order in which they end does not matter."""
+        return (self._digests % (1 << 8 * DIGEST_BYTES)).to_bytes(DIGEST_BYTES).hex()
+
+    def add(self, task: Task, row: RunRow) -> None:
+        self.runs += 1
+        self.events += row.events
+        self.commands += row.commands
+        self.by_strategy[row.strategy] += 1
+        self.cells.update(row.cells)
+        self.situations.update(dict.fromkeys(row.missed, 0) | dict.fromkeys(row.situations, 1))
+        self.untested.update(row.untested)
+        one = f"{row.strategy}/{row.seed}/{row.digest}".encode()
+        self._digests += int.from_bytes(hashlib.blake2b(one, digest_size=DIGEST_BYTES).digest())
+        if row.rule:
+            self.failures += 1
+            self.by_rule[row.rule] += 1
+        elif row.undecided:
+            self.undecided[row.undecided] += 1
+        if row.rule or row.undecided:
+            self.first.setdefault(row.rule or row.undecided, (task, row.stored()))

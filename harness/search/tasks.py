@@ -1,0 +1,216 @@
+"""What a campaign's worker does: it turns tasks into rows.
+
+Tasks and rows are plain data, so a worker may be a local process or on a Dask cluster. A batch carries the hash of the
+harness's code, and a worker with different code refuses it. System files and users' planted bugs travel inside the plan.
+"""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+import io
+import shutil
+import tarfile
+import tempfile
+import threading
+from collections import Counter
+from collections.abc import Callable, Iterator
+from concurrent.futures import Executor
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from harness.errors import HarnessFault, UserError
+from harness.record.results import Verdict
+from harness.search.backend_choice import search_backend
+from harness.search.own_process import call_in_own_process
+from harness.search.pool import WorkerDied, call_apart, local_executor
+from harness.search.runner import HANG_S, Attempt, Runner, runner_for
+from nemesis.faults import target_class
+from nemesis.plan import Plan
+from nemesis.strategies import generate
+from nemesis.strategies.frame import Frame
+
+LITTLE_MEMORY = "if memory is short, free some or run fewer at once (--jobs)"
+
+
+class Task(msgspec.Struct, frozen=True):
+    """One run: ``plan``, or the strategy, seed and frame that generate it."""
+
+    strategy: str
+    seed: int
+    frame: Frame = Frame()
+    plan: Plan | None = None
+    generated: bool = False
+    """The scheduler may adapt the plan so that its faults take effect."""
+
+    def make_plan(self) -> Plan:
+        return self.plan if self.plan is not None else generate(self.strategy, self.seed, self.frame)
+
+
+class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The summary of one run. The fields from ``cells`` on are consumed by the campaign and not stored."""
+
+    strategy: str
+    seed: int
+    rule: str
+    """Of the first violation; empty if there is none."""
+    sentence: str
+    violated_ns: int
+    events: int
+    commands: int
+    digest: str
+    deployment: str
+    faults: int
+    undecided: str = ""
+    """INCONCLUSIVE or ERROR, if the run neither passed nor failed."""
+    cells: dict[str, int] = {}
+    """``kind target`` -> number of faults in the plan."""
+    situations: tuple[str, ...] = ()
+    """The coverage points that the run reached."""
+    missed: tuple[str, ...] = ()
+    """Coverage points that the run knew of and did not reach."""
+    untested: tuple[str, ...] = ()
+    plan: Plan | None = None
+    """As it was run, if that may differ from the task's."""
+    directory: str = ""
+    """The record of a run that did not pass."""
+    archive: bytes = b""
+    """The same from a worker on another machine, without the nodes' disks."""
+
+    def stored(self) -> RunRow:
+        return replace(self, cells={}, situations=(), missed=(), untested=(), plan=None, directory="", archive=b"")
+
+
+def seeds(strategy: str, first: int, count: int | None, frame: Frame | None = None) -> Iterator[Task]:
+    """Tasks of one strategy with consecutive seeds; without end if ``count`` is None."""
+    seed = first
+    while count is None or seed < first + count:
+        yield Task(strategy, seed, frame or Frame())
+        seed += 1
+
+
+def run_task(task: Task, hang_s: float = HANG_S, runner: Runner | None = None, scratch: Path | None = None) -> RunRow:
+    """Run one task. The record of a run that does not pass stays below ``scratch``, or is archived if that is None."""
+    plan = task.make_plan()
+    runner = runner or runner_for(search_backend(plan))
+    if scratch is None and not runner.in_memory:
+        if threading.current_thread() is not threading.main_thread():  # backends fork and handle signals
+            row: RunRow = call_in_own_process(run_task, task, hang_s, runner)
+            return row
+        with tempfile.TemporaryDirectory(prefix="torture-") as temporary:
+            row = run_task(task, hang_s, runner, Path(temporary))
+            return replace(row, directory="", archive=_archive(Path(row.directory))) if row.directory else row
+    attempt = runner.attempt(plan, scratch, generated=task.generated, limit_s=hang_s)
+    if attempt.directory and attempt.verdict is Verdict.PASS:
+        shutil.rmtree(attempt.directory, ignore_errors=True)
+        attempt = replace(attempt, directory="")
+    return _row(task, plan, attempt)
+
+
+def _row(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
+    plan = attempt.plan or plan
+    passed = not attempt.rule and attempt.verdict is Verdict.PASS
+    return RunRow(
+        plan.strategy or task.strategy,
+        plan.seed,
+        attempt.rule,
+        "" if passed else attempt.sentence,
+        attempt.time_ns,
+        attempt.events,
+        attempt.operations,
+        attempt.digest,
+        plan.cluster.deployment,
+        len(plan.faults),
+        undecided="" if passed or attempt.rule else str(attempt.verdict),
+        cells=dict(Counter(f"{fault.kind} {target_class(fault)}" for fault in plan.faults)),
+        situations=tuple(name for name, count in attempt.reached.items() if count),
+        missed=tuple(name for name, count in attempt.reached.items() if not count),
+        untested=attempt.untested,
+        plan=attempt.plan,
+        directory=attempt.directory,
+    )
+
+
+def _archive(directory: Path) -> bytes:
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w:gz", compresslevel=1) as archive:
+        for path in directory.iterdir():
+            if path.name != "data":
+                archive.add(path, path.name)
+    return packed.getvalue()
+
+
+def unpack(row: RunRow, scratch: Path) -> RunRow:
+    """The row with its archive extracted below ``scratch``."""
+    if not row.archive:
+        return row
+    directory = Path(tempfile.mkdtemp(prefix="run-", dir=scratch))
+    with tarfile.open(fileobj=io.BytesIO(row.archive)) as archive:
+        for member in archive:
+            path, content = directory / member.name, archive.extractfile(member) if member.isfile() else None
+            if content is not None and path.resolve().is_relative_to(directory.resolve()):
+                path.parent.mkdir(parents=True, exist_ok=True)
+                path.write_bytes(content.read())
+    return replace(row, directory=str(directory), archive=b"")
+
+
+def run_batch(
+    tasks: list[Task], hang_s: float = HANG_S, code: str = "", runner: Runner | None = None, scratch: Path | None = None
+) -> list[RunRow]:
+    """Raises HarnessFault if ``code`` is given and is not this worker's ``code_hash``."""
+    if code and code != code_hash():
+        raise HarnessFault(
+            f"a worker in {Path(__file__).parents[2]} runs other code than this machine (hash {code_hash()[:12]}, not "
+            f"{code[:12]}); install the same version there"
+        )
+    return [run_task(task, hang_s, runner, scratch) for task in tasks]
+
+
+def run_alone(
+    task: Task,
+    hang_s: float = HANG_S,
+    code: str = "",
+    runner: Runner | None = None,
+    scratch: Path | None = None,
+    *,
+    make: Callable[[], Executor] | None = None,
+) -> RunRow:
+    """Run one task in an executor of its own, by default a process. If a planted bug kills the process or keeps the plan from
+    running, that becomes a row too. Raises HarnessFault if something else does."""
+    make = make or functools.partial(local_executor, 1)
+    try:
+        rows: list[RunRow] = call_apart(make, run_batch, [task], hang_s, code, runner, scratch)
+        return rows[0]
+    except HarnessFault:
+        raise
+    except UserError as error:  # from a cluster that was reachable before
+        raise HarnessFault(str(error)) from error
+    except WorkerDied as error:
+        why = f"the process that ran this schedule died{f' ({error})' if str(error) else ''}"
+    except (Exception, SystemExit) as error:
+        why = f"{type(error).__name__}: {error}"
+    plan = task.make_plan()
+    if plan.mutant is not None and _can_be_run(replace(plan, mutant=None), hang_s, make):
+        return _row(task, plan, Attempt("harness/worker", why))
+    raise HarnessFault(
+        f"strategy {task.strategy} seed {task.seed} cannot be run, not even alone: {why}; this is no finding about the tested "
+        f"code; {LITTLE_MEMORY}"
+    )
+
+
+def _can_be_run(plan: Plan, hang_s: float, make: Callable[[], Executor]) -> bool:
+    try:
+        call_apart(make, run_batch, [Task(plan.strategy, plan.seed, plan=plan)], hang_s)
+    except (Exception, SystemExit):
+        return False
+    return True
+
+
+@functools.cache
+def code_hash() -> str:
+    """SHA-256 of the source that decides what a run does, independent of where it is installed."""
+    root = Path(__file__).parents[2]
+    files = [path for package in ("paxos_impl", "nemesis", "harness") for path in (root / package).rglob("*.py")]
+    return hashlib.sha256(b"".join(sorted(hashlib.sha256(path.read_bytes()).digest() for path in files))).hexdigest()
