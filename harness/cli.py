@@ -115,6 +115,7 @@ def torture() -> None:
     """
 
 
+@escaped_output()
 def main(args: list[str] | None = None) -> None:
     """Run the command line; never shows a traceback for a mistake of the user. With ``--json`` an error is an object too."""
     write_plain_signs()

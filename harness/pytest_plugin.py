@@ -186,8 +186,7 @@ def _guarded(function: Callable[..., Result], **arguments: Any) -> Result:
     except Exception as error:
         if not (isinstance(error, UserError | HarnessFault) or is_users_mistake(error)):
             raise
-        problem = str(error)
-    _fail(f"torture could not run: {problem}")
+        raise pytest.fail.Exception(f"torture could not run: {error}", pytrace=False) from None
 
 
 def _fail(text: str) -> NoReturn:

@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path, PurePath
-from typing import Any
+from pkgutil import resolve_name
 
 import msgspec
 
+from harness.record.campaign_verdict import campaign_sentence, campaign_verdict
 from nemesis.faults import KINDS, TARGET_CLASSES
+from nemesis.strategies.names import descriptive
 from reports.page import render, write_page
 from reports.wording import joined
 
@@ -66,30 +68,6 @@ class Campaign(msgspec.Struct, frozen=True):
     @property
     def sentence(self) -> str:
         return campaign_sentence(self)
-
-
-def campaign_verdict(campaign: Any) -> str:
-    """Of a ``Campaign``, or of the ``CampaignResult`` that it was written from."""
-    undecided = {one.rule: one.count for one in campaign.undecided}
-    if campaign.failures:
-        return "FAIL"
-    if campaign.trouble or "ERROR" in undecided:
-        return "ERROR"
-    mostly_inconclusive = 2 * undecided.get("INCONCLUSIVE", 0) >= campaign.runs
-    return "INCONCLUSIVE" if campaign.interrupted or mostly_inconclusive else "PASS"
-
-
-def campaign_sentence(campaign: Any) -> str:
-    runs = "1 run" if campaign.runs == 1 else f"{campaign.runs:,} runs"
-    words = {"ERROR": "ended in an error", "INCONCLUSIVE": "inconclusive"}
-    others = "".join(f"; {one.count:,} {words[one.rule]}" for one in campaign.undecided)
-    others += "; some faults could not be tested" if campaign.untested else ""
-    cut = "interrupted: " if campaign.interrupted else ""
-    if campaign.failures:
-        return f"{cut}{campaign.failures:,} of {runs} broke a rule{others}"
-    if campaign.trouble:
-        return f"ended after {runs} without a violation: {campaign.trouble}"
-    return f"{cut}{runs}, no violation{others}"
 
 
 @dataclass
@@ -151,6 +129,7 @@ def write_campaign_page(directory: Path) -> Path:
             "grid": grid(campaign.cells),
             "situations": situations(campaign),
             "possible": possible,
+            "descriptive": descriptive,
             "warnings": warnings,
         },
         scripts=("report.js",),
@@ -206,10 +185,14 @@ def _count(one: Strategy, row: Row) -> None:
 
 
 def situations(campaign: Campaign) -> list[tuple[str, str, int]]:
-    """(name, what happens, in how many schedules) of each that the campaign counted, the rarest first."""
-    counted = campaign.situations.items()
+    """(name, description, number of runs that reached it) of each coverage point, the rarest first."""
+    about = campaign.coverage_points
+    if (
+        not campaign.system and not about
+    ):  # stored by an earlier release, whose campaigns were all of the built-in Paxos
+        about = resolve_name("harness.paxos.oracles.situations:SITUATIONS")
     return [
-        (name, campaign.coverage_points.get(name, ""), runs) for name, runs in sorted(counted, key=lambda one: one[1])
+        (name, about.get(name, ""), runs) for name, runs in sorted(campaign.situations.items(), key=lambda one: one[1])
     ]
 
 

@@ -98,7 +98,7 @@ def _campaign(test: str, run: Path) -> Entry:
         sentence=f"{found.sentence}{': ' if found.clusters else ''}{', '.join(one.rule for one in found.clusters[:4])}",
         seed=int(seed) if seed.isdecimal() else 0,
         world="simulated",
-        deployment=f"{found.runs:,} schedules",
+        deployment=f"{found.runs:,} runs",
         duration_ns=int(found.wall_s * 1e9),
         interrupted=found.interrupted,
     )

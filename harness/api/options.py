@@ -11,6 +11,7 @@ from harness.systems.system import System
 from nemesis.durations import positive_duration
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import Plan
+from nemesis.strategies.names import released
 from nemesis.suggest import did_you_mean
 
 PathLike = str | os.PathLike[str]
@@ -76,6 +77,8 @@ def normalized(options: Mapping[str, Any]) -> dict[str, Any]:
         must_be_count(name, given.get(name))
     if not isinstance(given.get("seed", 0), int):
         raise UserError(f"seed: {given['seed']!r} is not an integer")
+    if "strategy" in given:
+        given["strategy"] = released(given["strategy"])
     faults = given.get("faults")
     if faults is not None and all(isinstance(one, str) for one in faults):
         given["kinds"] = fault_kinds(given.pop("faults"))

@@ -10,6 +10,7 @@ import click
 from harness.commands.progress import counted, pace
 from harness.commands.run import LONGEST_SENTENCE, MARKS
 from harness.search.tally import CampaignResult
+from nemesis.strategies.names import descriptive
 from reports.wording import shown
 
 RULES_AT_MOST = 10
@@ -55,9 +56,8 @@ def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
     for one in (*result.clusters[:RULES_AT_MOST], *result.undecided):
         verb = "report" if one in result.undecided else "replay" if one.rule.startswith("harness/") else "shrink"
         click.echo(f"  {one.count:5} × {one.rule}")
-        click.echo(
-            f"          first: seed {one.first.seed}, {one.first.strategy}: {shown(one.first.sentence, LONGEST_SENTENCE)}"
-        )
+        sentence = shown(one.first.sentence, LONGEST_SENTENCE)
+        click.echo(f"          first: seed {one.first.seed}, {descriptive(one.first.strategy)}: {sentence}")
         click.echo(f"          torture {verb} {shlex.quote(one.directory)}")
     if len(result.clusters) > RULES_AT_MOST:
         click.echo(f"  … and {counted(len(result.clusters) - RULES_AT_MOST, 'more rule')} in the report")

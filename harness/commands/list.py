@@ -1,4 +1,4 @@
-"""`torture list`: what there is."""
+"""`torture list`: what is available."""
 
 from __future__ import annotations
 
@@ -13,24 +13,35 @@ from harness.commands.options import Name, emit, json_option, store_option
 if TYPE_CHECKING:
     from harness.systems.system import System
     from nemesis.faults import ParameterSpec
+    from nemesis.plan import Plan
 
-WHAT = ("runs", "strategies", "mutants", "faults", "targets", "checks", "situations", "workloads", "models", "systems")
+WHAT = (
+    *("runs", "systems", "backends", "workloads", "strategies", "faults", "targets", "checks", "models"),
+    *("mutants", "situations"),
+)
 LEGENDS = {
     "mutants": "breaks: A agreement, V validity, I integrity or order, D durability, L linearizability, X exactly-once,\n"
-    "P progress, R replicas diverge. equivalent: harmless on its own. Plant one with --mutant ID; docs/mutants.md tells more.",
+    "P progress, R replicas diverge. equivalent: harmless on its own. Plant one with --mutant ID; see docs/mutants.md.",
 }
 
 
 @click.command()
-@click.argument("what", type=Name("list", lambda: list(WHAT)), metavar=f"[{'|'.join(WHAT)}]", default="runs")
+@click.argument("what", type=Name("list", lambda: list(WHAT)), metavar="[WHAT]", default="runs")
+@click.option("--system", metavar="NAME|FILE.py", help="With strategies or backends: only those that fit this system.")
 @store_option
 @json_option
-def command(what: str, store: Path, as_json: bool) -> int:
-    """List the runs of the store, or the strategies, planted bugs, faults, their targets, checks, the situations that a
-    campaign counts, the workloads, the models that judge histories, and the systems besides our Paxos."""
+def command(what: str, system: str | None, store: Path, as_json: bool) -> int:
+    """List the runs in the store (the default), or what you can choose from.
+
+    WHAT is runs, systems, backends, workloads, strategies, faults, targets, checks or models; for the built-in Paxos also
+    mutants (planted bugs) and situations (coverage points).
+    """
+    if system is not None and what not in ("strategies", "backends"):
+        raise click.UsageError("--system: only with strategies or backends")
     rows = {
         "runs": lambda: _runs(store),
-        "strategies": _strategies,
+        "strategies": lambda: _strategies(system),
+        "backends": lambda: _backends(system),
         "mutants": _mutants,
         "faults": _faults,
         "targets": _targets,
@@ -46,6 +57,13 @@ def command(what: str, store: Path, as_json: bool) -> int:
     if not rows:
         click.echo(f"no {what}" + (f" in {store}: `torture run` makes one" if what == "runs" else ""))
         return 0
+    if what == "strategies":  # in JSON, "strategy" stays the released name
+        rows = [
+            {"strategy": row["name"], "also": None if row["name"] == row["strategy"] else row["strategy"]}
+            | ({"weight": row["weight"]} if any(one["weight"] for one in rows) else {})
+            | {"about": row["about"]}
+            for row in rows
+        ]
     columns = list(rows[0])
     rows = [{column: "-" if value is None else value for column, value in row.items()} for row in rows]
     widths = [max(len(column), *(len(str(row[column])) for row in rows)) for column in columns]
@@ -75,15 +93,47 @@ def _runs(store: Path) -> list[dict[str, Any]]:
             results = read_results(run)
             verdict, sentence = str(results.verdict), results.sentence
         except Exception:
-            verdict, sentence = None, f"not judged yet: `torture check {run}` judges it"
+            verdict, sentence = None, f"not checked yet; run `torture check {run}`"
         rows.append({"run": str(run), "verdict": verdict, "sentence": sentence})
     return rows
 
 
-def _strategies() -> list[dict[str, Any]]:
-    from nemesis.strategies import STRATEGIES
+def _plan_of(system: str) -> Plan:
+    from harness.runs.system_plan import Asked, base_plan
+    from harness.search.time_limit import loading
+    from harness.systems.find import OURS
+    from nemesis.plan import Plan
 
-    return [{"strategy": one.name, "weight": one.weight, "about": one.about} for one in STRATEGIES.values()]
+    with loading(system):
+        return Plan() if system == OURS else base_plan(Asked(system))
+
+
+def _strategies(system: str | None) -> list[dict[str, Any]]:
+    from harness.systems.resolve import is_built_in
+    from nemesis.strategies import STRATEGIES
+    from nemesis.strategies.names import FOR_ANY_SYSTEM, descriptive
+
+    names = list(STRATEGIES)
+    if system is not None and is_built_in(plan := _plan_of(system)):
+        names = [name for name in names if name not in FOR_ANY_SYSTEM]
+    elif system is not None:
+        names = [name for name in FOR_ANY_SYSTEM if name != "lost_disks" or plan.cluster.nodes > 1]
+    return [
+        {
+            "strategy": name,
+            "name": descriptive(name),
+            "weight": STRATEGIES[name].weight,
+            "about": STRATEGIES[name].about,
+        }
+        for name in names
+    ]
+
+
+def _backends(system: str | None) -> list[dict[str, Any]]:
+    from harness.backends.registry import BACKENDS, backends_for
+
+    entries = BACKENDS.values() if system is None else backends_for(_plan_of(system))
+    return [{"backend": one.name, "deterministic": one.deterministic, "about": one.about} for one in entries]
 
 
 def _mutants() -> list[dict[str, Any]]:
@@ -185,7 +235,7 @@ def _systems() -> list[dict[str, Any]]:
         "system": OURS,
         "offers": ", ".join(sorted({*DEFAULT_MIX, *more})),
         "settings": "",
-        "about": "our own cluster: what `torture run` takes without --system",
+        "about": "the built-in Paxos, which is tested if you give no --system",
     }
     systems = [(name, load(SystemUsed(name))) for name in SHIPPED]
     return [ours, *({"system": name, **_of_system(one)} for name, one in systems)]

@@ -21,7 +21,15 @@ from harness.commands.matrix_output import (
     summary,
     verdict,
 )
-from harness.commands.options import Name, asked_for, emit, jobs_option, json_option, only_with, strategy_names
+from harness.commands.options import (
+    Name,
+    StrategyName,
+    asked_for,
+    emit,
+    jobs_option,
+    json_option,
+    only_with,
+)
 from harness.errors import UserError
 from harness.search.time_limit import loading
 
@@ -76,7 +84,7 @@ class Options(msgspec.Struct, frozen=True):
 @click.option(
     "--strategy",
     "strategies",
-    type=Name("strategy", strategy_names),
+    type=StrategyName(),
     multiple=True,
     help="May be given more than once.  [default: portfolio]",
 )

@@ -86,6 +86,30 @@ class Name(click.ParamType[str]):
         return str(value)
 
 
+class StrategyName(Name):
+    """A strategy's descriptive or released name. Converts to the released one, which records use."""
+
+    def __init__(self) -> None:
+        super().__init__("strategy", strategy_names)
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        from nemesis.strategies.names import descriptive, released
+        from nemesis.suggest import did_you_mean
+
+        known = self.names()
+        if released(value) not in known:
+            hint = did_you_mean(str(value), [*map(descriptive, known), *known])
+            self.fail(f"unknown strategy {value!r}{hint}; `torture list strategies` lists them", param, ctx)
+        return released(value)
+
+
+def backend_names() -> list[str]:
+    """With the values that --world had."""
+    from harness.backends.registry import BACKENDS
+
+    return list(dict.fromkeys([*BACKENDS, *(entry.world for entry in BACKENDS.values())]))
+
+
 def strategy_names() -> list[str]:
     from nemesis.strategies import STRATEGIES
 
@@ -164,7 +188,7 @@ settings_option = click.option(
 )
 strategy_option = click.option(
     "--strategy",
-    type=Name("strategy", strategy_names),
+    type=StrategyName(),
     help="What generates the plans; see `torture list strategies`.  [default: depends on the system]",
 )
 cluster_option = click.option("--cluster", metavar="ADDRESS", help="Run the campaign on this Dask scheduler's workers.")
@@ -176,7 +200,7 @@ def backend_option(default_text: str) -> Callable[[Function], Function]:
         "--backend",
         "--world",
         "backend",
-        metavar="NAME",
+        type=Name("backend", backend_names),
         help=f"Where the plan runs; see `torture list backends`.  [default: {default_text}]",
     )
 

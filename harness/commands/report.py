@@ -16,9 +16,9 @@ from harness.commands.options import emit, json_option
 )
 @json_option
 def command(run: Path, baseline: Path | None, as_json: bool) -> int:
-    """Write the report of a run or a campaign (default: store/latest) again, from its directory. The verdict stays.
+    """Write the report of a run or a campaign (default: store/latest) again. The verdict does not change.
 
-    The file of a kill matrix, such as docs/kill-matrix.json, becomes a page beside it.
+    Given the JSON file of a kill matrix, such as docs/kill-matrix.json, it writes a page beside that file.
     """
     from harness.record.results import read_results
     from harness.record.store import find_run

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from harness.documents import plan_schema, planted_bugs, rules
+from harness.documents import api, plan_schema, planted_bugs, rules
 from harness.documents.commands import reference
 from harness.documents.tables import fill
 from harness.known_bugs.page import document as real_bugs
@@ -19,6 +19,7 @@ DOCS = Path(__file__).parents[2] / "docs"
 
 PAGES: dict[str, Callable[[str], str]] = {
     "commands.md": lambda _: reference(),
+    "api.md": lambda _: api.document(),
     "rules.md": lambda _: rules.document(),
     "protocol.md": lambda _: protocol(),
     "mutants.md": lambda _: planted_bugs.document(),

@@ -34,7 +34,7 @@ from nemesis.draws import Draw, below, between, choice, sample
 from nemesis.faults import ALL_CLIENTS, Fault
 from nemesis.plan import MILLISECOND, Plan, members
 from nemesis.port import Evidence
-from nemesis.triggers import FORESEEN, WATCHABLE, parse_trigger
+from nemesis.triggers import FORESEEN, WATCHABLE, ordinal, parse_trigger
 from paxos_impl.mutants.registry import MutantError
 from paxos_impl.parts import CORRECT
 

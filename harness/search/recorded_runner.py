@@ -80,6 +80,7 @@ class RecordedRunner:
             digest=str(results.environment.get("digest", "")),
             events=results.counts.get("operations", 0),
             reached=_reached(results),
+            untested=tuple(f"{kind}: {why}" for kind, why in results.not_tested.items()),
         )
 
     def keep(self, plan: Plan, attempt: Attempt, directory: Path) -> None:

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import msgspec
 
+from harness.record.campaign_verdict import campaign_sentence, campaign_verdict
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict, Violation
 from harness.runs.result import RunResult
 from harness.search.tasks import RunRow, Task
-from reports.campaign import campaign_sentence, campaign_verdict
 
 DIGEST_BYTES = 16
 

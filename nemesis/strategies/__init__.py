@@ -14,6 +14,7 @@ import msgspec
 from harness.moved import keep_old_paths
 from nemesis.plan import Plan, validate
 from nemesis.strategies.frame import Frame, as_can_be_served, room_for
+from nemesis.strategies.names import released
 from nemesis.strategies.ways_of_reads import with_reads
 from nemesis.suggest import did_you_mean
 
@@ -137,7 +138,7 @@ class UnknownStrategy(ValueError):
 
 def generate(name: str, seed: int, frame: Frame | None = None) -> Plan:
     """The plan that the strategy makes from the seed. What ``frame`` gives is kept. Raises UnknownStrategy."""
-    strategy = STRATEGIES.get(name)
+    strategy = STRATEGIES.get(released(name))
     if strategy is None:
         raise UnknownStrategy(
             f"unknown strategy {name!r}{did_you_mean(name, STRATEGIES)}; there are: {', '.join(STRATEGIES)}"

@@ -18,7 +18,7 @@ def test_failures_link_to_their_first_run_wherever_the_store_was_moved(
     make_campaign: MakeCampaign, tmp_path: Path
 ) -> None:
     html = write_campaign_page(make_campaign(tmp_path / "store" / "campaign" / "20260101T000000-1")).read_text()
-    assert "Violation found" in html and "1 of 3 schedules breaks a rule." in html
+    assert "Violation found" in html and "1 of 3 runs broke a rule." in html
     assert 'href="failure-vote-lost-2/report.html"' in html and "/somewhere/else" not in html
     assert "torture shrink failure-vote-lost-2" in html
     assert "<script>document.title" not in html and "\u202e" not in html
@@ -58,7 +58,7 @@ def test_a_campaign_without_failures_passes_and_one_without_counts_says_so(
     make_campaign: MakeCampaign, tmp_path: Path
 ) -> None:
     html = write_campaign_page(make_campaign(tmp_path / "campaign", failures=False, cells={})).read_text()
-    assert "Passed" in html and "3 schedules, no violation." in html
+    assert "Passed" in html and "3 runs, no violation." in html
     assert "recorded before they were counted" in html
 
 
@@ -68,7 +68,7 @@ def test_the_index_lists_campaigns_with_their_verdict(make_campaign: MakeCampaig
     (entry,) = entries(tmp_path / "store")
     assert (entry.verdict, entry.link) == ("FAIL", "campaign/20260101T000000-17/report.html")
     assert entry.brief is not None and entry.brief.seed == 17
-    assert "1 of 3 schedules breaks a rule: vote/lost" in write_index(tmp_path / "store").read_text()
+    assert "1 of 3 runs broke a rule: vote/lost" in write_index(tmp_path / "store").read_text()
     (directory / "campaign.json").write_text("{")
     assert [entry.verdict for entry in entries(tmp_path / "store")] == ["NONE"]
 
@@ -83,6 +83,6 @@ def test_a_campaign_that_trouble_ended_early_is_no_pass(make_campaign: MakeCampa
     told = json.loads((directory / "campaign.json").read_text())
     (directory / "campaign.json").write_text(json.dumps(told | {"trouble": "memory ran out"}))
     html = write_campaign_page(directory).read_text()
-    assert "Passed" not in html and "ended after 3 schedules without a violation: memory ran out." in html
+    assert "Passed" not in html and "ended after 3 runs without a violation: memory ran out." in html
     (entry,) = entries(tmp_path / "store")
     assert entry.verdict == "ERROR"

@@ -115,7 +115,7 @@ def test_a_planted_bug_of_another_source_is_refused(tmp_path: Path) -> None:
 
 
 def test_unknown_worlds_and_no_tries_are_the_users_mistake() -> None:
-    with pytest.raises(UserError, match="there are simulated, lockstep, free"):
+    with pytest.raises(UserError, match="unknown backend"):
         replay_plan(plan_of(), name="plan", world="real")
     with pytest.raises(UserError, match="at least one"):
         replay_plan(plan_of(), name="plan", tries=0)

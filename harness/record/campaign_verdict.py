@@ -1,0 +1,29 @@
+"""The verdict of a campaign, shared by the campaign itself and by its report."""
+
+from __future__ import annotations
+
+from typing import Any
+
+
+def campaign_verdict(campaign: Any) -> str:
+    """``campaign`` has the fields of campaign.json."""
+    undecided = {one.rule: one.count for one in campaign.undecided}
+    if campaign.failures:
+        return "FAIL"
+    if campaign.trouble or "ERROR" in undecided:
+        return "ERROR"
+    mostly_inconclusive = 2 * undecided.get("INCONCLUSIVE", 0) >= campaign.runs
+    return "INCONCLUSIVE" if campaign.interrupted or mostly_inconclusive else "PASS"
+
+
+def campaign_sentence(campaign: Any) -> str:
+    runs = "1 run" if campaign.runs == 1 else f"{campaign.runs:,} runs"
+    words = {"ERROR": "ended in an error", "INCONCLUSIVE": "inconclusive"}
+    others = "".join(f"; {one.count:,} {words[one.rule]}" for one in campaign.undecided)
+    others += "; some faults could not be tested" if campaign.untested else ""
+    cut = "interrupted: " if campaign.interrupted else ""
+    if campaign.failures:
+        return f"{cut}{campaign.failures:,} of {runs} broke a rule{others}"
+    if campaign.trouble:
+        return f"ended after {runs} without a violation: {campaign.trouble}"
+    return f"{cut}{runs}, no violation{others}"

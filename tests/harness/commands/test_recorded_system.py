@@ -1,0 +1,90 @@
+"""Every command that runs a stored run or plan uses the recorded system, on a backend of that system, or refuses."""
+
+from __future__ import annotations
+
+import json
+import sys
+from pathlib import Path
+from typing import Any, NoReturn
+
+import pytest
+
+from harness.backends.registry import BACKENDS, find_backend
+from harness.cli import main
+from harness.errors import UserError
+from harness.examples import my_store
+from harness.maelstrom.setting import Setting
+from harness.record.store import write_environment, write_plan
+from harness.runs.system_plan import Asked, plan_for
+from nemesis.plan import Cluster, Plan, SystemUsed
+
+NODE = SystemUsed("maelstrom", Setting("echo", (sys.executable,)).words(), workload="echo")
+FILE = plan_for(Asked(my_store.__file__, strategy="outside", seed=1))
+RUNS: dict[str, tuple[Plan, dict[str, str]]] = {
+    "paxos simulated": (Plan(), {"world": "simulated"}),
+    "paxos processes": (Plan(), {}),
+    "boxes": (FILE, {"world": "boxed"}),
+    "virtual": (FILE, {"world": "virtual", "backend": "virtual"}),
+    "maelstrom": (Plan(cluster=Cluster("maelstrom", 1), system=NODE), {"world": "boxed"}),
+}
+REFUSED = None
+TABLE = {
+    "replay RUN": ("simulator", "simulator", "boxes", "virtual", "maelstrom"),
+    "replay RUN/plan.json": ("simulator", "simulator", "boxes", "virtual", "maelstrom"),
+    "replay RUN --world simulated": ("simulator", "simulator", REFUSED, REFUSED, REFUSED),
+    "replay RUN --world lockstep": ("lockstep", "lockstep", REFUSED, REFUSED, REFUSED),
+    "replay RUN --world free": ("processes", "processes", "boxes", "boxes", "maelstrom"),
+    "replay RUN --backend boxes": (REFUSED, REFUSED, "boxes", "boxes", REFUSED),
+    "replay RUN --mutant P01": ("simulator", "simulator", REFUSED, REFUSED, REFUSED),
+    "shrink RUN --jobs 1": ("simulator", "simulator", "boxes", "virtual", "maelstrom"),
+    "shrink RUN/plan.json --jobs 1": ("simulator", "simulator", "boxes", "virtual", "maelstrom"),
+    "shrink RUN --mutant P01": ("simulator", "simulator", REFUSED, REFUSED, REFUSED),
+    "run --plan RUN/plan.json": ("processes", "processes", "boxes", "boxes", "maelstrom"),
+    "run --plan RUN/plan.json --runs 1": ("processes", "processes", "boxes", "boxes", "maelstrom"),
+    "run --plan RUN/plan.json --mutant P01": ("processes", "processes", REFUSED, REFUSED, REFUSED),
+    "run --plan RUN/plan.json --system multi-paxos": ("processes", "processes", REFUSED, REFUSED, REFUSED),
+}
+"""Command -> the backend that it uses for each kind of run."""
+
+
+def about_to_run(plan: Plan, backend: str) -> NoReturn:
+    raise UserError(f"<{'paxos' if plan.system is None else plan.system.name} on {backend}>")
+
+
+@pytest.fixture(autouse=True)
+def _nothing_really_runs(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    def record_run(plan: Plan, store: Path, *, backend: str, **_: Any) -> NoReturn:
+        about_to_run(plan, find_backend(plan, backend).name)
+
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("harness.runs.run.record_run", record_run)
+    monkeypatch.setattr("harness.api.running.note_limits", lambda *_: None)
+    monkeypatch.setattr(
+        "harness.paxos.shrinking.SimulatorTactics._simulate", lambda _, plan: about_to_run(plan, "simulator")
+    )
+    monkeypatch.setattr("harness.paxos.backends.simulated.world.simulate", lambda plan: about_to_run(plan, "simulator"))
+    monkeypatch.setattr(
+        "harness.paxos.backends.lockstep.world.run_in_lockstep", lambda plan: about_to_run(plan, "lockstep")
+    )
+
+
+@pytest.mark.parametrize("kind", RUNS)
+@pytest.mark.parametrize("command", TABLE)
+def test_command_against_kind_of_run(
+    command: str, kind: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    if kind == "virtual" and kind not in BACKENDS:
+        pytest.skip("no such backend")
+    plan, environment = RUNS[kind]
+    (run := tmp_path / "RUN").mkdir()
+    write_plan(run, plan)
+    write_environment(run, environment)
+    with pytest.raises(SystemExit) as ended:
+        main([*command.split(), "--json"])
+    error = json.loads(capsys.readouterr().out)["error"]
+    backend = TABLE[command][list(RUNS).index(kind)]
+    assert ended.value.code == 2
+    if backend is REFUSED:
+        assert not error.startswith("<")
+    else:
+        assert error.startswith(f"<{'paxos' if plan.system is None else plan.system.name} on {backend}>")

@@ -1,0 +1,177 @@
+"""Campaigns and shrinking on a backend that records, here a stand-in whose verdict is a function of the plan."""
+
+from __future__ import annotations
+
+import itertools
+import os
+import random
+import tempfile
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from harness import HarnessFault, Interrupted, shrink
+from harness.examples import my_store
+from harness.record.results import Verdict, Violation
+from harness.runs.system_plan import Asked, base_plan
+from harness.search.campaign import CampaignResult, Task, run_campaign
+from harness.search.own_process import call_in_own_process
+from harness.search.pool import WorkerDied, local_executor
+from harness.search.recorded_runner import RecordedRunner
+from harness.search.runner import Attempt, Begun
+from harness.search.shrink import Shrinker
+from nemesis.faults import Fault
+from nemesis.plan import SECOND, Plan, encode_plan, load_plan
+
+BASE = replace(base_plan(Asked(my_store.__file__)), duration_ns=60 * SECOND)
+LOST = "durability/lost-write"
+
+
+class StandIn(RecordedRunner):
+    def __init__(self, outcome: Callable[[Plan], str], *, deterministic: bool = True) -> None:
+        super().__init__("boxes")
+        self.deterministic, self.outcome = deterministic, outcome
+
+    def attempt(self, plan: Plan, scratch: Path | None, **_: Any) -> Attempt:
+        outcome = self.outcome(plan)
+        rule = outcome if "/" in outcome else ""
+        directory = Path(tempfile.mkdtemp(dir=scratch))
+        (directory / "plan.json").write_bytes(encode_plan(plan))
+        return Attempt(
+            rule,
+            outcome,
+            begun={index: Begun(fault.at_ns or 0, ("n1",), "") for index, fault in enumerate(plan.faults)},
+            violations=(Violation(rule, outcome),) if rule else (),
+            verdict=Verdict.FAIL if rule else Verdict(outcome),
+            digest=f"{plan.seed}{outcome}" if self.deterministic else "",
+            reached={"failover": plan.seed % 2, "never": 0},
+            directory=str(directory),
+        )
+
+    def keep(self, plan: Plan, attempt: Attempt, directory: Path) -> None:
+        Path(attempt.directory).rename(directory)
+
+    def explain_mismatch(self, plan: Plan) -> str:
+        return "explained"
+
+
+def every_third_fails(plan: Plan) -> str:
+    return LOST if plan.seed % 3 == 0 else "PASS"
+
+
+def leaks(plan: Plan) -> str:
+    return f"durability/{random.SystemRandom().getrandbits(60)}"
+
+
+def by_name(plan: Plan) -> str:
+    return plan.name if plan.seed else "PASS"
+
+
+def campaign(store: Path, runner: StandIn, runs: int, plan: Plan = BASE, **options: Any) -> CampaignResult:
+    tasks = (Task("given", seed, plan=replace(plan, seed=seed)) for seed in range(runs))
+    return run_campaign(tasks, store=store, runner=runner, jobs=1, **options)
+
+
+def folders(result: CampaignResult) -> set[str]:
+    return {path.name for path in Path(result.directory).iterdir() if path.is_dir()}
+
+
+@pytest.mark.parametrize("remote", [False, True])
+def test_every_failure_is_repeated_and_only_the_first_is_kept(tmp_path: Path, remote: bool) -> None:
+    executor = (lambda: local_executor(1)) if remote else None
+    result = campaign(tmp_path, StandIn(every_third_fails), 9, make_executor=executor)
+    assert (result.verdict, result.failures, result.reruns, result.mismatches) == ("FAIL", 3, 3, ())
+    assert folders(result) == {"failure-durability-lost-write-0"}
+    assert load_plan(Path(result.clusters[0].directory, "plan.json")) == BASE
+    assert result.situations == {"failover": 4, "never": 0}
+
+
+def test_in_real_time_nothing_is_repeated_and_more_failures_are_kept(tmp_path: Path) -> None:
+    result = campaign(tmp_path, StandIn(every_third_fails, deterministic=False), 9)
+    assert (result.reruns, result.digest, len(folders(result))) == (0, "", 3)
+
+
+def test_a_mismatch_is_reported_and_the_campaign_goes_on(tmp_path: Path) -> None:
+    result = campaign(tmp_path, StandIn(leaks), 3)
+    assert (result.runs, len(result.mismatches)) == (3, 3)
+    assert result.mismatches[0].endswith("explained")
+
+
+@pytest.mark.parametrize(("outcome", "exit_code"), [("INCONCLUSIVE", 3), ("ERROR", 70)])
+def test_runs_without_a_verdict_are_no_pass(tmp_path: Path, outcome: str, exit_code: int) -> None:
+    result = campaign(tmp_path, StandIn(by_name), 3, replace(BASE, name=outcome))
+    assert (result.verdict, result.exit_code, folders(result)) == (outcome, exit_code, {f"{outcome.lower()}-1"})
+
+
+def test_errors_in_a_row_end_a_campaign(tmp_path: Path) -> None:
+    with pytest.raises(HarnessFault, match="in a row"):
+        campaign(tmp_path, StandIn(by_name), 1000, replace(BASE, name="ERROR"))
+
+
+def test_a_thread_gets_one_process_until_that_dies() -> None:
+    first = call_in_own_process(os.getpid)
+    assert call_in_own_process(os.getpid) == first != os.getpid()
+    with pytest.raises(ValueError, match="invalid literal"):
+        call_in_own_process(int, "x")
+    with pytest.raises(WorkerDied):
+        call_in_own_process(os._exit, 3)
+
+
+def noisy_plan(seed: int) -> Plan:
+    """A partition and a later power cut among 22 other faults."""
+    kinds = ["kill", "pause"] * 12
+    kinds[7], kinds[9] = "partition", "power"
+    faults = (Fault(kind, at_ns=(2 * place + 1) * SECOND, duration_ns=SECOND) for place, kind in enumerate(kinds))
+    return replace(BASE, seed=seed, faults=tuple(faults))
+
+
+def needs_two_faults_and_luck(plan: Plan) -> str:
+    """Any change to the plan redraws the luck, as on a deterministic backend."""
+    kinds = [fault.kind for fault in plan.faults if fault.kind in ("partition", "power")]
+    lucky = plan == noisy_plan(plan.seed) or random.Random(repr((plan.seed, plan.faults))).random() < 0.4
+    if kinds == ["partition", "power"] and lucky:
+        return LOST
+    return "PASS" if plan.faults else "recovery/no-progress"
+
+
+@pytest.mark.parametrize("deterministic", [True, False])
+def test_shrinking_finds_the_two_faults_and_keeps_the_kind_of_failure(deterministic: bool) -> None:
+    runner = StandIn(needs_two_faults_and_luck, deterministic=deterministic)
+    results = [Shrinker(noisy_plan(seed), 400, runner=runner).shrink() for seed in range(5)]
+    assert all(needs_two_faults_and_luck(one.plan) == one.rule == LOST for one in results)
+    assert all(one.shown == one.share_runs > 0 for one in results)
+    if deterministic:
+        assert sorted(one.faults_after for one in results)[2] == 2
+
+
+def test_the_number_of_jobs_does_not_change_the_result(tmp_path: Path) -> None:
+    def two_faults(jobs: int) -> Plan:
+        return Shrinker(noisy_plan(0), 400, runner=StandIn(needs_two_faults), jobs=jobs, scratch=tmp_path).shrink().plan
+
+    assert two_faults(1) == two_faults(3)
+    assert len(list(tmp_path.iterdir())) == 2, "only the record of each result is left"
+
+
+def needs_two_faults(plan: Plan) -> str:
+    return LOST if {"partition", "power"} <= {fault.kind for fault in plan.faults} else "PASS"
+
+
+def test_an_interrupted_shrink_saves_the_best_plan_so_far(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    failures = itertools.count()
+
+    def interrupted(plan: Plan) -> str:
+        if needs_two_faults(plan) == LOST and next(failures) == 2:
+            raise KeyboardInterrupt
+        return needs_two_faults(plan)
+
+    for module in ("harness.api.reproducing", "harness.search.shrunk"):
+        monkeypatch.setattr(f"{module}.runner_for", lambda _: StandIn(interrupted, deterministic=False))
+    with pytest.raises(Interrupted) as raised:
+        shrink(noisy_plan(0), out=tmp_path)
+    result = raised.value.result
+    assert result.faults_after < 24 and not result.minimal
+    assert load_plan(Path(result.plan_file)) == result.plan
+    assert {path.name for path in tmp_path.iterdir()} == {"shrunk.json", "test_shrunk.py", "shrunk"}
