@@ -38,7 +38,7 @@ DESCRIPTIVE = {
 """Released name -> descriptive name."""
 _RELEASED = {new: old for old, new in DESCRIPTIVE.items()}
 
-FOR_ANY_SYSTEM = ("storm", "outside", "boundaries", "lost_disks")
+FOR_ANY_SYSTEM = ("storm", "outside", "boundaries", "lost_disks", "rolling_upgrade")
 """The strategies that need no knowledge of a protocol or its timing."""
 
 
