@@ -178,6 +178,14 @@ RENAMED = {
     "harness.commands.options": _now_in("harness.search.time_limit", "LOAD_S loading"),
     "harness.commands.simulate": _now_in("harness.api.running", "REPORTS_AT_MOST")
     | _now_in("harness.commands.campaign_output", "SITUATIONS_AT_MOST"),
+    "harness.backends.boxes.node": {
+        "PROXIES": "harness.systems.incarnation:PROXIES",
+        "SCRATCH_PLACES": "harness.backends.boxes.private_files:PRIVATE",
+    },
+    "harness.backends.boxes.supervisor": {
+        "FDS_MAX": "harness.backends.boxes.orders:FDS_MAX",
+        "SCRATCH": "harness.backends.boxes.private_files:SCRATCH_OPTIONS",
+    },
     "nemesis.faults.fault": {"Kind": "nemesis.faults.kind:Kind"},
     "harness.runs.run": {
         "BOXED": "harness.backends.registry:BOXED",

@@ -178,6 +178,8 @@ class SetUp:
                 continue
             elsewhere = [] if counts["writes"] else written_elsewhere(self.world.processes(node.name), node.folder)
             found[node.name] = {"writes": counts["writes"], "syncs": counts["syncs"], "writes_elsewhere": elsewhere}
+            if expired := counts.get("holds_expired"):
+                found[node.name]["holds_expired"] = expired
         return found
 
     def floods(self) -> list[str]:

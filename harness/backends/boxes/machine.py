@@ -131,9 +131,12 @@ def _try_files(isolated: bool) -> str:
                 unshare(Space.MOUNTS)
                 mount_scratch(scratch)
                 make_private(scratch / "probe", [], boot_id(0, "probe", 0), isolated)
-            except OSError as error:
+            except Exception as error:
                 needed = "Linux 5.12 or newer with overlayfs (sudo modprobe overlay)"
-                os.write(far_end, f"{error.strerror or error}; boxes need {needed}".encode(errors="replace"))
+                os.write(
+                    far_end,
+                    f"{getattr(error, 'strerror', None) or error}; boxes need {needed}".encode(errors="replace"),
+                )
             finally:
                 os._exit(0)
         os.close(far_end)

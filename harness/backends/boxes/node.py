@@ -34,8 +34,9 @@ from harness.backends.boxes.namespaces import (
     unshare,
 )
 from harness.backends.boxes.orders import Ended, Exited, Failed, Notice, Program, Revive, Setup, Start, Started
-from harness.backends.boxes.private_files import make_private
+from harness.backends.boxes.private_files import boot_id, make_private
 from harness.backends.boxes.sync_calls import forward_syncs
+from harness.moved import keep_old_names
 
 CANNOT_RUN = 127
 """Exit code of a program that could not be run, as in a shell."""
@@ -53,7 +54,7 @@ def run_node(
         _make_machine(setup, order, network)
     except OSError as error:
         name = setup.nodes[order.node].name
-        tell(Failed(f"the box of {name} cannot be made: {error}", order.node, order.incarnation))
+        tell(Failed(f"the box of {name} cannot be made: {error}"))
         return CANNOT_RUN
     if order.programs[0].name:
         return _NamedPrograms(order, channel, tell).run(outputs)
@@ -141,6 +142,11 @@ def mount_processes() -> None:
     except OSError as error:
         if error.errno not in (errno.EPERM, errno.EACCES):
             raise
+
+
+def have_own_scratch(scratch: Path, folder: Path) -> None:
+    """The released form of ``make_private``. Raises OSError."""
+    make_private(scratch, [folder], boot_id(0, scratch.name, 0), isolated=False)
 
 
 def close_all_but(keep: Collection[int]) -> None:
@@ -238,3 +244,6 @@ def _children() -> int:
         return 0
     listed = Path("/proc/thread-self/children")
     return max(1, len(listed.read_text().split())) if listed.exists() else 1
+
+
+keep_old_names(__name__)

@@ -51,6 +51,9 @@ class Setup(msgspec.Struct, frozen=True, tag=True):
     """As in Began."""
     paths: tuple[str, ...]
     """Where the harness finds its modules."""
+    user: int = 0
+    group: int = 0
+    """Unused: each Start says who the node is."""
     sync_calls: bool = False
     """sync(2) and syncfs(2) can be passed on to the disks."""
     shared: tuple[str, ...] = ()
@@ -80,6 +83,15 @@ class Start(msgspec.Struct, frozen=True, tag=True):
     group: int
     boot_id: str
     isolated: bool
+
+    @property
+    def command(self) -> tuple[str, ...]:
+        """Of its first program."""
+        return self.programs[0].command
+
+    @property
+    def environment(self) -> dict[str, str]:
+        return self.programs[0].environment
 
 
 class Revive(msgspec.Struct, frozen=True, tag=True):
@@ -152,7 +164,7 @@ class Said(msgspec.Struct, frozen=True, tag=True):
 
 
 class Failed(msgspec.Struct, frozen=True, tag=True):
-    """Something could not be done. ``number``: the node it is about, or -1."""
+    """Something could not be done. ``number``: the node whose program could not be run; -1: the backend itself failed."""
 
     text: str
     number: int = -1

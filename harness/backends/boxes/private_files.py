@@ -29,6 +29,7 @@ from harness.backends.boxes.namespaces import Mount, mount, set_read_only
 
 PRIVATE = ("/tmp", "/var", "/var/tmp", "/run", "/dev/shm")
 """/var/tmp has its own overlay because an ordinary user cannot copy up a directory that belongs to root."""
+SCRATCH_OPTIONS = "mode=755,size=25%"
 VOLATILE = ("/run", "/dev/shm")
 BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 DEVICES = ("null", "zero", "full", "random", "urandom", "tty")
@@ -46,7 +47,7 @@ ENTRIES_MAX = 300
 
 def mount_scratch(directory: Path) -> None:
     """Mount the memory file system that holds what the nodes of one run write to private directories. Raises OSError."""
-    mount("scratch", directory, "tmpfs", Mount.NO_SUID | Mount.NO_DEVICES, "mode=755,size=25%")
+    mount("scratch", directory, "tmpfs", Mount.NO_SUID | Mount.NO_DEVICES, SCRATCH_OPTIONS)
 
 
 def boot_id(seed: int, node: str, boot: int) -> str:

@@ -73,6 +73,7 @@ from harness.errors import HarnessFault
 from harness.ipc.children import EXIT_CRASHED as EXIT_CRASHED
 from harness.ipc.children import Children, print_to, wait_or_kill
 from harness.ipc.seq_queue import SeqQueue
+from harness.moved import keep_old_names
 
 CLIENTS = "clients"
 CLOSE_S = 1.0
@@ -408,6 +409,7 @@ class Supervisor:
 
 def main() -> None:
     control_fd, parent = (int(word) for word in sys.argv[1:3])
+    os.set_inheritable(control_fd, False)
     name_this_process("supervisor")
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     leave_the_machine()
@@ -432,3 +434,5 @@ def main() -> None:
 
 if __name__ == "__main__":
     main()
+else:
+    keep_old_names(__name__)

@@ -1,10 +1,9 @@
-"""The boxed world: any program, unmodified, behind the nemesis's port.
+"""The nodes of the backend ``boxes``: unmodified programs, and the faults that can hit them.
 
-Rules
-* A node is *up* when its program runs. Whether clients can use it yet is for who asks it from the clients' box.
-* Kill: the program dies with all that it started; its machine stays, so its connections are closed and new ones refused.
-* Power cut: the machine is gone at once, nothing is sent any more; then the disk loses what was not synced; the next program
-  gets a new box with the same address, and the same disk.
+* A node is *up* when its program runs. Whether clients can use it is asked from the clients' box.
+* Kill: the program dies with all that it started. Its machine stays, so connections are closed and new ones refused.
+* Power cut: the machine sends nothing more, and its disk loses what was not synced. The next incarnation boots a new machine
+  with the same address and disk.
 * No wait depends on a disk that is held for a trigger: a starting node touches no other node's disk, and every wait for a node
   releases its own (``_disks_released``). As a last resort a hold expires (``disk/server.py``).
 * Evidence is what was seen: states from /proc, counts from the switch and from the disks.
@@ -20,7 +19,7 @@ import select
 import socket
 import sys
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -33,6 +32,7 @@ from harness.backends.boxes.disk.plain_folder import STORE
 from harness.backends.boxes.disk.server import OPERATIONS
 from harness.backends.boxes.folders import Folders
 from harness.backends.boxes.machine import abilities
+from harness.backends.boxes.members import BoxedNode, NamedProcess
 from harness.backends.boxes.network import NODES_MAX, node_address
 from harness.backends.boxes.node import write_files
 from harness.backends.boxes.orders import (
@@ -43,17 +43,14 @@ from harness.backends.boxes.orders import (
     Help,
     Order,
     Place,
-    Program,
     Ready,
     Renew,
-    Revive,
     Said,
     Setup,
-    Start,
     Started,
 )
-from harness.backends.boxes.private_files import boot_id
 from harness.backends.boxes.supervisor import Supervisor
+from harness.backends.contract import CannotRun
 from harness.backends.link_proxy import Line
 from harness.backends.output import last_lines
 from harness.backends.process_world import (
@@ -70,10 +67,10 @@ from harness.backends.with_load import Helper
 from harness.errors import UserError
 from harness.ipc.seq_queue import SeqQueue
 from harness.record import assertions
-from harness.systems.incarnation import Process, incarnation, make_cluster, source_name
+from harness.systems.incarnation import make_cluster, source_name
 from harness.systems.system import Node, System
 from nemesis.faults import KINDS, Parameter, beyond_disks, steps_as
-from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
+from nemesis.faults.disks import DiskCondition, DiskSteps
 from nemesis.plan import Plan, members
 from nemesis.port import Evidence, LinkRule, NotSupported
 from nemesis.processes import Tree
@@ -92,38 +89,7 @@ BUG_LINES = 100
 """Among so many the system's ``bug_line`` is looked for: a stack trace may follow it."""
 
 
-class _Process(Member):
-    """A named process of a node. ``incarnation`` counts its starts over all of the node's incarnations."""
-
-    def __init__(self, node: int, name: str) -> None:
-        super().__init__(node, name, "process")
-        self.kept_down = False
-        """A fault has stopped it, and has not ended."""
-
-
-class _Member(Member):
-    """``node``: where it runs."""
-
-    def __init__(self, id_: int, role: str, node: Node) -> None:
-        super().__init__(id_, node.name, role)
-        self.node = node
-        self.processes: dict[str, _Process] = {}
-        """Empty if the system has a single ``command``."""
-        self.failure = ""
-        """Why its program could not be started."""
-        self.disk: DiskControl | None = None
-        self.conditions = Conditions()
-        self.wiped = False
-        """Its disk is empty: the system's files are written again before the next start."""
-        self.boots = 0
-        """How often its machine was restarted."""
-
-    def part(self, process: str) -> Member:
-        """That named process, or the whole node."""
-        return self.processes[process] if process else self
-
-
-class BoxedWorld(ProcessWorld[_Member]):
+class BoxedWorld(ProcessWorld[BoxedNode]):
     """Implements ``nemesis.port.World``. ``plan``: in real time; ``data``: where the disks are kept."""
 
     death_s = GONE_S
@@ -140,7 +106,10 @@ class BoxedWorld(ProcessWorld[_Member]):
             raise WorldError(f"{len(names)} nodes: at most {NODES_MAX} fit into the network of the boxes")
         self._folders = Folders(self.data, own_disks=not abilities().disks)
         self.cluster = make_cluster(system, [name for name, _ in names], node_address, self._folders.seen)
-        nodes = [_Member(number, role, self.cluster.nodes[number]) for number, (_, role) in enumerate(names)]
+        nodes = [
+            BoxedNode(role, node, system, self.cluster, directory.resolve())
+            for (_, role), node in zip(names, self.cluster.nodes, strict=True)
+        ]
         super().__init__(directory.resolve(), nodes, note)
         self._helpers: list[Helper] = []
         self._watched: frozenset[str] = frozenset()
@@ -167,8 +136,7 @@ class BoxedWorld(ProcessWorld[_Member]):
         (self.directory / assertions.FOLDER).mkdir(exist_ok=True)
         self._folders.make([member.name for member in self._members])
         for member in self._members:
-            first = incarnation(self.system, member.node, self.cluster, empty_disk=True)
-            write_files(self._folders.backing(member.name), first.files)
+            write_files(self._folders.backing(member.name), member.describe(empty_disk=True).files)
         ends = [SeqQueue.pair()]
         self._line = Line(ends[0][0])
         far_ends: list[SeqQueue | socket.socket] = [ends[0][1]]
@@ -183,10 +151,7 @@ class BoxedWorld(ProcessWorld[_Member]):
             end.close()
         if not self._wait(lambda: self._ready, START_S):
             raise WorldError(f"the boxes were not ready within {START_S:g} s; see {logs}")
-        evidence = self.restart([member.id for member in self._members])
-        for member in self._members:
-            if "error" in evidence[member.name]:
-                raise WorldError(f"{member.name} did not start: {evidence[member.name]['error']}")
+        self.restart([member.id for member in self._members])
 
     def _setup(self) -> Setup:
         return Setup(
@@ -268,7 +233,7 @@ class BoxedWorld(ProcessWorld[_Member]):
             elif isinstance(notice, Ready):
                 self._ready = True
 
-    def _on_disk(self, member: _Member) -> None:
+    def _on_disk(self, member: BoxedNode) -> None:
         assert member.disk is not None
         self.events += (WatchedEvent(member.id, event.kind, 0, event.number) for event in member.disk.read_events())
 
@@ -314,18 +279,13 @@ class BoxedWorld(ProcessWorld[_Member]):
             self.note("exit", (source_name(member.name, notice.process),), self._how_it_ended(member, notice.process))
         self._end_if_empty(member)
 
-    def _end_if_empty(self, member: _Member) -> None:
+    def _end_if_empty(self, member: BoxedNode) -> None:
         """A node whose named processes have all ended is down, unless a fault is going to start one again."""
-        processes = member.processes.values()
-        if (
-            processes
-            and member.victim is not None
-            and not any(one.alive or (one.kept_down and not member.expected_to_die) for one in processes)
-        ):
+        if member.victim is not None and member.is_empty():
             member.expected_to_die = True
             member.victim.kill()
 
-    def _how_it_ended(self, member: _Member, process: str) -> Evidence:
+    def _how_it_ended(self, member: BoxedNode, process: str) -> Evidence:
         lines = self.last_lines(member.name, BUG_LINES, process)
         seen: Evidence = {"code": member.part(process).exit_code, "said": "\n".join(lines[-SAID_LINES:])}
         admitted = [line for line in lines if self.system.bug_line and re.search(self.system.bug_line, line)]
@@ -339,9 +299,7 @@ class BoxedWorld(ProcessWorld[_Member]):
     def last_lines(self, name: str, count: int = SAID_LINES, process: str = "") -> list[str]:
         """What the node's program printed last; by default its first process."""
         member = next(member for member in self._members if member.name == name)
-        process = process or next(iter(member.processes), "")
-        log = f"{source_name(name, process)}.{member.part(process).incarnation}.log"
-        return last_lines(self.directory / "logs" / log, count)
+        return last_lines(member.log(member.or_first(process)), count)
 
     # -- clients ------------------------------------------------------------------------------------------------------
 
@@ -412,7 +370,7 @@ class BoxedWorld(ProcessWorld[_Member]):
         return evidence
 
     @contextmanager
-    def _disks_released(self, members: list[_Member]) -> Iterator[None]:
+    def _disks_released(self, members: list[BoxedNode]) -> Iterator[None]:
         """Around every wait for something that needs these nodes' disks: meanwhile they hold nothing for a trigger. Even a
         killed process dies only when its disk has answered."""
         disks = [member.disk for member in members if member.disk is not None]
@@ -434,9 +392,10 @@ class BoxedWorld(ProcessWorld[_Member]):
         failures = self._replace_lost(down)
         with self._disks_released([member for member in down if member.wiped]):  # the system's files are written
             for member in down:
-                self._tell(self._next_incarnation(member))
-            self._wait(lambda: not any(member.alive and member.victim is None for member in down), START_S)
+                self._tell(member.start_order(self.plan.seed))
+            self._await_start(down)
         for member in down:
+            self._must_run(member)
             evidence[member.name] = self._how_it_started(member, began) | failures.get(member.name, {})
             self._end_if_empty(member)
         return evidence
@@ -445,7 +404,7 @@ class BoxedWorld(ProcessWorld[_Member]):
         incomplete = [one.id for one in self._members if not all(part.alive for part in one.processes.values())]
         return sorted({*super()._down(), *incomplete})
 
-    def _replace_lost(self, members: list[_Member]) -> dict[str, Evidence]:
+    def _replace_lost(self, members: list[BoxedNode]) -> dict[str, Evidence]:
         """Those whose disk is empty become new nodes of the cluster, if there still is one."""
         lost = [member for member in members if member.wiped]
         anybody_left = not all(member.wiped for member in self._members)
@@ -461,52 +420,31 @@ class BoxedWorld(ProcessWorld[_Member]):
         """Have the cluster take it in; returns why not. Only the system can, from the clients' box."""
         return ""
 
-    def _next_incarnation(self, member: _Member) -> Start:
-        node = msgspec.structs.replace(member.node, incarnation=member.incarnation + 1)
-        described = incarnation(self.system, node, self.cluster, empty_disk=member.wiped or not member.incarnation)
-        files = described.files
-        if not member.incarnation:
-            files = {}  # they are there already, and count as no writes of the program
-        member.node, member.wiped, member.failure = node, False, ""
-        _begin(member)
-        named = [process.name for process in described.processes if process.name]
-        member.processes = {name: member.processes.get(name) or _Process(member.id, name) for name in named}
-        programs = tuple(self._program(member, process) for process in described.processes)
-        boot = boot_id(self.plan.seed, member.name, member.boots)
-        return Start(
-            member.id, node.incarnation, programs, files, described.user, described.group, boot, described.isolated
-        )
+    def _revive(self, member: BoxedNode) -> Evidence:
+        orders = member.revive_orders()
+        started = [member.processes[order.program.name] for order in orders]
+        with self._disks_released([member] if orders else []):
+            for order in orders:
+                self._tell(order)
+            self._await_start(started)
+        self._must_run(member)
+        return {"started": [one.name for one in started]} if started else {}
 
-    def _program(self, member: _Member, process: Process) -> Program:
-        if process.name:
-            _begin(member.processes[process.name])
-            member.processes[process.name].kept_down = False
-        source, start = source_name(member.name, process.name), member.part(process.name).incarnation
-        environment = process.environment | assertions.environment(self.directory, source, start)
-        return Program(process.name, process.command, environment, f"{source}.{start}.log")
+    def _await_start(self, parts: Sequence[Member]) -> None:
+        if not self._wait(lambda: not any(part.alive and part.victim is None for part in parts), START_S):
+            raise WorldError(f"not started within {START_S:g} s: {', '.join(one.name for one in parts if not one.up)}")
 
-    def _revive(self, member: _Member) -> Evidence:
-        """Start the node's named processes that are down, except those that a fault keeps down."""
-        down = [one for one in member.processes.values() if not one.alive and not one.kept_down]
-        if not down:
-            return {}
-        described = incarnation(self.system, member.node, self.cluster, empty_disk=False)
-        member.failure = ""
-        with self._disks_released([member]):
-            for process in described.processes:
-                if member.processes.get(process.name) in down:
-                    self._tell(Revive(member.id, member.incarnation, self._program(member, process)))
-            self._wait(lambda: not any(one.alive and one.victim is None for one in down), START_S)
-        return {"started": [one.name for one in down]} | ({"error": member.failure} if member.failure else {})
-
-    def _how_it_started(self, member: _Member, began: float) -> Evidence:
-        seen: Evidence = {"incarnation": member.incarnation, "ms": round((time.monotonic() - began) * 1000, 1)}
+    def _must_run(self, member: BoxedNode) -> None:
+        """A program that cannot be executed is a mistake in the system's file, never a failure of the system to recover."""
+        if member.failure and member.incarnation == 1 and not self._clock_runs:
+            raise WorldError(f"{member.name} did not start: {member.failure}")
         if member.failure:
-            return {**seen, "error": member.failure}
-        if not member.alive:
-            return {**seen, "exit_code": member.exit_code, "said": "\n".join(self.last_lines(member.name))}
+            raise CannotRun(f"{member.name} did not start again: {member.failure}")
+
+    def _how_it_started(self, member: BoxedNode, began: float) -> Evidence:
+        seen: Evidence = {"incarnation": member.incarnation, "ms": round((time.monotonic() - began) * 1000, 1)}
         if member.victim is None:
-            return {**seen, "error": f"not started within {START_S:g} s"}
+            return {**seen, "exit_code": member.exit_code, "said": "\n".join(self.last_lines(member.name))}
         return {**seen, "pid": member.victim.process.pid}
 
     def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:
@@ -530,7 +468,7 @@ class BoxedWorld(ProcessWorld[_Member]):
             self._tell(Renew(member.id))
         return evidence
 
-    def _disk(self, member: _Member) -> DiskControl:
+    def _disk(self, member: BoxedNode) -> DiskControl:
         assert member.disk is not None, "no disk: unsupported says so"
         return member.disk
 
@@ -541,7 +479,7 @@ class BoxedWorld(ProcessWorld[_Member]):
         evidence: Evidence = {}
         for member, part in self._parts(agents, process):
             member.node = msgspec.structs.replace(member.node, upgrades=member.node.upgrades + upgrade)
-            if isinstance(part, _Process):
+            if isinstance(part, NamedProcess):
                 part.kept_down = True
             if part.victim is None:
                 continue
@@ -557,13 +495,14 @@ class BoxedWorld(ProcessWorld[_Member]):
     def await_exit(self, agents: list[int], within_ns: int, process: str = "") -> Evidence:
         self.listen()
         parts = [(member, part) for member, part in self._parts(agents, process) if part.expected_to_die]
-        with self._disks_released(
-            self._members if any(part.alive for _, part in parts) else []
-        ):  # it may need its peers
+        waiting = any(part.alive for _, part in parts)
+        with self._disks_released(self._members if waiting else []):  # it may need its peers
             self._wait(lambda: not any(part.alive for _, part in parts), within_ns / 1e9, for_system=True)
         late = [member.id for member, part in parts if part.alive]
-        evidence = {
-            member.name: {"killed_after_grace": True} if part.alive else {"exit_code": _exit_code(member, process)}
+        evidence: Evidence = {
+            member.name: {"killed_after_grace": True}
+            if part.alive
+            else {"exit_code": member.part(member.or_first(process)).exit_code}
             for member, part in parts
         }
         if process:
@@ -600,7 +539,7 @@ class BoxedWorld(ProcessWorld[_Member]):
         victims = [part.victim for _, part in self._parts(agents, process) if part.victim is not None]
         return self._faults.pause(victims) if on else self._faults.resume(victims)
 
-    def _parts(self, agents: list[int], process: str) -> list[tuple[_Member, Member]]:
+    def _parts(self, agents: list[int], process: str) -> list[tuple[BoxedNode, Member]]:
         """Of those nodes that have a process of that name."""
         members = [self._members[one] for one in agents]
         return [(member, member.part(process)) for member in members if not process or process in member.processes]
@@ -669,16 +608,6 @@ class BoxedWorld(ProcessWorld[_Member]):
         for member in self._members:
             for fault in list(member.conditions.faults):
                 step(f"disk of {member.name}", partial(self.heal_disk, fault, "", [member.id]))
-
-
-def _begin(part: Member) -> None:
-    part.incarnation += 1
-    part.alive, part.expected_to_die, part.exit_code = True, False, None
-
-
-def _exit_code(member: _Member, process: str) -> int | None:
-    """Of a node with named processes: that of its first."""
-    return member.part(process or next(iter(member.processes), "")).exit_code
 
 
 def must_protect_host(system: System) -> None:

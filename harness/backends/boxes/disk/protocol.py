@@ -53,13 +53,14 @@ class Operation(IntEnum):
 
 
 class Ability(IntFlag):
-    """What kernel and server agree on in INIT. ASYNC_DIO is left out: with it, ``io_submit`` on a file with O_DSYNC asks for
-    no sync, so that no sync could fail or be slow."""
+    """What kernel and server can agree on in INIT."""
 
     ASYNC_READ = 1 << 0
     BIG_WRITES = 1 << 5
     DO_READDIRPLUS = 1 << 13
     READDIRPLUS_AUTO = 1 << 14
+    ASYNC_DIO = 1 << 15
+    NO_OPEN_SUPPORT = 1 << 17
     PARALLEL_DIROPS = 1 << 18
     MAX_PAGES = 1 << 22
     CACHE_SYMLINKS = 1 << 23

@@ -21,7 +21,8 @@ WRITE_BYTES_MAX = 1 << 20
 PAGES_MAX = 256
 VALID_S = 1 << 20
 """How long the kernel may believe what it knows: nobody else changes the disk, and a power cut tells it."""
-_ABILITIES = sum(Ability)
+_ABILITIES = sum(Ability) - Ability.ASYNC_DIO
+"""With ASYNC_DIO, ``io_submit`` on a file with O_DSYNC asks for no sync, so none could fail or be slow."""
 _SEEK_DATA_OR_HOLE = (os.SEEK_DATA, os.SEEK_HOLE)
 
 Reply = bytes | None
@@ -255,6 +256,11 @@ class Requests:
 
     def open(self, inode: Inode, body: memoryview) -> bytes:
         return protocol.OPENED.pack(self.handles.open(inode), protocol.KEEP_CACHE, 0)
+
+    def release(self, inode: Inode, body: memoryview) -> Reply:
+        if self.handles.close(inode, protocol.OPENED.unpack_from(body)[0]):
+            self.volume.evict(inode)
+        return b""
 
     # -- the whole disk -----------------------------------------------------------------------------------------------
 

@@ -35,6 +35,7 @@ from nemesis.draws import stream
 from nemesis.port import Evidence
 
 HOLD_S = 2.0
+HOST_FAILURES = (errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EROFS, errno.EMFILE, errno.ENFILE, errno.ENOMEM)
 
 
 class _Sync(NamedTuple):
@@ -162,10 +163,17 @@ class Server:
                 raise OSError(errno.EIO, "the power is off")
             reply = answer(self.volume.top if operation == Operation.INIT else requests.known(node), body)
         except OSError as error:
-            self.reply(self.unique, b"", error.errno or errno.EIO)
+            self._refuse(self.unique, error)
             return
         if reply is not None:
             self.reply(self.unique, reply)
+
+    def _refuse(self, unique: int, error: OSError) -> None:
+        """A failure of the host's own disk is no fault of the plan. It ends the server, and so the run, as an error."""
+        number = error.errno or errno.EIO
+        if number in HOST_FAILURES and error.strerror == os.strerror(number):  # the volume words its own errors
+            raise error
+        self.reply(unique, b"", number)
 
     def reply(self, unique: int, body: bytes, error: int = 0) -> None:
         head = protocol.ANSWER.pack(protocol.ANSWER.size + len(body), -error, unique)
@@ -239,13 +247,15 @@ class Server:
         try:
             reply = self._sync(sync)
         except OSError as error:
-            self.reply(sync.unique, b"", error.errno or errno.EIO)
+            self._refuse(sync.unique, error)
             return
         if reply is not None:
             self.reply(sync.unique, reply)
 
     def release(self, inode: Inode, body: memoryview) -> Reply:
-        if self.requests.handles.close(inode, protocol.OPENED.unpack_from(body)[0]) and self.volume.evict(inode):
+        size = inode.size
+        self.requests.release(inode, body)
+        if inode.size != size:
             self._tell_kernel([protocol.invalidate_inode(inode.node)])
         return b""
 

@@ -94,3 +94,24 @@ def test_a_folder_has_a_plain_path_wherever_the_run_is_stored(
     run.world.close()
     assert (data / "n1" / "kept").read_text() == "unquoted"
     assert not folder.parent.exists()
+
+
+def test_a_program_that_is_missing_at_a_restart_is_the_users_mistake(start: Start) -> None:
+    class Upgraded(Echo):
+        def command(self, node: Any, cluster: Any) -> list[str]:
+            return ["absent-version"] if node.incarnation > 1 else super().command(node, cluster)
+
+    run = start(system=Upgraded())
+    run.world.kill([0])
+    with pytest.raises(UserError, match="absent-version"):
+        run.world.restart([0])
+
+
+def test_a_program_inherits_no_descriptor_of_the_harness(start: Start) -> None:
+    class Lists(Echo):
+        def command(self, node: Any, cluster: Any) -> list[str]:
+            return ["sh", "-c", "ls /proc/$$/fd; true"]
+
+    run = start(system=Lists())
+    assert run.world._wait(lambda: not run.world.agents()[0].up, 30)
+    assert run.world.last_lines("n1") == ["0", "1", "2"]

@@ -13,6 +13,8 @@ from pathlib import Path
 import pytest
 
 from harness.backends.boxes.disk import server
+from harness.backends.boxes.disk.control import DiskGone
+from harness.backends.boxes.namespaces import mount
 from tests.harness.backends.boxes.disk.conftest import Disk, inside, names
 from tests.harness.backends.boxes.disk.test_operations import refused
 
@@ -113,3 +115,15 @@ def test_a_disk_that_nobody_releases_goes_on_by_itself(tmp_path: Path) -> None:
     for _ in range(3):
         os.write(log, b"x")
     assert disk.control.counts()["holds_expired"] == 1
+
+
+@inside
+def test_a_full_host_disk_is_an_error_of_the_harness_and_no_fault(tmp_path: Path) -> None:
+    (tmp_path / "bytes").mkdir()
+    mount("small", tmp_path / "bytes", "tmpfs", options="size=64k")
+    disk = Disk(tmp_path)
+    with pytest.raises(OSError) as raised:
+        (disk.folder / "log").write_bytes(bytes(1 << 20))
+    assert raised.value.errno != errno.ENOSPC
+    with pytest.raises(DiskGone):
+        disk.control.counts()

@@ -1,0 +1,103 @@
+"""What the harness knows of each node and its named processes, and the orders that start them."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from harness.backends.boxes.disk.control import DiskControl
+from harness.backends.boxes.orders import Program, Revive, Start
+from harness.backends.boxes.private_files import boot_id
+from harness.backends.contract import CannotRun
+from harness.backends.process_world import Member
+from harness.errors import UserError
+from harness.record import assertions
+from harness.systems.incarnation import Incarnation, Process, incarnation, source_name
+from harness.systems.system import Cluster, Node, System
+from nemesis.faults.disks import Conditions
+
+
+class NamedProcess(Member):
+    """``incarnation`` counts its starts over all incarnations of its node."""
+
+    def __init__(self, node: int, name: str) -> None:
+        super().__init__(node, name, "process")
+        self.kept_down = False
+        """A fault has stopped it, and has not ended."""
+
+
+class BoxedNode(Member):
+    def __init__(self, role: str, node: Node, system: System, cluster: Cluster, directory: Path) -> None:
+        """``directory``: of the run."""
+        super().__init__(node.number, node.name, role)
+        self.node = node
+        self._system, self._cluster, self._directory = system, cluster, directory
+        self.processes: dict[str, NamedProcess] = {}
+        """Empty if the system has a single ``command``."""
+        self.failure = ""
+        """Why its program could not be started."""
+        self.disk: DiskControl | None = None
+        self.conditions = Conditions()
+        self.wiped = False
+        """Its disk is empty: the system's files are written again before the next start."""
+        self.boots = 0
+        """How often its machine was restarted."""
+
+    def part(self, process: str) -> Member:
+        """That named process, or the whole node."""
+        return self.processes[process] if process else self
+
+    def or_first(self, process: str) -> str:
+        """The name given, or else that of its first process."""
+        return process or next(iter(self.processes), "")
+
+    def log(self, process: str) -> Path:
+        """Of the latest start."""
+        return self._directory / "logs" / f"{source_name(self.name, process)}.{self.part(process).incarnation}.log"
+
+    def is_empty(self) -> bool:
+        """Whether all its named processes have ended, and no fault is going to start one of them again."""
+        awaited = (one.alive or (one.kept_down and not self.expected_to_die) for one in self.processes.values())
+        return bool(self.processes) and not any(awaited)
+
+    def describe(self, empty_disk: bool) -> Incarnation:
+        """Raises CannotRun, which ends the run as the user's mistake also in the middle of a fault."""
+        try:
+            return incarnation(self._system, self.node, self._cluster, empty_disk=empty_disk)
+        except UserError as error:
+            raise CannotRun(str(error)) from error
+
+    def start_order(self, seed: int) -> Start:
+        """Begins the next incarnation. The files of the first are on the disk already, and are no writes of the program."""
+        _begin(self)
+        self.node = replace(self.node, incarnation=self.incarnation)
+        described = self.describe(empty_disk=self.wiped or self.incarnation == 1)
+        files = described.files if self.wiped else {}
+        self.wiped, self.failure = False, ""
+        named = [process.name for process in described.processes if process.name]
+        self.processes = {name: self.processes.get(name) or NamedProcess(self.id, name) for name in named}
+        programs = tuple(map(self._program, described.processes))
+        boot = boot_id(seed, self.name, self.boots)
+        return Start(
+            self.id, self.incarnation, programs, files, described.user, described.group, boot, described.isolated
+        )
+
+    def revive_orders(self) -> list[Revive]:
+        """For its named processes that are down, except those that a fault keeps down."""
+        down = {name for name, one in self.processes.items() if not one.alive and not one.kept_down}
+        processes = self.describe(empty_disk=False).processes if down else ()
+        return [Revive(self.id, self.incarnation, self._program(one)) for one in processes if one.name in down]
+
+    def _program(self, process: Process) -> Program:
+        if process.name:
+            _begin(self.processes[process.name])
+            self.processes[process.name].kept_down = False
+        source, start = source_name(self.name, process.name), self.part(process.name).incarnation
+        environment = process.environment | assertions.environment(self._directory, source, start)
+        return Program(process.name, process.command, environment, self.log(process.name).name)
+
+
+def _begin(part: Member) -> None:
+    part.incarnation += 1
+    part.alive, part.expected_to_die, part.exit_code = True, False, None
