@@ -7,17 +7,20 @@ from typing import Any
 
 from harness.checkers.linearizability.history import UNKNOWN, Op, show_value
 from harness.histories.events import READS, Event, Nothing, is_transaction
+from harness.histories.irregular import Irregular
 
 ECHOES = frozenset({"write", "delete", "add", "enqueue", "append", "cas", "inc", "dec"})
 """Functions whose completion repeats what was asked. Of all others, also those of a user's own model, its value is the answer,
 and what was asked stays as it was."""
 
 
-def take_answer(op: Op, event: Event, nothing: Nothing, completed_value: bool, note: Callable[[str], None]) -> str:
+def take_answer(
+    op: Op, event: Event, nothing: Nothing, completed_value: bool, note: Callable[[str], None], regular: bool = False
+) -> str:
     """Put the answer of a completion into its operation. Returns what is wrong with it, or nothing.
 
     ``completed_value``: where it names another value than the invocation did, it is the one that counts (as in Jepsen's
-    histories).
+    histories). ``regular``: the event came from a fast path, so any other value raises Irregular; it may be a status.
     """
     f, value = op.f, event.value
     if f == "read":
@@ -52,6 +55,8 @@ def take_answer(op: Op, event: Event, nothing: Nothing, completed_value: bool, n
         if not told_late:
             note(f"{f} {show_value(op.value)} completes as {show_value(value)}; the completion's value is used")
         op.value = value
+    elif regular:
+        raise Irregular
     return ""
 
 

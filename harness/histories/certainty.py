@@ -1,8 +1,8 @@
 """The rule for fields whose meaning is unknown: refuse the file if one of them could change the verdict.
 
 An unknown field is harmless only if it can be neither the value nor the outcome of an operation that is about to count as
-successful. It could be the *value* if it is filled where the operation lacks one. It could be the *outcome* if it divides the
-successful operations into a few groups. Identifiers, measurements and constants do neither.
+successful. It could be the *value* if it is filled where the operation lacks one. It could be the *outcome* (or the key) if it
+divides the successful operations into groups, or mentions a failure. Identifiers, measurements and constants do neither.
 """
 
 from __future__ import annotations
@@ -12,23 +12,24 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from harness.checkers.linearizability.history import show_value
+from harness.checkers.linearizability.history import Truth, show_value
 from harness.histories.events import FormatError, frozen
 from harness.histories.fields import Fields, is_context
-from harness.histories.outcomes import is_flag, present
+from harness.histories.outcomes import is_flag, outcome_of, present
 from harness.histories.task import Task
 
 WRITES = frozenset({"write", "append", "add", "enqueue"})
 """Functions that need a value."""
 FEW = 12
 """A field with more distinct values than this is not a status."""
+_FAILURE = re.compile(r"time[d _-]*out|fail|error|refus|reject|abort|unavailable|exception|deadline", re.IGNORECASE)
 _MEANINGS = {
     "value": "the value written",
     "expected": "the value that a compare-and-set expects",
     "result": "the value read",
-    "ok": "whether the operation succeeded",
-    "error": "set if the operation may have failed",
-    "applied": "whether a compare-and-set swapped",
+    "ok": "the status, or a flag for success",
+    "error": "an error or a flag for failure",
+    "applied": "true when a compare-and-set swapped",
     "seen": "the value that a compare-and-set found",
     "key": "the key",
     "ignore": "irrelevant",
@@ -57,17 +58,15 @@ class Success(NamedTuple):
 
 def expect_certain(successes: Sequence[Success], unknown: Sequence[str], fields: Fields, task: Task) -> None:
     """Raise FormatError, with the ``--fields`` mapping that settles it, if an unknown field could change the verdict."""
-    names = [name for name in unknown if not is_context(name)]
-    if names:
-        written = {one.asked for one in successes if one.f in WRITES} - {None}
-        doubts = [(name, *doubt) for name in names for doubt in _as_value(name, successes, written)]
-        doubts += [(name, *doubt) for name in names for doubt in _as_outcome(name, successes, fields)]
-        if doubts:
-            name, example, roles = doubts[0]
-            others = [other for other in dict.fromkeys(doubt[0] for doubt in doubts) if other != name]
-            also = f"\nThe same applies to: {', '.join(others[:8])}" if others else ""
-            raise FormatError(task.path, example.line, question(name, example.get(name), roles) + also)
-    writes = [one for one in successes if one.f == "write"]
+    written = {one.asked for one in successes if one.f in WRITES} - {None} if unknown else set()
+    doubts = [(name, *doubt) for name in unknown for doubt in _as_value(name, successes, written)]
+    doubts += [(name, *doubt) for name in unknown for doubt in _as_outcome(name, successes, fields)]
+    if doubts:
+        name, example, roles = doubts[0]
+        others = [other for other in dict.fromkeys(doubt[0] for doubt in doubts) if other != name]
+        also = f"\nThe same applies to: {', '.join(others[:8])}" if others else ""
+        raise FormatError(task.path, example.line, question(name, example.get(name), roles) + also)
+    writes = [one for one in successes if one.f in WRITES and one.f != "add"]  # a counter's add needs no amount
     if writes and all(one.asked is None for one in writes):
         listed = f" The unused fields are: {', '.join(unknown[:8])}." if unknown else ""
         raise FormatError(
@@ -86,9 +85,12 @@ def question(name: str, example: Any, roles: Sequence[str], *, keep: bool = Fals
 
 def _as_value(name: str, successes: Sequence[Success], written: set[Any]) -> Iterator[tuple[Success, list[str]]]:
     filled = [one for one in successes if one.get(name) is not None]
+    only_reads = all(one.f == "read" for one in filled)
     for role, functions in (("value", WRITES), ("expected", {"cas"}), ("result", {"read"})):
-        lacking = [one for one in filled if one.f in functions and one.lacks_value]
-        if role == "result" and any(one.f != "read" for one in filled):
+        lacking = [one for one in filled if one.f in functions and one.lacks_value and not is_flag(one.get(name))]
+        if is_context(name) and not (role == "result" and only_reads):
+            continue
+        if role == "result" and (is_context(name) or not only_reads):
             lacking = [one for one in lacking if one.get(name) in written]
         if lacking and all(one.lacks_value for one in successes if one.f in functions):
             yield lacking[0], [role]
@@ -101,20 +103,38 @@ def _as_outcome(name: str, successes: Sequence[Success], fields: Fields) -> Iter
     groups: dict[Any, list[Success]] = {}
     for one in successes:
         groups.setdefault(one.get(name), []).append(one)
+    complaint = next((value for value in groups if isinstance(value, str) and _FAILURE.search(value)), None)
+    if complaint is not None and len(groups) > 1:
+        yield (
+            groups[complaint][0],
+            ["ok", "error"] if outcome_of(complaint, {}) and None not in groups else ["error", "ok"],
+        )
+    elif not is_context(name) and _divides(groups, len(successes), keyed):
+        sparse = groups.pop(None, None) is not None
+        rarest = min(reversed(groups.values()), key=len)[0]
+        yield rarest, _likely_roles(name, groups, rarest.get(name), sparse=sparse, keyed=keyed)
+
+
+def _divides(groups: dict[Any, list[Success]], count: int, keyed: bool) -> bool:
+    """Whether a field sorts the operations into groups, as a status or a key would."""
     if len(groups) < 2:
-        return
-    words = all(is_flag(value) or not re.search(r"\d", str(value)) for value in groups)
-    if None not in groups and (len(groups) > FEW or (len(groups) == len(successes) and not words)):
-        return
-    sparse = groups.pop(None, None) is not None
-    rarest = min(reversed(groups.values()), key=len)[0]
+        return Truth.FALSE in groups and any(one.f == "cas" for one in groups[Truth.FALSE])
+    if None in groups or (not keyed and 2 * len(groups) <= count):
+        return True
+    words = all(not re.search(r"\d", str(value)) for value in groups)
+    return len(groups) <= FEW and (len(groups) < count or words)
+
+
+def _likely_roles(name: str, groups: dict[Any, list[Success]], rarest: Any, *, sparse: bool, keyed: bool) -> list[str]:
     functions = {one.f for group in groups.values() for one in group}
     flags = all(map(is_flag, groups))
-    if functions == {"cas"}:
-        roles = ["applied", "error"] if flags else ["seen", "applied", "error"]
-    elif functions == {"read"} and sparse and not flags:
-        roles = ["result", "error"]
-    else:
-        negative = bool(rarest.get(name)) and (flags or sparse or 0 in groups)
-        roles = ["error", "ok"] if negative else ["ok", "error"]
-    yield rarest, roles if keyed or flags or sparse else [*roles, "key"]
+    if "cas" in functions and (len(functions) == 1 or (flags and len(groups) == 1)):
+        return ["applied", "error"] if flags else ["seen", "applied", "error"]
+    if functions == {"read"} and sparse and not flags:
+        return ["result", "error"]
+    negative = _FAILURE.search(name) or (rarest and ((sparse and len(groups) == 1) or 0 in groups))
+    roles = ["error", "ok"] if negative else ["ok", "error"]
+    if keyed or flags or sparse:
+        return roles
+    like_status = len(groups) <= FEW and any(outcome_of(value, {}) for value in groups)
+    return [*roles, "key"] if like_status else ["key", *roles]

@@ -56,7 +56,7 @@ ROLES: dict[str, str] = {
     "duration": "duration latency elapsed took durationtime rtt",
     "ok": "ok success succeeded successful status outcome state completedok httpstatus httpstatuscode statuscode httpcode",
     "error": "error err exception failure errormessage errormsg errorcode errno failed timedout",
-    "applied": "applied swapped",
+    "applied": "applied swapped committed",
     "found": "found exists",
     "seen": "seen found actual current previous prev actualvalue currentvalue prevvalue previousvalue",
     "expected": "expected expect expectedvalue compare old oldvalue oldval from",
@@ -83,10 +83,10 @@ _IN_REPLY = {
 _SEVERAL = ("result", "ok", "error", "applied")
 """Roles that several fields can share."""
 _CONTEXT = re.compile(
-    r"(node|server|host|hostname|replica|endpoint|addr|address|peer|leader|target|port|url|region|zone|dc|shard|partition"
+    r"(mod|create|raft|log|commit|cluster|member)?(node|server|host|hostname|replica|endpoint|addr|address|peer|leader|target|port|url|region|zone|dc|shard|partition"
     r"|attempt|retry|retries|redirect|term|epoch|revision|rev|version|lsn|offset|slot|ttl|size|bytes|seed|run|test|trace|span"
     r"|level|logger|tag|label|comment|note|final|intended|consistency|debug|uuid|inreplyto)s?(id|name|count|no|index)?"
-    r"|(msg|message|req|request|op|txn|tx|correlation|client|thread|session)?id|(log|commit|raft)index"
+    r"|(cluster|member|msg|message|req|request|op|txn|tx|correlation|client|thread|session)?id|(log|commit|raft)index"
 )
 """Names of fields that say where and how an operation ran, and never what it returned."""
 IGNORE = "ignore"
@@ -178,7 +178,7 @@ def told_fields(rows: Sequence[Mapping[str, Any]], given: Mapping[str, str] | No
     shared = {name for role in ("ok", "applied", "seen") for name in fields.all(role)}
     chosen = set(names)
     for role, column in _candidates(columns):
-        if column in taken and not (role == "result" and column in shared and role not in names):
+        if column in taken and not (role in ("result", "value") and column in shared and role not in names):
             continue
         several = role in _SEVERAL or ("." in str(column) and role in ("value", "key"))
         if (role in names and (not several or (role in chosen and role == "result"))) or not _fits(role, column, rows):

@@ -155,6 +155,10 @@ def _judged(history: History, stream: Stream, asked: _Asked) -> CheckResult:
             f"operation {odd.index}: the model multi-register expects the value [[f key value], …] "
             f"with r, w or append as f, found {show(odd)}"
         )
+    if isinstance(chosen, CasRegister):
+        for op in history.ops:
+            if op.f == "cas" and not (isinstance(op.value, tuple) and len(op.value) == 2):
+                raise ValueError(f"operation {op.index}: a cas needs the value [expected new], found {show(op)}")
     result = check(history, chosen, engine=engine, steps=steps, configurations=configurations)
     if result.legal is False and nothing is None and stream.format.jepsen:
         history, result = _as_not_known(history, chosen, result, engine, steps, configurations)

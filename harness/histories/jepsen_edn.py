@@ -23,8 +23,9 @@ from harness.histories.edn_layout import Layout
 from harness.histories.events import NEMESIS, NO_CLIENTS, TYPES, Event, FormatError, is_transaction
 from harness.histories.fields import SPELLED, is_context, plain
 from harness.histories.frozen_types import Frozen
+from harness.histories.irregular import Irregular
 from harness.histories.pairing import Block
-from harness.histories.task import Irregular, Task
+from harness.histories.task import Task
 
 PIECE = 1 << 18
 """Small, so that a line that is not plain costs little."""
@@ -106,8 +107,8 @@ _EVERYTHING = _Everything()
 def _is_home_made(form: dict[Any, Any]) -> bool:
     """Whether a successful completion has a field that Jepsen's checkers would ignore, but that may hold a result or status."""
     return any(
-        name not in FIELDS
-        and (value is Truth.FALSE or SPELLED.get(plain(name)) in _REPLY_ROLES)
+        name not in (*FIELDS, ":key")
+        and (value is Truth.FALSE or ":value" not in form or SPELLED.get(plain(name)) in _REPLY_ROLES)
         and not is_context(name)
         for name, value in form.items()
     )

@@ -23,9 +23,10 @@ from harness.histories import records
 from harness.histories.events import NEMESIS, NO_CLIENTS, TYPES, Event, FormatError, frozen, is_transaction, tidy
 from harness.histories.fields import IGNORE, SPELLED, Fields, is_context, note_unused, told_fields, without_unit
 from harness.histories.frozen_types import Frozen
+from harness.histories.irregular import Irregular
 from harness.histories.outcomes import is_flag, outcome_of
 from harness.histories.pairing import Block
-from harness.histories.task import Irregular, Task
+from harness.histories.task import Task
 from harness.histories.times import scale_of, to_ns
 from harness.histories.unfolded import unfolded
 
@@ -160,7 +161,13 @@ def _event_fields(head: bytes, task: Task) -> Fields | None:
         return None  # the field may be nested, or appear later
     types = {tidy(row["type"]).removeprefix(":").lower() for row in rows if "type" in row}
     plain = fields.names.get("type") == "type" and types <= set(TYPES)
-    if not plain or fields.whole_operations or fields.names.keys() & _RECORDS or fields.more:
+    if (
+        not plain
+        or fields.whole_operations
+        or fields.names.keys() & _RECORDS
+        or fields.more
+        or len(set(fields.names.values())) < len(fields.names)
+    ):
         return None
     if not all(map(is_context, fields.unknown(rows))) or "value" not in fields.names:
         return None

@@ -45,6 +45,8 @@ class Reading(NamedTuple):
     """Where a completion names another value than the invocation did, it is the one that counts (as in Jepsen's histories)."""
     locks_by_name: bool = True
     """What is acquired and released is named by the value."""
+    regular: bool = False
+    """The events come from the fast path for JSON (see ``Irregular``)."""
 
 
 class Pairing:
@@ -160,7 +162,9 @@ class Pairing:
 
     def _answer(self, op: Op, event: Event) -> None:
         reading = self.reading
-        wrong = take_answer(op, event, reading.nothing, reading.completed_value, lambda text: self.note(event, text))
+        wrong = take_answer(
+            op, event, reading.nothing, reading.completed_value, lambda text: self.note(event, text), reading.regular
+        )
         if wrong:
             raise self.error(event, f"the reply does not match the request: {wrong}")
 

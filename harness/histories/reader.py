@@ -11,6 +11,7 @@ from typing import Literal, NamedTuple
 from harness.checkers.linearizability.history import History
 from harness.histories.completions import with_invocations
 from harness.histories.events import IGNORED, NEMESIS, Event, Fails, FormatError, FunctionNames, Nothing
+from harness.histories.irregular import Irregular
 from harness.histories.keys import begin, values_bear_keys
 from harness.histories.limits import refusing_excess
 from harness.histories.order import Order, Tally, settled
@@ -18,7 +19,7 @@ from harness.histories.outcomes import RANKED
 from harness.histories.pairing import Block, Clock, Pairing, Reading, of_one_client
 from harness.histories.registry import FORMATS as READERS
 from harness.histories.source import Part, Stored
-from harness.histories.task import Irregular, Task
+from harness.histories.task import Task
 
 Format = Literal["auto", "native", "edn", "jepsen-log", "table", "log", "etcd-report"]
 FORMATS = tuple(READERS)
@@ -178,7 +179,10 @@ class Stream:
     def paired(self, blocks: Iterable[Block], clock: Clock) -> History:
         jepsen, given = self.format.jepsen, self.given
         fails = given.fails or self.format.fails
-        pairing = Pairing(Reading(self.task.path, fails, given.nothing, clock, self.key_in_value, jepsen))
+        regular = given.format in ("native", "log") and not self.careful
+        pairing = Pairing(
+            Reading(self.task.path, fails, given.nothing, clock, self.key_in_value, jepsen, regular=regular)
+        )
         for block in blocks:
             pairing.feed(block)
         return pairing.finished()

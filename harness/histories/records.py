@@ -152,9 +152,10 @@ class _Reader:
         functions = [(row, self.function(row, None)) for row, _ in rows]
         written = {self.asked(row, f) for row, f in functions if f in WRITES and not self.completes(row)}
         written |= {self.asked(row, f)[-1] for row, f in functions if f == "cas" and self.asked(row, f)}
-        self.replies = Replies(fields, task, written - {None})
+        returned = (self.get(row, "result") for row, f in functions if f == "write")
+        self.replies = Replies(fields, task, written - {None}, returned)
         results = (frozen(self.get(row, "result")) for row, f in functions if f == "read")
-        self.reads_have_results = any(one is not None and not self.replies.status_in(one, "read") for one in results)
+        self.reads_have_results = any(self.replies.is_value(one) for one in results)
 
     def completes(self, row: Mapping[str, Any]) -> bool:
         return not self.fields.whole_operations and EVENT_TYPES.get(plain(self.get(row, "type"))) != "invoke"
@@ -210,6 +211,8 @@ class _Reader:
             process = place if process is None else process
             key = frozen(self.get(row, "key"))
             asked = self.asked(row, f)
+            if f == "cas" and not asked:
+                raise FormatError(self.task.path, line, "a cas needs the value [expected new]")
             stated = EVENT_TYPES.get(plain(self.get(row, "type")), "ok")
             reply = self.replies.of(row, f, asked, line, "info" if ret is None else _STATED.get(stated, "ok"))
             type_, _, applied, seen = reply
@@ -343,9 +346,13 @@ class _Reader:
                 False if differed else None,
                 UNKNOWN if seen is None else frozen(seen),
             )
-        status = self.replies.status_in(value, f) if self.get(row, "result") is None else None
-        reply = self.replies.of(row, f, asked, line, status or "ok")
-        answer = None if status else self.answer(row, f, reply)
+        in_value = value is not None and asked != value and self.get(row, "result") is None
+        if in_value and (f in NO_ANSWER or self.replies.status_in(value, f)) and (asked is not None or f not in WRITES):
+            name = next(name for name in self.fields.all("value") if row.get(name) is not None)
+            reply, answer = self.replies.of(row, f, asked, line, name=name), None
+        else:
+            reply = self.replies.of(row, f, asked, line)
+            answer = self.answer(row, f, reply)
         if reply.type == "ok":
             self.successes.append(Success(f, value if asked is None else asked, answer, invocation, row, line))
         return reply._replace(answer=answer)

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from harness.checkers.linearizability.history import UNKNOWN
-from harness.histories.certainty import WRITES, question
+from harness.histories.certainty import FEW, WRITES, question
 from harness.histories.events import FormatError, frozen
 from harness.histories.fields import Fields
 from harness.histories.outcomes import RANKED, Outcome, is_flag, is_http_status, outcome_of, present
@@ -25,37 +25,59 @@ class Reply(NamedTuple):
     seen: Any = UNKNOWN
 
 
+def _are_statuses(numbers: list[int], written: set[Any]) -> bool:
+    """Whether the numbers that writes return divide them into a few groups, unlike revisions or previous values."""
+    distinct = set(numbers)
+    if not 1 < len(distinct) <= FEW or distinct <= written:
+        return False
+    return len(distinct) < len(numbers) or 0 in distinct or (200 in distinct and all(map(is_http_status, distinct)))
+
+
 class Replies:
     """``written``: the values that the history writes. A result among them is data, even if it looks like a status."""
 
-    def __init__(self, fields: Fields, task: Task, written: set[Any]) -> None:
+    def __init__(self, fields: Fields, task: Task, written: set[Any], write_results: Iterable[Any] = ()) -> None:
         self.fields, self.task, self.written = fields, task, written
+        self.numbers_are_statuses = _are_statuses([one for one in write_results if type(one) is int], written)
 
-    def of(self, row: Record, f: str, asked: Any, line: int, stated: Outcome = "ok") -> Reply:
-        """``stated``: what the type of the event says. Raises FormatError if the outcome is not certain."""
-        result = frozen(self.fields.get(row, "result"))
+    def of(self, row: Record, f: str, asked: Any, line: int, stated: Outcome = "ok", name: str = "") -> Reply:
+        """``stated``: what the type of the event says. ``name``: the field that holds the result, if it has another role.
+
+        Raises FormatError if the outcome is not certain.
+        """
+        name = name or next((name for name in self.fields.all("result") if row.get(name) is not None), "")
+        result = frozen(row.get(name))
+        if isinstance(result, tuple) and len(result) == 2 and (tag := self.status_in(result[0], "read")):
+            stated, result = max(stated, tag, key=RANKED.index), result[1]  # ["ok", 5], as Erlang and Go return it
         status = self.status_in(result, f)
-        if status is None and f in NO_ANSWER and result is not None and stated == "ok":
-            self._expect_data(row, f, asked, result, line)
-        said = [stated, *([status] if status else []), *self._outcomes(row, f, line)]
-        outcome = max(said, key=RANKED.index)
+        if is_flag(result) and f == "read" and result not in self.written and self.fields.get(row, "value") is not None:
+            status = "ok" if result else "no"
+        outcome = max([stated, status or "ok", *self._outcomes(row, f, line)], key=RANKED.index)
+        if outcome == "ok" and status is None and f in NO_ANSWER and present(result) not in (None, (), asked):
+            self._expect_data(row, name, f, asked, result, line)
         seen = self.fields.get(row, "seen")
         seen = UNKNOWN if seen is None else frozen(seen)
         if f == "cas" and outcome in ("ok", "missing", "differed"):
-            swapped = outcome == "ok" and (seen is UNKNOWN or self._says_applied(row, result) or seen in asked)
-            return Reply("ok", None, swapped, seen)
+            says_so = is_flag(result) or self.fields.get(row, "applied") is not None
+            return Reply("ok", None, outcome == "ok" and (seen is UNKNOWN or says_so or seen in asked), seen)
         if outcome == "missing" and f in ("read", "delete"):
             return Reply("ok", UNKNOWN if f == "read" else None)
         if outcome != "ok":
             return self._unsuccessful(outcome, f, seen)
-        if f == "append" and type(result) is int and result != asked:
+        if f == "append" and type(result) is int and result != asked and name in self.fields.all("result"):
             seen = result
         return Reply("ok", None if status or f in NO_ANSWER else result, None, seen)
 
+    def is_value(self, result: Any) -> bool:
+        """Whether the result of a read is the value that was read."""
+        return result in self.written if is_flag(result) else result is not None and not self.status_in(result, "read")
+
     def status_in(self, result: Any, f: str) -> Outcome | None:
         """The outcome that a result states instead of a value."""
-        if is_flag(result) and f in NO_ANSWER:
+        if is_flag(result) and (f in NO_ANSWER or f in ("acquire", "release")):
             return "ok" if result else "differed" if f == "cas" else None if result in self.written else "no"
+        if f in NO_ANSWER and str(result) in self.task.names.own:
+            return outcome_of(result, self.task.names.own)
         if not isinstance(result, str) or result in self.written or result.isdecimal():
             return None
         outcome = outcome_of(result, self.task.names.own)
@@ -63,20 +85,19 @@ class Replies:
             return outcome if outcome in ("fail", "info") else None
         return "differed" if f == "cas" and result.lower() in ("false", "no") else outcome
 
-    def _says_applied(self, row: Record, result: Any) -> bool:
-        return is_flag(result) or self.fields.get(row, "applied") is not None
-
-    def _expect_data(self, row: Record, f: str, asked: Any, result: Any, line: int) -> None:
+    def _expect_data(self, row: Record, name: str, f: str, asked: Any, result: Any, line: int) -> None:
         """A write may return its value, the previous one, or a number such as a revision. All else may be a failure."""
-        name = next(name for name in self.fields.all("result") if row.get(name) is not None)
-        if present(result) is None or result in ((), asked):
+        fields = self.fields
+        if name in (*fields.all("applied"), *fields.all("seen"), *fields.all("ok")):
             return
         if f == "cas":
-            if name not in (*self.fields.all("applied"), *self.fields.all("seen"), *self.fields.all("ok")) and (
-                self.fields.get(row, "applied") is None
-            ):
+            echo = name in fields.all("value") and (isinstance(result, tuple) or result == asked[-1])
+            if not echo and fields.get(row, "applied") is None:
                 raise FormatError(self.task.path, line, question(name, result, ["applied", "seen"], keep=True))
-        elif result not in self.written and not (isinstance(result, (int, float)) and result >= 0):
+        elif isinstance(result, (int, float)):
+            if result < 0 or (f == "write" and self.numbers_are_statuses):
+                raise self._unknown_word(name, result, line)
+        elif result not in self.written and str(result) != str(asked) and not isinstance(asked, tuple):
             raise self._unknown_word(name, result, line)
 
     def _outcomes(self, row: Record, f: str, line: int) -> Iterator[Outcome]:
@@ -89,7 +110,8 @@ class Replies:
         for role in ("ok", "applied", "found"):
             for name in fields.all(role):
                 word = present(row.get(name))
-                if word is None or (name in fields.all("result") and f not in NO_ANSWER):
+                shared = name in fields.all("result") or name in fields.all("value")
+                if word is None or (shared and (f not in NO_ANSWER or (role == "applied" and f != "cas"))):
                     continue
                 meaning = outcome_of(word, own) or ("ok" if self.task.names[str(word)] == f else None)
                 if meaning is None and not errors:
@@ -105,8 +127,10 @@ class Replies:
         what = (
             f"{word!r} in the field {name!r} does not say whether the operation succeeded. Say what it means: "
             f"--names '{word}=ok', =fail (it did not happen), =info (it may have happened) or =differed (a "
-            f"compare-and-set found another value). If the field is irrelevant: --fields ignore={name}"
+            "compare-and-set found another value)"
         )
+        if name not in (*self.fields.all("result"), *self.fields.all("value")):
+            what += f". If the field is irrelevant: --fields ignore={name}"
         return FormatError(self.task.path, line, what)
 
     def _unsuccessful(self, outcome: Outcome, f: str, seen: Any) -> Reply:
@@ -126,7 +150,8 @@ class Replies:
 
 _FALSE: dict[tuple[str, str], Outcome] = {
     ("applied", "cas"): "differed",
-    ("applied", "write"): "no",
+    ("applied", "txn"): "fail",
+    **{("applied", f): "no" for f in WRITES},
     ("found", "cas"): "differed",
     ("found", "read"): "missing",
 }

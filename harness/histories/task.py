@@ -10,10 +10,6 @@ from harness.histories.events import Fails, FunctionNames
 from harness.histories.pairing import Clock
 
 
-class Irregular(ValueError):
-    """The fast path met a record that it cannot interpret. The file must be read again with ``Task.careful``."""
-
-
 class Task(msgspec.Struct):
     path: Path | str
     """As messages name the file."""

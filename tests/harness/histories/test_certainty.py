@@ -63,6 +63,7 @@ def cas(expect: str, value: str, **reply: Any) -> Record:
         {"result": {"ok": False}},
         {"result": "timeout"},
         {"result": False},
+        {"result": ["err", "no quorum"]},
         {"error": {"code": 7}},
         {"success": False},
         {"response": {"body": {"status": 503}}},
@@ -95,6 +96,7 @@ def test_a_refused_swap_has_no_effect(save: Any, reply: Record) -> None:
     ("records", "option", "verdict"),
     [
         ([put("a", acked=True), put("b", acked=False), get("a")], "ok=acked", Verdict.PASS),
+        ([put("a"), put("b", note="timed out after 3 s"), get("a")], "error=note", Verdict.PASS),
         ([put("a"), put("b", reason="deadline"), get("a")], "error=reason", Verdict.PASS),
         ([put("a", rc=0), put("b", rc=110), get("a") | {"rc": 0}], "error=rc", Verdict.PASS),
         ([put("a", status=0), put("b", status=1), get("a") | {"status": 0}], "error=status", Verdict.PASS),
@@ -151,6 +153,32 @@ def test_a_document_stays_a_value(save: Any) -> None:
     writes = [{"op": "put", "value": old}, {"op": "put", "value": new}]
     assert check_file(save(*writes, {"op": "get", "result": new})).verdict is Verdict.PASS
     assert check_file(save(*writes, {"op": "get", "result": old})).verdict is Verdict.FAIL
+
+
+def test_numbers_that_writes_return_are_asked_about_if_they_look_like_a_status(save: Any) -> None:
+    assert check_file(save(put("a", result=7), put("b", result=8), get("a"))).verdict is Verdict.FAIL
+    path = save(put("a", result=0), put("b", result=110), get("a"))
+    with pytest.raises(ValueError, match="--names"):
+        check_file(path)
+    assert check_file(path, names={"0": "ok", "110": "info"}).verdict is Verdict.PASS
+
+
+def test_a_completion_whose_value_is_no_echo(tmp_path: Path) -> None:
+    line = '{"type": "%s", "process": 0, "f": "cas", "value": %s}\n'
+    with pytest.raises(ValueError, match="--fields applied=value"):
+        checked(tmp_path, line % ("invoke", "[null, 2]") + line % ("ok", 0))
+    text = line % ("invoke", "[null, 2]") + line % ("ok", 0)
+    assert checked(tmp_path, text, fields={"applied": "value"}).verdict is Verdict.FAIL
+
+
+def test_an_unknown_field_that_could_be_the_key(tmp_path: Path) -> None:
+    rows = [
+        f"{op},{row},{row + 100},{at + row},{at + row}" for op, at in (("put", 1), ("get", 50)) for row in range(20)
+    ]
+    text = "\n".join(["op,row,value,start,end", *rows])
+    with pytest.raises(ValueError, match="--fields key=row"):
+        checked(tmp_path, text)
+    assert checked(tmp_path, text, fields={"key": "row"}).verdict is Verdict.PASS
 
 
 def checked(tmp_path: Path, text: str, **options: Any) -> Any:
