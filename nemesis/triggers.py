@@ -64,6 +64,8 @@ WATCHABLE: dict[str, str] = {
     "bounded": "the record of an agent's steps has reached its limit",
     "appended": "an agent has appended to its log and not synced it yet",
     "synced": "a sync has returned, and the messages that waited for it have not left yet",
+    "renamed": "a node has renamed a file on its disk. For a system file in virtual time only",
+    "sent": "a node has sent something over the network. For a system file in virtual time only",
     "would_forget": "if an agent's power failed now, its disk would lack something that it has told others. Tried out after"
     " some syncs in the simulator and in lockstep; never happens on processes in real time",
     "sent_prepare": "a Prepare leaves an agent (one event for each receiver)",
@@ -81,7 +83,7 @@ SAID = "said:"
 """``said:NAME``: a node of a program that we did not write printed a line that its system calls NAME."""
 FAILOVER, SERVED = "failover", "served"
 """Derived by the scheduler: another node than before leads; a change has succeeded (only as ``until``)."""
-SEEN_FROM_OUTSIDE = frozenset({"started", "leader", "appended", "synced"})
+SEEN_FROM_OUTSIDE = frozenset({"started", "leader", "appended", "synced", "renamed", "sent"})
 """Of the kinds above, those that come from such a program too. There ``appended`` is a write to the disk, ``synced`` a sync."""
 
 _IN_A_LIFE = ["in", "a", "life"]

@@ -164,10 +164,13 @@ class BlackBoxBackend(Backend, Protocol):
 
     @property
     def nodes_listen(self) -> bool:
-        """Whether nodes listen on real TCP ports, which /proc shows for ``processes``."""
+        """Whether nodes are reached through TCP ports."""
 
     def processes(self, name: str) -> list[int]:
         """The process ids of a node's program; empty if they cannot be inspected."""
+
+    def listening(self, name: str) -> list[tuple[str, int]]:
+        """The addresses and ports on which a node accepts TCP connections."""
 
     def disk_counts(self, name: str) -> dict[str, int] | None:
         """``writes`` and ``syncs`` on a node's disk; None if the backend does not see them."""

@@ -56,6 +56,13 @@ BACKENDS = {
             old_name=BOXED,
         ),
         BackendEntry(
+            "virtual",
+            "your program under a system call tracer, in virtual time",
+            "harness.backends.virtual.backend:VirtualBackend",
+            ("system",),
+            deterministic=True,
+        ),
+        BackendEntry(
             "maelstrom",
             "a program that speaks the Maelstrom protocol, in real time",
             "harness.backends.maelstrom.world:MaelstromWorld",

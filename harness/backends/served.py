@@ -12,6 +12,7 @@ import msgspec
 from harness.backends.boxes.world import BoxedWorld, unsupported
 from harness.backends.leaders import Leaders
 from harness.backends.process_world import Note, WatchedEvent
+from harness.backends.set_up import listening
 from harness.backends.with_load import Helper, WithLoad, reports_of
 from harness.clients.foreign_process import ask_nodes, carry_load, replace_node
 from harness.systems.resolve import system_of
@@ -105,6 +106,9 @@ class ServedWorld(WithLoad, BoxedWorld):
         """Those of a node's program."""
         victims = [member.victim for member in self._members if member.name == name and member.victim is not None]
         return [process.pid for victim in victims for process in victim.members()]
+
+    def listening(self, name: str) -> list[tuple[str, int]]:
+        return next((places for pid in self.processes(name) if (places := listening(pid))), [])
 
     def disk_counts(self, name: str) -> dict[str, int] | None:
         """What its program did to its folder; None where the disk is not ours."""

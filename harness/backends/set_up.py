@@ -69,12 +69,9 @@ class SetUp:
     def all_listen(self) -> bool:
         """Whether every node listens on a TCP port that others can reach, or one has ended."""
         return bool(self.ended) or all(
-            any(address in (node.address, *ANYWHERE) for address, _ in self._listening(node.name))
+            any(address in (node.address, *ANYWHERE) for address, _ in self.world.listening(node.name))
             for node in self.world.cluster.nodes
         )
-
-    def _listening(self, name: str) -> list[tuple[str, int]]:
-        return next((places for pid in self.world.processes(name) if (places := listening(pid))), [])
 
     def settled(self) -> bool:
         """All nodes are there and somebody serves, or it is clear that they never will."""
@@ -155,7 +152,7 @@ class SetUp:
                 f"\n  its program went into the background (its first process ended with code "
                 f"{self.background[name].get('code')}): start it in the foreground; see {self.logs}"
             )
-        places = self._listening(name)
+        places = self.world.listening(name)
         if not places:
             return (
                 f"\n  its program runs and listens on no TCP port; it is to listen on {node.address}; see {self.logs}"

@@ -50,9 +50,11 @@ def make_cluster(system: System, names: Sequence[str], address: Callable[[int], 
     )
 
 
-def incarnation(system: System, node: Node, cluster: Cluster, *, empty_disk: bool) -> Incarnation:
-    """Set ``node.incarnation`` and ``node.upgrades`` first. ``empty_disk``: at the first start, and after a wipe. Raises
-    SystemMistake."""
+def incarnation(
+    system: System, node: Node, cluster: Cluster, *, empty_disk: bool, inherited: Mapping[str, str] = os.environ
+) -> Incarnation:
+    """Set ``node.incarnation`` and ``node.upgrades`` first. ``empty_disk``: at the first start, and after a wipe.
+    ``inherited``: the variables that it gets besides the system's own. Raises SystemMistake."""
     with blamed(system):
         commands = _commands(system, node, cluster)
         own = {name: str(value) for name, value in system.environment(node, cluster).items()}
@@ -63,8 +65,8 @@ def incarnation(system: System, node: Node, cluster: Cluster, *, empty_disk: boo
     if before:
         script = "".join(f"{shlex.join(_words(system, 'each command of prepare()', one))} && " for one in before)
         commands[first] = ("sh", "-c", script + 'exec "$@"', "prepare", *commands[first])
-    inherited = {name: value for name, value in os.environ.items() if name.lower() not in PROXIES}
-    environment = inherited | {"PYTHONUNBUFFERED": "1", "PATH": search_path()} | own
+    environment = {name: value for name, value in inherited.items() if name.lower() not in PROXIES}
+    environment |= {"PYTHONUNBUFFERED": "1", "PATH": search_path()} | own
     user, group = (NOBODY, NOBODY) if system.refuses_root and os.getuid() == 0 else (os.getuid(), os.getgid())
     processes = tuple(Process(name, command, environment) for name, command in commands.items())
     return Incarnation(processes, files, user, group, system.isolated is True)

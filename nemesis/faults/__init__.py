@@ -19,6 +19,7 @@ from nemesis.faults import (
     drop,
     duplicate,
     hog,
+    interference,
     kill,
     members,
     partition,
@@ -68,6 +69,7 @@ KINDS: dict[str, Kind] = {
     )
 } | {kind.name: kind for kind in (clients.ACTION, clients.CLIENT_PAUSE, clients.CLIENT_PARTITION)}
 KINDS |= {kind.name: kind for kind in (processes.TERMINATE, processes.UPGRADE)}
+KINDS |= {kind.name: kind for kind in (interference.RESET, interference.HOLD, interference.STARVE)}
 
 TARGETS: dict[str, str] = {
     "one": "one agent at random",

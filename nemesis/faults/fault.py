@@ -9,7 +9,7 @@ import msgspec
 from harness.moved import keep_old_names
 from nemesis.port import Parameter as Parameter
 
-Device = Literal["process", "link", "disk", "clock", "members", "memory", "clients", "lifecycle"]
+Device = Literal["process", "link", "disk", "clock", "members", "memory", "clients", "lifecycle", "simulation"]
 LONGEST_NS = 10_000_000_000
 """The highest that a time among the parameters may be."""
 

@@ -336,7 +336,9 @@ def test_an_agent_that_a_disk_error_stopped_comes_back_when_it_ends() -> None:
 def test_heal_all_undoes_everything_even_if_one_undoing_fails() -> None:
     stage = Stage(*(Fault(kind, "agent:r1", at_ns=0, duration_ns=-1) for kind in KINDS))
     stage.until(0)
-    assert len(stage.conductor.active()) == sum(kind.device not in ("clients", "lifecycle") for kind in KINDS.values())
+    assert len(stage.conductor.active()) == sum(
+        kind.device not in ("clients", "lifecycle", "simulation") for kind in KINDS.values()
+    )
     stage.world.broken["heal_disk"] = OSError("disk on fire")
     stage.conductor.heal_all()
     assert stage.world.untouched()

@@ -71,6 +71,7 @@ from harness.systems.incarnation import make_cluster, source_name
 from harness.systems.system import Node, System
 from nemesis.faults import KINDS, Parameter, beyond_disks, steps_as
 from nemesis.faults.disks import DiskCondition, DiskSteps
+from nemesis.faults.interference import NEEDS_VIRTUAL_TIME
 from nemesis.plan import Plan, members
 from nemesis.port import Evidence, LinkRule, NotSupported
 from nemesis.processes import Tree
@@ -628,6 +629,7 @@ def unsupported() -> dict[str, str]:
         "link": found.network,
         "disk": found.disks,
         "clock": NO_CLOCKS,
+        "simulation": NEEDS_VIRTUAL_TIME,
         "memory": NO_MEMORY,
         "members": NO_OPERATOR,
     }

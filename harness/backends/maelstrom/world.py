@@ -51,7 +51,7 @@ NOT_HERE = "Maelstrom nodes are ordinary processes: the harness does not control
 UNSUPPORTED = {
     kind.name: NOT_HERE
     for kind in KINDS.values()
-    if kind.device in ("disk", "clock", "memory", "members", "lifecycle") or kind.name == "power"
+    if kind.device in ("disk", "clock", "memory", "members", "lifecycle", "simulation") or kind.name == "power"
 }
 SILENT = "it has not answered init with init_ok"
 
@@ -296,6 +296,9 @@ class MaelstromWorld(WithLoad, ProcessWorld[Member]):
         return [
             process.pid for one in self._members if one.name == name and one.victim for process in one.victim.members()
         ]
+
+    def listening(self, name: str) -> list[tuple[str, int]]:
+        return []
 
     def disk_counts(self, name: str) -> dict[str, int] | None:
         """Its disk is not ours."""

@@ -483,7 +483,7 @@ class Volume:
         places = []
         for inode in self.files():
             until = min([inode.size, *(change.offset for change in inode.unsynced)])
-            ranges = _written_ranges(self._open_bytes(inode), until)
+            ranges = written_ranges(self._open_bytes(inode), until)
             if ranges:
                 places.append((inode, ranges))
         return places
@@ -561,7 +561,7 @@ def _merged(ranges: list[tuple[int, int]]) -> list[tuple[int, int]]:
     return merged
 
 
-def _written_ranges(fd: int, until: int) -> list[tuple[int, int]]:
+def written_ranges(fd: int, until: int) -> list[tuple[int, int]]:
     ranges = []
     end = 0
     while end < until:

@@ -1,0 +1,23 @@
+"""The backend `virtual`: unmodified Linux programs in virtual time, deterministically.
+
+One thread of the whole cluster runs at a time, until it makes a system call that would wait. A seeded choice picks the next
+thread. When all threads wait, time jumps to the next timer. The programs run in a *tracer* process's namespaces; the harness
+talks to the tracer through ``backend.py``.
+
+    backend.py      the harness's side: implements the backend contract
+    launcher.py     keeps a warm process that forks one tracer for each run
+    cluster.py      the tracer's side of the contract: nodes, faults, clients
+    scheduler.py    virtual time, timers, and the choice of the next thread
+    supervisor.py   runs threads, and follows fork, exec and exit
+    tracee.py       threads and processes under ptrace
+    seccomp.py      the filter that decides which system calls reach the tracer
+    calls/          the classification of all system calls, and one module for each family that is modelled
+    machine.py      one node: its processes, clock, disk and ports
+    clock.py        clocks, read without a system call
+    descriptors.py  what a file descriptor refers to
+    network.py      links and ports; tcp.py and udp.py are the sockets
+    disk.py         connects a node's folder to the disk model that boxes use
+    sandbox.py      namespaces and mounts; host_facts.py replaces /proc, /sys and /etc/hosts
+    call_log.py     the record of calls from which the digest is computed
+    x86_64.py       all that depends on the architecture
+"""

@@ -1,0 +1,435 @@
+"""The backend `virtual`, as a run sees it. It implements ``contract.BlackBoxBackend`` by calling a tracer process.
+
+The clients' reports are read only at multiples of ``GRID_NS``. So what the harness knows at a given virtual time does not
+depend on the steps in which it got there, and a stored plan replays exactly.
+"""
+
+from __future__ import annotations
+
+import os
+import pickle
+import queue
+from collections import deque
+from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Self
+
+import msgspec
+
+from harness.backends.boxes.network import node_address
+from harness.backends.contract import BackendError, CannotRun, Note, WatchedEvent
+from harness.backends.leaders import Leaders
+from harness.backends.virtual.fingerprint import hashes
+from harness.backends.virtual.inspection import INSPECTION, Frozen, describe_frozen
+from harness.backends.virtual.launcher import USE_BOXES, Tracer
+from harness.backends.virtual.messages import BOOT_NS, FOLDERS, Setup
+from harness.backends.virtual.nodes import VirtualNode
+from harness.backends.virtual.support import why_not
+from harness.backends.with_load import Helper, WithLoad, reports_of
+from harness.clients.foreign_process import ask_nodes, carry_load, replace_node
+from harness.errors import UserError
+from harness.ipc.seq_queue import SeqQueue
+from harness.record import assertions
+from harness.systems.incarnation import make_cluster
+from harness.systems.resolve import system_of
+from harness.systems.system import replaces_nodes
+from nemesis.faults import KINDS, Parameter, steps_as
+from nemesis.faults.disks import DiskCondition, DiskSteps
+from nemesis.faults.members import MemberChange
+from nemesis.plan import MILLISECOND, SECOND, Plan, encode_plan, members
+from nemesis.port import AgentView, Evidence, LinkRule, NotSupported
+
+GRID_NS = 50 * MILLISECOND
+REPLACE_S = 10.0
+"""How long a system is asked again to replace a node."""
+ONLY_BUILT_IN = "only the built-in Paxos has this fault"
+_DISK_COUNTERS = ("appends_refused", "syncs_failed", "syncs_slowed")
+
+
+class VirtualBackend(WithLoad):
+    nodes_listen = True
+    moments = ("appended", "synced", "renamed", "sent")
+
+    def __init__(self, plan: Plan, directory: Path, data: Path, note: Note) -> None:
+        self.plan, self.system, self.note = plan, system_of(plan), note
+        self.directory, self._data = directory.resolve(), data.resolve()
+        self._roles = dict(members(plan.cluster))
+        self.cluster = make_cluster(self.system, list(self._roles), node_address, FOLDERS)
+        self._nodes = [
+            VirtualNode(node, self.system, self.cluster, self.directory, self._call) for node in self.cluster.nodes
+        ]
+        self.events: deque[WatchedEvent] = deque()
+        self.nodes: dict[str, str] = {}
+        self.offered: tuple[str, ...] = ()
+        self.started_ns = self._now_ns = BOOT_NS
+        self._clock_runs = self._frozen = False
+        self._tracer: Tracer | None = None
+        self._steps = 0
+        self._watched: frozenset[str] = frozenset()
+        self._leaders = Leaders(self.cluster)
+        self._helpers: list[Helper] = []
+        self._asker: Helper | None = None
+        self._links_on: set[int] = set()
+        self._injected: set[int] = set()
+        self._facts: dict[str, Any] = {}
+        self._inspection = INSPECTION.get()
+
+    @classmethod
+    def open(cls, plan: Plan, directory: Path, data: Path, note: Note) -> Self:
+        return cls(plan, directory, data, note)
+
+    @staticmethod
+    def unsupported_kinds() -> Mapping[str, str]:
+        return {kind.name: ONLY_BUILT_IN for kind in KINDS.values() if kind.device in ("memory", "members")}
+
+    # -- lifecycle ----------------------------------------------------------------------------------------------------
+
+    def start(self) -> None:
+        if missing := why_not():
+            raise CannotRun(f"this machine cannot run programs in virtual time: {missing}. {USE_BOXES}")
+        if unknown := set(self._inspection.trace) - {*self._roles, "clients"}:
+            raise UserError(f"--trace {unknown.pop()}: no such node; this run has {', '.join(self._roles)} and clients")
+        for name in ("logs", assertions.FOLDER):
+            (self.directory / name).mkdir(parents=True, exist_ok=True)
+        self._tracer = Tracer(tuple(self.system.packages))
+        nodes = tuple((node.name, node.address) for node in self.cluster.nodes)
+        events, trace = dict(self.system.log_events), self._inspection.trace
+        self._tracer.begin(
+            Setup(self.plan.seed, str(self.directory), str(Path.cwd()), nodes, events, dict(os.environ), trace)
+        )
+        for name, seen in self.restart([node.number for node in self._nodes]).items():
+            if "error" in seen:
+                raise BackendError(f"{name} did not start: {seen['error']}")
+
+    def _call(self, name: str, *arguments: Any, descriptor: int | None = None) -> Any:
+        if self._tracer is None:
+            raise BackendError("the tracer has ended")
+        try:
+            reply = self._tracer.call(name, *arguments, descriptor=descriptor)
+        except BaseException:
+            self._close_tracer()
+            raise
+        self._now_ns = reply.now_ns
+        self._steps += 1
+        self.events += (WatchedEvent(node, kind, 0, 0) for node, kind in reply.events if kind)
+        for ended in reply.ended if name != "finish" else ():
+            if ended.node >= 0:
+                self._nodes[ended.node].hear(ended, self.note)
+            elif ended.first:
+                self._helpers[int(ended.program.rpartition("-")[2])].exit_code = ended.code
+        return reply.result
+
+    def stop_agents(self) -> None:
+        """Nothing is checked after this, so ``close`` simply kills them."""
+
+    def close(self) -> None:
+        try:
+            if self._tracer is not None:
+                self._facts = self._call("finish", str(self._data))
+        finally:
+            self._close_tracer()
+            for helper in self._helpers:
+                helper.queue.close()
+
+    def _close_tracer(self) -> None:
+        tracer, self._tracer = self._tracer, None
+        if tracer is not None:
+            tracer.close()
+
+    def abort(self) -> None:
+        if (tracer := self._tracer) is not None:
+            tracer.kill()
+
+    @property
+    def heartbeats(self) -> int:
+        self._steps += self._frozen  # a person may look for as long as they like
+        return self._steps + (0 if (tracer := self._tracer) is None else tracer.heartbeats)
+
+    def facts(self) -> Mapping[str, Any]:
+        if not self._facts:
+            return {}
+        files = [*self._facts["programs"], *(name for node in self._nodes for name in node.named_files)]
+        return self._facts | {"programs": hashes(files), "virtual_s": round((self._now_ns - BOOT_NS) / 1e9, 3)}
+
+    # -- time ---------------------------------------------------------------------------------------------------------
+
+    def start_clock(self) -> None:
+        self._call("start_clock")
+        self.started_ns, self._clock_runs = self._now_ns, True
+
+    def now_ns(self) -> int:
+        return self._now_ns - self.started_ns
+
+    def record_ns(self) -> int:
+        return self._now_ns
+
+    def step(self, longest_ns: int) -> None:
+        grid_ns = self._now_ns - self._now_ns % GRID_NS + GRID_NS
+        until_ns = min(self._now_ns + longest_ns, grid_ns)
+        if self._clock_runs and (stop_ns := self._inspection.stop_at_ns) is not None:
+            if self.now_ns() >= stop_ns:
+                self._freeze()
+            until_ns = min(until_ns, self.started_ns + stop_ns)
+        self._call("run", until_ns, self._watched)
+        if self._now_ns >= grid_ns:
+            self._hear_clients()
+
+    def _wait(self, done: Callable[[], bool], timeout_s: float) -> bool:
+        """Triggers do not fire meanwhile."""
+        until_ns = self._now_ns + int(timeout_s * SECOND)
+        watched, self._watched = self._watched, frozenset()
+        while not done() and self._now_ns < until_ns:
+            self.step(until_ns - self._now_ns)
+        self._watched = watched
+        return done()
+
+    def _freeze(self) -> None:
+        assert self._tracer is not None
+        description = describe_frozen(self._tracer.pid, self._call("freeze"), self.now_ns())
+        self._frozen = True
+        try:
+            self._inspection.frozen(description)
+        finally:
+            self._close_tracer()
+        raise Frozen
+
+    def watch(self, kinds: Iterable[str]) -> None:
+        self._watched = frozenset(kinds)
+
+    def go_on(self, event: WatchedEvent) -> None:
+        """Nothing runs between steps, so no node needs to be held."""
+
+    def _report(self, node: int, kind: str) -> None:
+        if kind in self._watched:
+            self.events.append(WatchedEvent(node, kind, 0, 0))
+
+    # -- clients ------------------------------------------------------------------------------------------------------
+
+    def run_in_clients_box(self, function: Callable[..., object], *arguments: object) -> Helper:
+        """A traced process that calls ``function(queue, *arguments)``. What it prints is in logs/clients-N.log."""
+        near, far = SeqQueue.pair()
+        helper = Helper(len(self._helpers), near)
+        self._helpers.append(helper)
+        try:
+            call = pickle.dumps((function, arguments))
+            helper.pid = self._call("start_helper", f"clients-{helper.number}", call, descriptor=far.fileno())
+        finally:
+            far.close()
+        return helper
+
+    def _plan_for_clients(self) -> bytes:
+        """Without what shrinking and replaying change, which must not move a single byte in the clients' memory."""
+        return encode_plan(msgspec.structs.replace(self.plan, faults=(), storm=None, duration_ns=SECOND, name="run"))
+
+    def ask_nodes(self) -> None:
+        self._asker = self.run_in_clients_box(ask_nodes, self._plan_for_clients(), self.cluster)
+
+    def start_clients(self, workload: str) -> None:
+        self._load = self.run_in_clients_box(
+            carry_load, self._plan_for_clients(), self.cluster, workload, str(self.directory)
+        )
+
+    def _hear_clients(self) -> None:
+        for report in reports_of(self._asker):
+            self.nodes, self.offered = report["nodes"], tuple(report["offered"])
+            for leader in self._leaders.update(report["leaders"]):
+                if self._nodes[leader].up:
+                    self.note("leader", (self._nodes[leader].name,), {"asked_ns": self._now_ns})
+                    self._report(leader, "leader")
+        if self._asker is not None and not self._asker.alive():
+            raise BackendError(f"the process that asks the nodes has died; see {self.directory / 'logs'}")
+        self.hear_load()
+
+    # -- nodes --------------------------------------------------------------------------------------------------------
+
+    def agents(self) -> list[AgentView]:
+        return self._leaders.describe(
+            [AgentView(node.number, node.name, self._roles[node.name], node.up) for node in self._nodes]
+        )
+
+    def leader(self) -> int | None:
+        return next((number for number in self._leaders.numbers if self._nodes[number].up), None)
+
+    def processes(self, name: str) -> list[int]:
+        return []
+
+    def listening(self, name: str) -> list[tuple[str, int]]:
+        return list(self._call("listening", list(self._roles).index(name)))
+
+    def disk_counts(self, name: str) -> dict[str, int] | None:
+        return dict(self._call("change_disk", list(self._roles).index(name), "count"))
+
+    def _having(self, agents: Iterable[int], process: str = "") -> list[VirtualNode]:
+        return [self._nodes[one] for one in agents if not process or process in self._nodes[one].parts]
+
+    def kill(self, agents: list[int]) -> Evidence:
+        return self.kill_process(agents, "")
+
+    def kill_process(self, agents: list[int], process: str) -> Evidence:
+        nodes = self._having(agents, process)
+        evidence = {
+            node.name: {"state": "gone"} for node in nodes if any(part.alive for part in node.selected(process))
+        }
+        for node in nodes:
+            node.kill(process)
+        return evidence
+
+    def restart(self, agents: list[int]) -> Evidence:
+        nodes = self._having(agents)
+        self.kill([node.number for node in nodes if node.up and node.stopping])
+        evidence = {node.name: seen for node in nodes if node.up and (seen := node.revive())}
+        down = [node for node in nodes if not node.up]
+        failures = {node.name: self._replace(node) for node in down if node.wiped}
+        for node in down:
+            evidence[node.name] = node.start() | failures.get(node.name, {})
+            self._report(node.number, "started")
+        return evidence
+
+    def _replace(self, lost: VirtualNode) -> Evidence:
+        """A node with an empty disk becomes a new member of the cluster, if there still is one."""
+        lost.node = msgspec.structs.replace(lost.node, replaces=not all(node.wiped for node in self._nodes))
+        if not lost.node.replaces or not replaces_nodes(self.system):
+            return {}
+        helper = self.run_in_clients_box(replace_node, self._plan_for_clients(), self.cluster, lost.node, REPLACE_S)
+        self._wait(lambda: not helper.alive(), 2 * REPLACE_S)
+        failure = f"replace() has not returned within {2 * REPLACE_S:g} s"
+        with suppress(queue.Empty, EOFError):
+            failure = msgspec.msgpack.decode(helper.queue.get(block=False))
+        return {"not_replaced": failure} if failure else {}
+
+    def restart_process(self, agents: list[int], process: str) -> Evidence:
+        evidence: Evidence = {}
+        for node in self._having(agents, process):
+            up, node.parts[process].kept_down = node.up and not node.stopping, False
+            evidence |= {node.name: seen} if up and (seen := node.revive()) else {}
+        return evidence
+
+    def pause(self, agents: list[int]) -> Evidence:
+        return self.pause_process(agents, "", True)
+
+    def resume(self, agents: list[int]) -> Evidence:
+        return self.pause_process(agents, "", False)
+
+    def pause_process(self, agents: list[int], process: str, on: bool) -> Evidence:
+        nodes = [node for node in self._having(agents, process) if any(part.alive for part in node.selected(process))]
+        for node in nodes:
+            self._call("pause", node.number, process or None, on)
+        return {node.name: {"state": "stopped" if on else "running"} for node in nodes}
+
+    def terminate(self, agents: list[int], process: str = "", upgrade: bool = False) -> Evidence:
+        evidence: Evidence = {}
+        for node in self._having(agents, process):
+            node.node = msgspec.structs.replace(node.node, upgrades=node.node.upgrades + upgrade)
+            node.expect_end(process)
+            if any(part.alive for part in node.selected(process)):
+                self._call("terminate", node.number, process or None)
+                evidence[node.name] = {"signal": "SIGTERM"}
+        return evidence
+
+    def await_exit(self, agents: list[int], within_ns: int, process: str = "") -> Evidence:
+        parts = {
+            node: [part for part in node.selected(process) if part.expected_to_die]
+            for node in self._having(agents, process)
+        }
+        self._wait(lambda: not any(part.alive for some in parts.values() for part in some), within_ns / 1e9)
+        late = [node for node, some in parts.items() if any(part.alive for part in some)]
+        evidence = {node.name: {"exit_code": some[0].exit_code} for node, some in parts.items() if some}
+        self.kill_process([node.number for node in late], process)
+        return evidence | {node.name: {"killed_after_grace": True} for node in late}
+
+    def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:
+        evidence: Evidence = {}
+        for node in self._having(agents):
+            node.expect_end("")
+            evidence[node.name] = {"state": "gone"} | self._call(
+                "cut_power", node.number, unsynced, f"{seed}/{node.name}"
+            )
+        return evidence
+
+    # -- links, disks, clocks and scheduling --------------------------------------------------------------------------
+
+    def add_links(self, rules: list[LinkRule]) -> Evidence:
+        self._links_on.update(rule.fault for rule in rules)
+        return dict(self._call("network.links.add", rules))
+
+    def remove_links(self, fault: int) -> Evidence:
+        self._links_on.discard(fault)
+        return dict(self._call("network.links.remove", fault))
+
+    def links_so_far(self, fault: int) -> Evidence:
+        return dict(self._call("network.links.so_far", fault))
+
+    def network(self) -> Evidence:
+        return dict(self._call("traffic"))
+
+    def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
+        steps = steps_as(kind, DiskSteps)
+        evidence: Evidence = {}
+        for node in self._having(agents):
+            if isinstance(steps, DiskCondition):
+                node.conditions.add(fault, steps, params)
+                self._call("change_disk", node.number, steps.operation, node.conditions.total(steps.operation))
+                evidence[node.name] = {
+                    "armed": kind,
+                    "so_far": self._call("change_disk", node.number, "count")[steps.counter],
+                }
+            else:
+                node.wiped |= steps.operation == "wipe"
+                arguments = (f"{seed}/{node.name}", params.get("record") == "newest")
+                evidence[node.name] = self._call("change_disk", node.number, steps.operation, *arguments)
+        return evidence
+
+    def heal_disk(self, fault: int, kind: str, agents: list[int]) -> Evidence:
+        evidence: Evidence = {}
+        for node in self._having(agents):
+            if operation := node.conditions.remove(fault):
+                self._call("change_disk", node.number, operation, node.conditions.total(operation))
+            counts = self._call("change_disk", node.number, "count")
+            evidence[node.name] = {name: counts[name] for name in _DISK_COUNTERS}
+        return evidence
+
+    def interfere(
+        self, fault: int, operation: str, agents: list[int], params: dict[str, Parameter], seed: int
+    ) -> Evidence:
+        """One of ``faults.OPERATIONS``."""
+        self._injected.add(fault)
+        return dict(self._call("inject", fault, operation, agents, params, seed))
+
+    def stop_interfering(self, fault: int) -> Evidence:
+        self._injected.discard(fault)
+        self._call("undo", fault)
+        return {}
+
+    def slow(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
+        return self.interfere(fault, kind, agents, params, 0)
+
+    clock_fault = slow
+
+    def unslow(self, fault: int, kind: str, agents: list[int]) -> Evidence:
+        return self.stop_interfering(fault)
+
+    heal_clock = unslow
+
+    def damage_memory(self, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
+        raise NotSupported(ONLY_BUILT_IN)
+
+    def change_members(self, fault: int, changes: list[MemberChange]) -> Evidence:
+        raise NotSupported(ONLY_BUILT_IN)
+
+    def end_change(self, fault: int) -> Evidence:
+        return {}
+
+    def heal_everything(self, broken: frozenset[int] = frozenset(), faults: Collection[int] = frozenset()) -> Evidence:
+        self._watched = frozenset()
+        self.events.clear()
+        for fault in sorted(self._links_on.difference(faults)):
+            self.remove_links(fault)
+        for fault in sorted(self._injected):
+            self.stop_interfering(fault)
+        for node in self._nodes:
+            for fault in list(node.conditions.faults):
+                self.heal_disk(fault, "", [node.number])
+        healed = [node.number for node in self._nodes if node.number not in broken]
+        self.resume(healed)
+        return {"restarted": restarted} if (restarted := self.restart(healed)) else {}

@@ -1,0 +1,91 @@
+"""The record of every system call that mattered in a run. Two runs are the same if their records are.
+
+A row holds the virtual time, the node, the thread, the call and its result. Each write and send adds a row with the checksum
+of its bytes. Reading the host's files leaves no row, so a warm or cold bytecode cache does not change the record.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import struct
+from collections.abc import Iterator
+from itertools import zip_longest
+from pathlib import Path
+from typing import NamedTuple
+
+from harness.backends.virtual.x86_64 import NAMES
+
+FILE = Path("trace", "calls.bin")
+ROW = struct.Struct("<qiiiq")
+DATA, SIGNAL, EXIT = -1, -2, -3
+"""Rows that are not calls: a checksum of bytes, a delivered signal, the end of a process."""
+_NOT_CALLS = {DATA: "write or send of bytes with checksum", SIGNAL: "delivery of signal", EXIT: "exit with code"}
+NO_RESULT = -(2**63)
+"""The kernel executed the call, and the tracer did not look at the result."""
+
+
+class Row(NamedTuple):
+    time_ns: int
+    node: int
+    thread: int
+    call: int
+    result: int
+
+    def __str__(self) -> str:
+        name = "the clients" if self.node < 0 else f"n{self.node + 1}"
+        result = "" if self.result == NO_RESULT else f" {self.result}" if self.call < 0 else f" = {self.result}"
+        return (
+            f"{_NOT_CALLS.get(self.call) or NAMES.get(self.call, self.call)}{result} in thread {self.thread} of {name}"
+        )
+
+
+class CallLog:
+    def __init__(self, directory: Path) -> None:
+        self.rows: list[bytes] = []
+        self.count = 0
+        (directory / FILE).parent.mkdir(exist_ok=True)
+        self._file = (directory / FILE).open("wb", buffering=0)
+        self._digest = hashlib.sha256()
+
+    def flush(self) -> None:
+        data = b"".join(self.rows)
+        self.count += len(self.rows)
+        self.rows.clear()
+        self._digest.update(data)
+        self._file.write(data)
+
+    def digest(self) -> str:
+        self.flush()
+        return self._digest.hexdigest()[:32]
+
+
+def _rows(directory: Path) -> Iterator[Row]:
+    with (directory / FILE).open("rb") as file:
+        while data := file.read(ROW.size << 12):
+            yield from map(Row._make, ROW.iter_unpack(data[: len(data) - len(data) % ROW.size]))
+
+
+def first_difference(first: Path, second: Path) -> str:
+    """Where two runs of one plan part, and the likely cause. Takes their directories; empty if they are the same."""
+    if not (first / FILE).exists() or not (second / FILE).exists():
+        return f"the first differing call is unknown, because a run has no {FILE}"
+    for number, (one, other) in enumerate(zip_longest(_rows(first), _rows(second)), 1):
+        if one != other:
+            return f"call {number:,} was {one or 'missing'}, and then {other or 'missing'}. {_likely_cause(one, other)}"
+    return ""
+
+
+def _likely_cause(one: Row | None, other: Row | None) -> str:
+    if one is None or other is None:
+        return "One run was stopped earlier."
+    if one[1:] == other[1:]:
+        return (
+            f"Only the time differs, by {abs(one.time_ns - other.time_ns):,} ns: the program read its clock more often in one "
+            "run. It may have read something from the host, or have run with another environment."
+        )
+    if one[:4] == other[:4]:
+        return (
+            "The same call had other data. The program probably read something from the host: a file that has changed, the "
+            "listing of /tmp, or hardware random numbers."
+        )
+    return "The program took another path. Check whether its files, libraries or environment have changed."

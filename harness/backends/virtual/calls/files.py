@@ -1,0 +1,238 @@
+"""Syncs, sizes, mappings and the status of files. Real times and the kernel's changing numbers never reach a program."""
+
+from __future__ import annotations
+
+import mmap
+import os
+import stat
+import struct
+from contextlib import suppress
+
+from harness.backends.virtual import x86_64
+from harness.backends.virtual.calls.names import AT_CWD, locate, reach
+from harness.backends.virtual.calls.table import handles
+from harness.backends.virtual.clock import EPOCH_NS
+from harness.backends.virtual.descriptors import UNSEEN, Result, describe
+from harness.backends.virtual.disk import DiskFile
+from harness.backends.virtual.machine import Machine
+from harness.backends.virtual.messages import BOOT_NS
+from harness.backends.virtual.seccomp import When
+from harness.backends.virtual.tracee import Thread, Waiting, signed
+from harness.backends.virtual.x86_64 import NUMBERS
+
+CHANGING = (b"/run", b"/tmp", b"/var", b"/dev", b"/proc", b"/sys")
+"""Below other directories there are only the host's files, whose status is the same in every run."""
+DISK_DEVICE = os.makedev(8, 1)
+DISK_BLOCKS, EXT4 = 25 << 20, 0xEF53
+LONGEST_RUN_NS = 86_400 * 10**9
+_SYNCHRONOUSLY, _NO_FOLLOW, _NOW, _OMIT = 4, 0x100, 2**30 - 1, 2**30 - 2
+_TIME = struct.Struct("qi")
+_STATX_SIZE, _STATX_LINKS, _STATX_INODE, _STATX_TIMES, _STATX_DEVICE = 152, 16, 32, 64, 136
+
+
+@handles("fsync", "fdatasync")
+def sync_file(thread: Thread, fd: int, *_: int) -> Result:
+    file = describe(thread, signed(fd))
+    return file.disk.sync(thread, file, thread.number == NUMBERS["fdatasync"]) if isinstance(file, DiskFile) else UNSEEN
+
+
+@handles("sync")
+def sync_everything(thread: Thread, *_: int) -> Waiting:
+    if thread.machine.disk is not None:
+        yield from thread.machine.disk.sync(thread, None)
+    return 0
+
+
+@handles("syncfs")
+def sync_file_system(thread: Thread, fd: int, *_: int) -> Result:
+    return file.disk.sync(thread, None) if isinstance(file := describe(thread, signed(fd)), DiskFile) else 0
+
+
+@handles("ftruncate")
+def resize(thread: Thread, fd: int, size: int, *_: int) -> Result:
+    file = describe(thread, signed(fd))
+    if not isinstance(file, DiskFile) or size < 0 or (inode := file.writable_inode(thread, fd)) is None:
+        return UNSEEN
+    file.disk.volume.resize(inode, size)
+    return 0
+
+
+@handles("truncate")
+def resize_by_name(thread: Thread, address: int, size: int, *_: int) -> Result:
+    place, disk = locate(thread, AT_CWD, thread.read_path(address), follow=True), thread.machine.disk
+    inode = place and place.folder.entries.get(place.name)
+    if not inode or disk is None or size < 0 or not stat.S_ISREG(inode.mode):
+        return UNSEEN
+    disk.volume.resize(inode, size)
+    return 0
+
+
+@handles("fallocate")
+def allocate(thread: Thread, fd: int, mode: int, offset: int, length: int, *_: int) -> Result:
+    file = describe(thread, signed(fd))
+    if (
+        not isinstance(file, DiskFile)
+        or offset < 0
+        or length <= 0
+        or (inode := file.writable_inode(thread, fd)) is None
+    ):
+        return UNSEEN
+    file.disk.volume.allocate(inode, offset, length, signed(mode))
+    return 0
+
+
+@handles("mmap", when=When(3, (mmap.MAP_SHARED,), mmap.MAP_SHARED | mmap.MAP_ANONYMOUS))
+def map_shared(thread: Thread, address: int, size: int, protection: int, flags: int, fd: int, _: int) -> Result:
+    file = describe(thread, signed(fd))
+    if protection & mmap.PROT_WRITE and isinstance(file, DiskFile) and (inode := file.writable_inode(thread, fd)):
+        file.disk.map(inode)
+    return UNSEEN
+
+
+@handles("msync", when=When(2, mask=_SYNCHRONOUSLY))
+def sync_mapping(thread: Thread, address: int, *_: int) -> Result:
+    if (disk := thread.machine.disk) is None:
+        return UNSEEN
+    with open(f"/proc/{thread.tid}/maps", "rb") as maps:  # noqa: PTH123
+        for line in maps:
+            span, _mode, _offset, device, number = line.split()[:5]
+            first, end = (int(part, 16) for part in span.split(b"-"))
+            if first <= address < end and os.makedev(*(int(part, 16) for part in device.split(b":"))) == disk.device:
+                return disk.sync(thread, DiskFile(disk, -1, int(number)), True)
+    return UNSEEN
+
+
+@handles("utimensat")
+def set_times(thread: Thread, directory: int, address: int, times: int, flags: int, *_: int) -> Result:
+    seconds, part = struct.unpack("qq", thread.read(times + 16, 16)) if times else (0, _NOW)
+    if part != _OMIT:
+        path = reach(thread, directory, thread.read_path(address) if address else b"")
+        _set_modified(thread, path, None if part == _NOW else seconds * 10**9 + part, not flags & _NO_FOLLOW)
+    return UNSEEN
+
+
+@handles("futimesat")
+def set_times_in_microseconds(thread: Thread, directory: int, address: int, times: int, *_: int) -> Result:
+    path = reach(thread, directory, thread.read_path(address) if address else b"")
+    _set_modified(thread, path, thread.read_ns(times + 16, 1000) if times else None)
+    return UNSEEN
+
+
+@handles("utimes")
+def set_times_by_name(thread: Thread, address: int, times: int, *_: int) -> Result:
+    return set_times_in_microseconds(thread, AT_CWD, address, times)
+
+
+@handles("utime")
+def set_times_in_seconds(thread: Thread, address: int, times: int, *_: int) -> Result:
+    time_ns = struct.unpack("q", thread.read(times + 8, 8))[0] * 10**9 if times else None
+    _set_modified(thread, reach(thread, AT_CWD, thread.read_path(address)), time_ns)
+    return UNSEEN
+
+
+def _set_modified(thread: Thread, path: bytes, time_ns: int | None, follow: bool = True) -> None:
+    machine = thread.machine
+    time_ns = machine.wall() if time_ns is None else time_ns
+    with suppress(OSError):
+        status = os.stat(path, follow_symlinks=follow)  # noqa: PTH116
+        machine.modified_ns[status.st_dev, status.st_ino] = time_ns
+        if machine.disk and status.st_dev == machine.disk.device and (inode := machine.disk.inode(status.st_ino)):
+            inode.mtime_ns = time_ns - EPOCH_NS + BOOT_NS
+
+
+# -- status
+
+
+def _may_change(thread: Thread, directory: int, address: int) -> bool:
+    path = thread.read_path(address) if address else b""
+    if not path and signed(directory) != AT_CWD:
+        return not describe(thread, signed(directory)).is_host_file
+    return not path.startswith(b"/") or path.startswith(CHANGING)
+
+
+def _stable(machine: Machine, device: int, number: int, mode: int, links: int, times: list[int]) -> tuple[int, ...]:
+    """Device, inode, links, and the times of modification and of change, as the program is to see them."""
+    if machine.disk is not None and device == machine.disk.device:
+        inode = machine.disk.inode(number)
+        if inode is None:
+            return DISK_DEVICE, number, links, EPOCH_NS, EPOCH_NS
+        links = inode.links if stat.S_ISREG(mode) else links
+        return DISK_DEVICE, number, links, *(one - BOOT_NS + EPOCH_NS for one in (inode.mtime_ns, inode.ctime_ns))
+    modified_ns, began_ns = machine.modified_ns.get((device, number), EPOCH_NS), machine.supervisor.real_start_ns
+    if not (stat.S_ISREG(mode) or stat.S_ISLNK(mode) or stat.S_ISDIR(mode)) or not links:
+        return (
+            1,
+            machine.stable_numbers.setdefault((device, number), len(machine.stable_numbers) + 1),
+            links,
+            EPOCH_NS,
+            EPOCH_NS,
+        )
+    if stat.S_ISDIR(mode):
+        return device, number, links, modified_ns, modified_ns
+    return device, number, links, *(modified_ns if 0 <= one - began_ns < LONGEST_RUN_NS else one for one in times)
+
+
+@handles("newfstatat")
+def status_at(thread: Thread, directory: int, address: int, buffer: int, *_: int) -> Result:
+    if _may_change(thread, directory, address) and thread.perform() == 0:
+        data = bytearray(thread.read(buffer, x86_64.STAT_SIZE))
+        device, number, links, mode = x86_64.STAT_HEAD.unpack_from(data)
+        times = [_read_time(data, x86_64.STAT_TIMES + 16 * place) for place in (1, 2)]
+        device, number, links, modified_ns, changed_ns = _stable(thread.machine, device, number, mode, links, times)
+        x86_64.STAT_HEAD.pack_into(data, 0, device, number, links, mode)
+        _write_times(data, x86_64.STAT_TIMES, (modified_ns, modified_ns, changed_ns))
+        thread.write(buffer, bytes(data))
+    return UNSEEN
+
+
+@handles("stat", "lstat")
+def status_by_name(thread: Thread, address: int, buffer: int, *_: int) -> Result:
+    return status_at(thread, AT_CWD, address, buffer)
+
+
+@handles("fstat")
+def status_of_descriptor(thread: Thread, fd: int, buffer: int, *_: int) -> Result:
+    return status_at(thread, fd, 0, buffer)
+
+
+@handles("statx")
+def extended_status(thread: Thread, directory: int, address: int, flags: int, mask: int, buffer: int, _: int) -> Result:
+    if _may_change(thread, directory, address) and thread.perform() == 0:
+        data = bytearray(thread.read(buffer, _STATX_SIZE))
+        links, mode, number = struct.unpack_from("I8xH2xQ", data, _STATX_LINKS)
+        device = os.makedev(*struct.unpack_from("II", data, _STATX_DEVICE))
+        times = [_read_time(data, _STATX_TIMES + 16 * place) for place in (3, 2)]
+        device, number, links, modified_ns, changed_ns = _stable(thread.machine, device, number, mode, links, times)
+        struct.pack_into("I", data, _STATX_LINKS, links)
+        struct.pack_into("Q", data, _STATX_INODE, number)
+        struct.pack_into("IIQ", data, _STATX_DEVICE, os.major(device), os.minor(device), 1)
+        _write_times(data, _STATX_TIMES, (modified_ns, min(modified_ns, EPOCH_NS), changed_ns, modified_ns))
+        thread.write(buffer, bytes(data))
+    return UNSEEN
+
+
+def _read_time(data: bytearray, offset: int) -> int:
+    seconds, part = _TIME.unpack_from(data, offset)
+    return int(seconds * 10**9 + part)
+
+
+def _write_times(data: bytearray, offset: int, times: tuple[int, ...]) -> None:
+    for place, time_ns in enumerate(times):
+        _TIME.pack_into(data, offset + 16 * place, *divmod(time_ns, 10**9))
+
+
+@handles("statfs", "fstatfs")
+def file_system_status(thread: Thread, which: int, buffer: int, *_: int) -> Result:
+    """Every file system is half empty. The node's disk is ext4."""
+    path = (
+        reach(thread, AT_CWD, thread.read_path(which))
+        if thread.number == NUMBERS["statfs"]
+        else reach(thread, which, b"")
+    )
+    if thread.perform() == 0:
+        kind, disk, free = thread.read(buffer, 8), thread.machine.disk, DISK_BLOCKS // 2
+        with suppress(OSError):
+            if disk is not None and os.stat(path).st_dev == disk.device:  # noqa: PTH116
+                kind, free = struct.pack("q", EXT4), 0 if disk.volume.full else free
+        thread.write(buffer, kind + struct.pack("7q", 4096, DISK_BLOCKS, free, free, DISK_BLOCKS, DISK_BLOCKS // 2, 0))
+    return UNSEEN

@@ -1,0 +1,119 @@
+"""Futexes, as wait queues of the tracer.
+
+A futex may wake its waiters spuriously, and the model uses that twice. Futexes that processes can share are told apart only by
+their offset in the page, which is the same in every mapping. And requeueing wakes the waiters instead of moving them.
+"""
+
+from __future__ import annotations
+
+import errno
+import operator
+from collections.abc import Callable
+
+from harness.backends.virtual.calls.refusal import refuse
+from harness.backends.virtual.calls.table import handles
+from harness.backends.virtual.descriptors import Result
+from harness.backends.virtual.machine import Machine
+from harness.backends.virtual.tracee import RESTART, RESTART_ALWAYS, Thread, Waiting, signed
+from harness.backends.virtual.waiting import takes_signal
+
+WAIT, WAKE, REQUEUE, CMP_REQUEUE, WAKE_OP, LOCK_PI, UNLOCK_PI, TRYLOCK_PI = 0, 1, 3, 4, 5, 6, 7, 8
+WAIT_BITSET, WAKE_BITSET, LOCK_PI2 = 9, 10, 13
+PRIVATE, REALTIME = 128, 256
+ALL, ANY_BIT = 2**31, 0xFFFFFFFF
+HAS_WAITERS, OWNER_DIED, OWNER = 0x80000000, 0x40000000, 0x3FFFFFFF
+_CHANGES: list[Callable[[int, int], int]] = [
+    lambda old, value: value,
+    operator.add,
+    operator.or_,
+    lambda old, value: old & ~value,
+    operator.xor,
+]
+
+
+@handles("futex")
+def futex(thread: Thread, address: int, operation: int, value: int, timeout: int, second: int, third: int) -> Result:
+    kind, private = operation & 127, operation & PRIVATE
+    if kind == WAKE:
+        return _wake(thread, address, private, signed(value))
+    if kind in (WAIT, WAIT_BITSET):
+        if thread.read_int(address) != signed(value):
+            return -errno.EAGAIN
+        deadline = thread.read_ns(timeout) + (0 if kind else thread.machine.monotonic()) if timeout else None
+        return _wait(thread, address, private, deadline, bool(kind and operation & REALTIME))
+    if kind == WAKE_BITSET:
+        return _wake(thread, address, private, signed(value) if third & ANY_BIT == ANY_BIT else ALL)
+    if kind in (REQUEUE, CMP_REQUEUE):
+        changed = kind == CMP_REQUEUE and thread.read_int(address) != signed(third)
+        return -errno.EAGAIN if changed else _wake(thread, address, private, ALL)
+    if kind == WAKE_OP:
+        operand = ((third >> 12 & 0xFFF) ^ 0x800) - 0x800
+        operand = 1 << (operand & 31) if third >> 28 & 8 else operand
+        thread.write_int(second, _CHANGES[min(4, third >> 28 & 7)](thread.read_int(second), operand))
+        return _wake(thread, address, private, signed(value)) + _wake(thread, second, private, ALL)
+    if kind in (LOCK_PI, LOCK_PI2, TRYLOCK_PI):
+        deadline = 0 if kind == TRYLOCK_PI else thread.read_ns(timeout) if timeout else None
+        return _lock(thread, address, private, deadline, bool(kind == LOCK_PI or operation & REALTIME))
+    if kind == UNLOCK_PI:
+        if thread.read_int(address) & OWNER != thread.tid:
+            return -errno.EPERM
+        thread.write_int(address, 0)
+        _wake(thread, address, private, ALL)
+        return 0
+    return refuse(thread, detail=f"operation {kind}")
+
+
+def _wake(thread: Thread, address: int, private: int, most: int) -> int:
+    queue = thread.process.futexes.get(address) if private else thread.machine.shared_futexes.get(address & 0xFFF)
+    if not queue:
+        return 0
+    woken = queue[: max(most, 1)] if private else queue[:]
+    del queue[: len(woken)]
+    for one in woken:
+        thread.machine.scheduler.wake(one)
+    return min(len(woken), max(most, 1))
+
+
+def wake_all_shared(machine: Machine) -> None:
+    """A thread has ended, so the kernel may have changed futexes: that for pthread_join, and those of its robust locks."""
+    for queue in machine.shared_futexes.values():
+        for thread in queue:
+            machine.scheduler.wake(thread)
+        queue.clear()
+
+
+def _wait(thread: Thread, address: int, private: int, deadline: int | None, wall: bool) -> Waiting:
+    machine = thread.machine
+    queues, key = (thread.process.futexes, address) if private else (machine.shared_futexes, address & 0xFFF)
+    queue = queues.setdefault(key, [])
+    queue.append(thread)
+    thread.streak = thread.naps = 0
+    try:
+        while True:
+            if thread.signalled and takes_signal(thread):
+                return RESTART if deadline is None else -errno.EINTR
+            if deadline is not None and (machine.wall() if wall else machine.monotonic()) >= deadline:
+                return -errno.ETIMEDOUT
+            machine.scheduler.block(thread, deadline, wall)
+            yield
+            if thread not in queue:
+                return 0
+    finally:
+        if thread in queue:
+            queue.remove(thread)
+        if not queue and queues.get(key) is queue:
+            del queues[key]
+
+
+def _lock(thread: Thread, address: int, private: int, deadline: int | None, wall: bool) -> Waiting:
+    """With priority inheritance. All threads have one priority, so it is a plain lock."""
+    while owner := (word := thread.read_int(address)) & OWNER:
+        if owner == thread.tid:
+            return -errno.EDEADLK
+        if deadline == 0:
+            return -errno.EAGAIN
+        thread.write_int(address, word | HAS_WAITERS)
+        if result := (yield from _wait(thread, address, private, deadline, wall)):
+            return result if result == -errno.ETIMEDOUT else RESTART_ALWAYS
+    thread.write_int(address, thread.tid | (word & OWNER_DIED))
+    return 0

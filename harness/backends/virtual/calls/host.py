@@ -1,0 +1,54 @@
+"""Calls that ask about the machine, or for random bytes. Every node is the same machine with one processor."""
+
+from __future__ import annotations
+
+import errno
+import struct
+
+from harness.backends.virtual.calls.processes import RUSAGE_BYTES
+from harness.backends.virtual.calls.table import handles
+from harness.backends.virtual.descriptors import Result
+from harness.backends.virtual.host_facts import MEMORY_BYTES
+from harness.backends.virtual.tracee import Thread
+
+
+@handles("getrandom")
+def random_bytes(thread: Thread, address: int, size: int, *_: int) -> Result:
+    return thread.scatter([(address, size)], thread.machine.entropy.randbytes(min(size, 1 << 25)))
+
+
+@handles("sched_getaffinity")
+def tell_processors(thread: Thread, pid: int, size: int, address: int, *_: int) -> Result:
+    if size & 0xFFFFFFFF < 8:
+        return -errno.EINVAL
+    thread.write(address, struct.pack("Q", 1))
+    return 8
+
+
+@handles("getcpu")
+def tell_processor(thread: Thread, processor: int, node: int, *_: int) -> Result:
+    for address in filter(None, (processor, node)):
+        thread.write_int(address, 0)
+    return 0
+
+
+@handles("getrusage")
+def tell_usage(thread: Thread, who: int, address: int, *_: int) -> Result:
+    thread.write(address, bytes(RUSAGE_BYTES))
+    return 0
+
+
+@handles("times")
+def tell_times(thread: Thread, address: int, *_: int) -> Result:
+    if address:
+        thread.write(address, bytes(32))
+    return thread.machine.monotonic() // 10**7
+
+
+@handles("sysinfo")
+def tell_system(thread: Thread, address: int, *_: int) -> Result:
+    uptime_s = thread.machine.monotonic() // 10**9
+    thread.write(
+        address, struct.pack("10qH6x2qI4x", uptime_s, 0, 0, 0, MEMORY_BYTES, MEMORY_BYTES // 2, *[0] * 4, 1, 0, 0, 1)
+    )
+    return 0

@@ -1,0 +1,177 @@
+"""Reading, writing and closing descriptors of any kind. What that means is up to the descriptor (``descriptors.py``)."""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import select
+import socket
+import struct
+import termios
+
+from harness.backends.virtual.calls.table import handles
+from harness.backends.virtual.descriptors import UNSEEN, Emulated, Output, Result, Stream, describe
+from harness.backends.virtual.disk import DiskFile
+from harness.backends.virtual.network import InetSocket
+from harness.backends.virtual.seccomp import When
+from harness.backends.virtual.tcp import WINDOW_BYTES, TcpSocket
+from harness.backends.virtual.tracee import Thread, Waiting, signed
+from harness.backends.virtual.udp import UdpSocket
+from harness.backends.virtual.waiting import retry_in_kernel
+
+_SYNC_FLAGS = {os.RWF_DSYNC: os.O_DSYNC, os.RWF_SYNC: os.O_SYNC, os.RWF_APPEND: os.O_APPEND}
+_LIST_INTERFACES, _INTERFACE_BYTES = 0x8912, 40
+_ASK_INTERFACE = (0x8910, 0x8913, 0x8915, 0x8917, 0x8919, 0x891B, 0x8921, 0x8927, 0x8933)
+_CLOSE_ON_EXEC_ONLY = 4
+
+
+@handles("read")
+def read(thread: Thread, fd: int, address: int, size: int, *_: int) -> Result:
+    return (thread.process.files.get(fd) or describe(thread, signed(fd))).read(thread, fd, [(address, size)], 0)
+
+
+@handles("readv")
+def read_vector(thread: Thread, fd: int, vector: int, count: int, *_: int) -> Result:
+    return describe(thread, signed(fd)).read(thread, fd, thread.read_spans(vector, signed(count)), 0)
+
+
+@handles("preadv2", when=When(3, (0xFFFFFFFF,)))
+def read_vector_at_position(thread: Thread, fd: int, vector: int, count: int, offset: int, *_: int) -> Result:
+    return read_vector(thread, fd, vector, count) if offset == -1 else UNSEEN
+
+
+@handles("write")
+def write(thread: Thread, fd: int, address: int, size: int, *_: int) -> Result:
+    return (thread.process.files.get(fd) or describe(thread, signed(fd))).write(thread, fd, [(address, size)], 0)
+
+
+@handles("writev")
+def write_vector(thread: Thread, fd: int, vector: int, count: int, *_: int) -> Result:
+    return describe(thread, signed(fd)).write(thread, fd, thread.read_spans(vector, signed(count)), 0)
+
+
+@handles("pwrite64")
+def write_at(thread: Thread, fd: int, address: int, size: int, offset: int, *_: int) -> Result:
+    file = describe(thread, signed(fd))
+    return file.write_at(thread, fd, thread.read(address, size), offset) if isinstance(file, DiskFile) else UNSEEN
+
+
+@handles("pwritev")
+def write_vector_at(thread: Thread, fd: int, vector: int, count: int, offset: int, *_: int) -> Result:
+    return write_vector_with_flags(thread, fd, vector, count, offset, 0, 0)
+
+
+@handles("pwritev2")
+def write_vector_with_flags(
+    thread: Thread, fd: int, vector: int, count: int, offset: int, _: int, flags: int
+) -> Result:
+    file, spans = describe(thread, signed(fd)), thread.read_spans(vector, signed(count))
+    if not isinstance(file, DiskFile):
+        return file.write(thread, fd, spans, 0) if offset == -1 else UNSEEN
+    sync = 0
+    for flag, meaning in _SYNC_FLAGS.items():
+        sync |= meaning if flags & flag else 0
+    return file.write_at(thread, fd, thread.gather(spans), None if offset == -1 else offset, sync)
+
+
+@handles("sendfile")
+def send_file(thread: Thread, fd: int, source: int, offset_at: int, size: int, *_: int) -> Waiting:
+    target = describe(thread, signed(fd))
+    if not isinstance(target, TcpSocket | DiskFile | Output):
+        return (yield from retry_in_kernel(thread))
+    offset = struct.unpack("q", thread.read(offset_at, 8))[0] if offset_at else None
+    ours = thread.process.borrow(source)
+    try:
+        position = os.lseek(ours, 0, os.SEEK_CUR) if offset is None else offset
+        data = os.pread(ours, min(size & 2**63 - 1, WINDOW_BYTES), position)
+        if isinstance(target, Output):
+            target.take(data)
+            done = len(data)
+        elif isinstance(target, TcpSocket):
+            done = target.send(thread, fd, data, 0)
+        else:
+            done = target.write_at(thread, fd, data, None)
+        done = done if done is None or isinstance(done, int) else (yield from done)
+        if done and done > 0 and offset is None:
+            os.lseek(ours, position + done, os.SEEK_SET)
+        elif done and done > 0:
+            thread.write(offset_at, struct.pack("q", position + done))
+        return done
+    finally:
+        if ours >= 0:
+            os.close(ours)
+
+
+@handles("splice")
+def splice(thread: Thread, source: int, source_offset: int, fd: int, *_: int) -> Result:
+    """Programs fall back to read and write after EINVAL."""
+    ends = describe(thread, signed(source)), describe(thread, signed(fd))
+    return (
+        -errno.EINVAL if any(isinstance(end, Emulated | DiskFile | Output) for end in ends) else retry_in_kernel(thread)
+    )
+
+
+@handles("close")
+def close(thread: Thread, fd: int, *_: int) -> Result:
+    if found := thread.process.files.pop(signed(fd), None):
+        found.release()
+    return UNSEEN
+
+
+@handles("dup2", "dup3")
+def duplicate_onto(thread: Thread, old: int, new: int, *_: int) -> Result:
+    return UNSEEN if signed(old) == signed(new) else close(thread, new)
+
+
+@handles("close_range")
+def close_range(thread: Thread, first: int, last: int, flags: int, *_: int) -> Result:
+    if not flags & _CLOSE_ON_EXEC_ONLY:
+        process = thread.process
+        process.forget_descriptors([fd for fd in process.files if first & 0xFFFFFFFF <= fd <= last & 0xFFFFFFFF])
+    return UNSEEN
+
+
+@handles("fcntl", when=When(1, (fcntl.F_SETFL, fcntl.F_SETLKW, fcntl.F_OFD_SETLKW)))
+def control(thread: Thread, fd: int, command: int, *_: int) -> Result:
+    if signed(command) != fcntl.F_SETFL:
+        return retry_in_kernel(thread)
+    thread.machine.flags_changed += 1
+    return UNSEEN
+
+
+@handles(
+    "ioctl", when=When(1, (termios.FIONBIO, termios.FIONREAD, termios.TIOCOUTQ, _LIST_INTERFACES, *_ASK_INTERFACE))
+)
+def control_device(thread: Thread, fd: int, request: int, address: int, *_: int) -> Result:
+    request = signed(request)
+    if request == termios.FIONBIO:
+        thread.machine.flags_changed += 1
+        return UNSEEN
+    found = describe(thread, signed(fd))
+    if not isinstance(found, InetSocket) or (request == termios.FIONREAD and not isinstance(found, UdpSocket)):
+        return UNSEEN
+    if request in (termios.FIONREAD, termios.TIOCOUTQ):
+        thread.write_int(address, len(found.items[0][1]) if request == termios.FIONREAD and found.items else 0)
+    elif request == _LIST_INTERFACES:
+        _list_interfaces(thread, address)
+    else:
+        thread.write(address, fcntl.ioctl(thread.machine.interfaces, request, thread.read(address, _INTERFACE_BYTES)))
+    return 0
+
+
+def _list_interfaces(thread: Thread, address: int) -> None:
+    size, buffer = struct.unpack("i4xq", thread.read(address, 16))
+    interfaces = {b"lo": "127.0.0.1", b"lo:0": thread.machine.address}
+    data = b"".join(
+        struct.pack("16sH2x4s16x", name, socket.AF_INET, socket.inet_aton(ip)) for name, ip in interfaces.items()
+    )
+    thread.write_int(address, thread.scatter([(buffer, size - size % _INTERFACE_BYTES)], data) if buffer else len(data))
+
+
+def until_readable(thread: Thread, fd: int, flags: int = 0) -> Result:
+    """For calls on the kernel's own sockets."""
+    found = describe(thread, signed(fd))
+    return (
+        found.wait(thread, fd, select.POLLIN) if isinstance(found, Stream) and found.blocks(thread, fd, flags) else None
+    )

@@ -1,0 +1,171 @@
+"""Calls that create, rename and remove names. The kernel executes them, and those on the node's disk enter its model."""
+
+from __future__ import annotations
+
+import errno
+import os
+from typing import NamedTuple
+
+from harness.backends.boxes.disk.volume import Inode
+from harness.backends.virtual import host_facts
+from harness.backends.virtual.calls.table import handles
+from harness.backends.virtual.descriptors import UNSEEN, Result
+from harness.backends.virtual.tracee import Thread, signed
+
+AT_CWD = -100
+_EXCHANGE = 2
+
+
+class Place(NamedTuple):
+    """A name on the node's disk."""
+
+    folder: Inode
+    name: bytes
+    path: bytes
+    """Leads to it from the tracer."""
+
+
+def reach(thread: Thread, directory: int, path: bytes) -> bytes:
+    """The path by which the tracer finds what the thread means."""
+    if path.startswith(b"/"):
+        return b"/proc/%d/root%s" % (thread.tid, path.replace(b"/proc/self/", b"/proc/%d/" % thread.process.pid))
+    if signed(directory) == AT_CWD:
+        return b"/proc/%d/cwd/%s" % (thread.tid, path)
+    return b"/proc/%d/fd/%d%s" % (thread.tid, signed(directory), path and b"/" + path)
+
+
+def locate(thread: Thread, directory: int, path: bytes, follow: bool = False) -> Place | None:
+    """None for a name outside the disk, whose directory then counts as modified."""
+    machine, path = thread.machine, reach(thread, directory, path.rstrip(b"/"))
+    above, _, name = path.rpartition(b"/")
+    try:
+        if follow and os.path.islink(path):  # noqa: PTH114
+            target = os.readlink(path)  # noqa: PTH115
+            path = reach(thread, AT_CWD, target) if target.startswith(b"/") else above + b"/" + target
+            above, _, name = path.rpartition(b"/")
+        status = os.stat(above)  # noqa: PTH116
+    except OSError:
+        return None
+    if machine.disk is None or status.st_dev != machine.disk.device:
+        machine.modified_ns[status.st_dev, status.st_ino] = machine.wall()
+        return None
+    folder = machine.disk.inode(status.st_ino)
+    return None if folder is None else Place(folder, name, path)
+
+
+def _create(thread: Thread, place: Place | None) -> Result:
+    disk = thread.machine.disk
+    if place is None or disk is None:
+        return UNSEEN
+    if disk.volume.full and place.name not in place.folder.entries:
+        disk.volume.refused += 1
+        return -errno.ENOSPC
+    if (result := thread.perform()) >= 0:
+        disk.adopt(place.folder, place.name, place.path)
+    return result
+
+
+@handles("openat")
+def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -> Result:
+    path, disk = thread.read_path(address), thread.machine.disk
+    if path.startswith(host_facts.PREFIXES) and (text := host_facts.content(thread, path)) is not None:
+        return _open_text(thread, text, flags)
+    if not flags & (os.O_CREAT | os.O_TRUNC) or disk is None:
+        return UNSEEN
+    place = locate(thread, directory, path, follow=not flags & (os.O_NOFOLLOW | os.O_EXCL))
+    if place is None or (inode := place.folder.entries.get(place.name)) is None:
+        return _create(thread, place) if flags & os.O_CREAT else UNSEEN
+    if flags & os.O_TRUNC and not flags & os.O_EXCL and inode.size:
+        disk.volume.resize(inode, 0)
+    return None
+
+
+def _open_text(thread: Thread, text: bytes, flags: int) -> int:
+    if flags & os.O_ACCMODE != os.O_RDONLY:
+        return -errno.EACCES
+    fd = os.memfd_create("virtual")
+    try:
+        os.pwrite(fd, text, 0)
+        return thread.give(fd, bool(flags & os.O_CLOEXEC))
+    finally:
+        os.close(fd)
+
+
+@handles("open")
+def open_(thread: Thread, address: int, flags: int, *_: int) -> Result:
+    return open_at(thread, AT_CWD, address, flags)
+
+
+@handles("creat")
+def create(thread: Thread, address: int, *_: int) -> Result:
+    return open_at(thread, AT_CWD, address, os.O_CREAT | os.O_WRONLY | os.O_TRUNC)
+
+
+@handles("mkdirat", "mknodat")
+def make_at(thread: Thread, directory: int, address: int, *_: int) -> Result:
+    return _create(thread, locate(thread, directory, thread.read_path(address)))
+
+
+@handles("mkdir", "mknod")
+def make(thread: Thread, address: int, *_: int) -> Result:
+    return make_at(thread, AT_CWD, address)
+
+
+@handles("link", "symlink")
+def link(thread: Thread, old: int, new: int, *_: int) -> Result:
+    return make_at(thread, AT_CWD, new)
+
+
+@handles("linkat")
+def link_at(thread: Thread, old_directory: int, old: int, directory: int, new: int, *_: int) -> Result:
+    return make_at(thread, directory, new)
+
+
+@handles("symlinkat")
+def symbolic_link_at(thread: Thread, target: int, directory: int, new: int, *_: int) -> Result:
+    return make_at(thread, directory, new)
+
+
+@handles("unlinkat")
+def remove_at(thread: Thread, directory: int, address: int, *_: int) -> Result:
+    place, disk = locate(thread, directory, thread.read_path(address)), thread.machine.disk
+    if place is None or disk is None or place.name not in place.folder.entries:
+        return UNSEEN
+    if (result := thread.perform()) == 0:
+        disk.volume.remove(place.folder, place.name)
+    return result
+
+
+@handles("unlink", "rmdir")
+def remove(thread: Thread, address: int, *_: int) -> Result:
+    return remove_at(thread, AT_CWD, address)
+
+
+@handles("renameat2")
+def rename_with_flags(
+    thread: Thread, old_directory: int, old: int, directory: int, new: int, flags: int, *_: int
+) -> Result:
+    source, target = (
+        locate(thread, old_directory, thread.read_path(old)),
+        locate(thread, directory, thread.read_path(new)),
+    )
+    machine, disk = thread.machine, thread.machine.disk
+    if source is None or target is None or disk is None or source.name not in source.folder.entries:
+        return UNSEEN
+    if disk.volume.full and target.name not in target.folder.entries:
+        disk.volume.refused += 1
+        return -errno.ENOSPC
+    if (result := thread.perform()) == 0:
+        disk.volume.rename(source.folder, source.name, target.folder, target.name, flags & _EXCHANGE)
+        machine.scheduler.report(machine.number, "renamed")
+    return result
+
+
+@handles("renameat")
+def rename_at(thread: Thread, old_directory: int, old: int, directory: int, new: int, *_: int) -> Result:
+    return rename_with_flags(thread, old_directory, old, directory, new, 0)
+
+
+@handles("rename")
+def rename(thread: Thread, old: int, new: int, *_: int) -> Result:
+    return rename_with_flags(thread, AT_CWD, old, AT_CWD, new, 0)

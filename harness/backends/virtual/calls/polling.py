@@ -1,0 +1,96 @@
+"""Waiting for descriptors. The tracer holds the thread until the kernel's own call will return at once."""
+
+from __future__ import annotations
+
+import errno
+import select
+import struct
+
+from harness.backends.virtual.calls.table import handles
+from harness.backends.virtual.descriptors import Epoll, Result, describe
+from harness.backends.virtual.seccomp import When
+from harness.backends.virtual.tracee import Thread, Waiting, signed
+from harness.backends.virtual.waiting import TIMED_OUT, until_ready
+from harness.backends.virtual.x86_64 import NUMBERS
+
+_POLL_FD = struct.Struct("iHH")
+_EPOLL_WAIT, _POLL, _SELECT = NUMBERS["epoll_wait"], NUMBERS["poll"], NUMBERS["select"]
+
+
+def read_mask(thread: Thread, address: int) -> int | None:
+    return int.from_bytes(thread.read(address, 8), "little") if address else None
+
+
+@handles("epoll_wait", "epoll_pwait", when=When(3))
+def epoll_wait(thread: Thread, fd: int, events: int, most: int, timeout_ms: int, mask: int, _: int) -> Result:
+    found = thread.process.files.get(fd) or describe(thread, signed(fd))
+    if not isinstance(found, Epoll):
+        return -errno.EINVAL
+    timeout_ns = None if timeout_ms & 0x80000000 else (timeout_ms & 0x7FFFFFFF) * 1_000_000
+    return found.wait(thread, timeout_ns, read_mask(thread, mask) if mask and thread.number != _EPOLL_WAIT else None)
+
+
+@handles("epoll_pwait2")
+def epoll_wait_precisely(thread: Thread, fd: int, events: int, most: int, timeout: int, mask: int, _: int) -> Result:
+    found = describe(thread, signed(fd))
+    if not isinstance(found, Epoll):
+        return -errno.EINVAL
+    return found.wait(thread, thread.read_ns(timeout) if timeout else None, read_mask(thread, mask))
+
+
+@handles("poll", "ppoll")
+def poll(thread: Thread, address: int, count: int, timeout: int, mask_at: int, *_: int) -> Waiting:
+    if thread.number == _POLL:
+        timeout_ns, mask = signed(timeout) * 1_000_000 if signed(timeout) >= 0 else None, None
+    else:
+        timeout_ns, mask = thread.read_ns(timeout) if timeout else None, read_mask(thread, mask_at)
+    if timeout_ns == 0:
+        return None
+    asked = list(_POLL_FD.iter_unpack(thread.read(address, 8 * signed(count)))) if signed(count) else []
+    wanted: dict[int, int] = {}
+    for fd, events, _returned in asked:
+        if fd >= 0:
+            wanted[fd] = wanted.get(fd, 0) | events
+    if (yield from until_ready(thread, wanted, timeout_ns, mask)) != TIMED_OUT:
+        return None if thread.number == _POLL or not timeout else _without_real_time(thread, timeout)
+    if any(returned for _, _, returned in asked):
+        thread.write(address, b"".join(_POLL_FD.pack(fd, events, 0) for fd, events, _ in asked))
+    if thread.number != _POLL:
+        thread.write_ns(timeout, 0)
+    return 0
+
+
+@handles("select", "pselect6")
+def select_(thread: Thread, count: int, reads: int, writes: int, errors: int, timeout: int, mask_at: int) -> Waiting:
+    unit_ns = 1000 if thread.number == _SELECT else 1
+    timeout_ns = thread.read_ns(timeout, unit_ns) if timeout else None
+    if timeout_ns == 0 or signed(count) < 0:
+        return None
+    mask = read_mask(thread, read_mask(thread, mask_at) or 0) if thread.number != _SELECT else None
+    size = (signed(count) + 7) // 8
+    sets = [
+        one for one in ((reads, select.POLLIN), (writes, select.POLLOUT), (errors, select.POLLPRI)) if one[0] and size
+    ]
+    wanted: dict[int, int] = {}
+    for address, events in sets:
+        bits = int.from_bytes(thread.read(address, size), "little") & (1 << signed(count)) - 1
+        while bits:
+            fd = bits.bit_length() - 1
+            bits ^= 1 << fd
+            wanted[fd] = wanted.get(fd, 0) | events
+    began_ns = thread.machine.monotonic()
+    timed_out = (yield from until_ready(thread, wanted, timeout_ns, mask, hang_ups=False)) == TIMED_OUT
+    if timed_out:
+        for address, _ in sets:
+            thread.write(address, bytes(size))
+    if timeout_ns is not None:
+        thread.write_ns(timeout, timeout_ns - (thread.machine.monotonic() - began_ns), unit_ns)
+    return 0 if timed_out else _without_real_time(thread, timeout) if timeout else None
+
+
+def _without_real_time(thread: Thread, timeout: int) -> int:
+    """Let the kernel execute the call, but keep it from subtracting real time from the timeout."""
+    before = thread.read(timeout, 16)
+    result = thread.perform()
+    thread.write(timeout, before)
+    return result

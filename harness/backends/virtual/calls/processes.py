@@ -1,0 +1,95 @@
+"""The end of threads and processes, exec, waiting for children, and blocking calls that only the kernel understands."""
+
+from __future__ import annotations
+
+import errno
+import os
+
+from harness.backends.virtual.calls.refusal import refuse
+from harness.backends.virtual.calls.table import handles
+from harness.backends.virtual.descriptors import Result
+from harness.backends.virtual.seccomp import When
+from harness.backends.virtual.tracee import WOULD_BLOCK, Thread, Waiting, signed
+from harness.backends.virtual.waiting import retry_in_kernel, takes_signal
+from harness.backends.virtual.x86_64 import NUMBERS
+
+RUSAGE_BYTES = 144
+_SET_DEATH_SIGNAL, _SET_SECCOMP, _SET_TSC = 1, 22, 26
+_NEW_PID_NETWORK_OR_TIME = 0x20000000 | 0x40000000 | 0x80
+_CHILD_TIMES_IN_SIGINFO = 32
+
+
+@handles("exit_group")
+def end_process(thread: Thread, *_: int) -> Result:
+    supervisor = thread.machine.supervisor
+    supervisor.note_files(thread.process)
+    thread.respond(None)
+    supervisor.reap(thread.process)
+
+
+@handles("exit")
+def end_thread(thread: Thread, *_: int) -> Result:
+    if len(thread.process.threads) == 1:
+        end_process(thread)
+    else:
+        thread.machine.supervisor.end_thread(thread)
+
+
+@handles("execve", "execveat")
+def execute(thread: Thread, *_: int) -> Result:
+    thread.machine.supervisor.execute(thread)
+
+
+@handles("wait4", "waitid")
+def wait_for_child(thread: Thread, a: int, b: int, c: int, d: int, e: int, _: int) -> Waiting:
+    info, usage = (0, d) if thread.number == NUMBERS["wait4"] else (c, e)
+    result = thread.perform()
+    if result >= 0 and usage:
+        thread.write(usage, bytes(RUSAGE_BYTES))
+    if result >= 0 and info:
+        thread.write(info + _CHILD_TIMES_IN_SIGINFO, bytes(16))
+    if result in WOULD_BLOCK and not (thread.signalled and takes_signal(thread)):
+        thread.streak = 0
+        thread.machine.scheduler.block(thread, None)  # the end of a child wakes it, and the kernel restarts the call
+        yield
+    return result
+
+
+@handles("sched_yield")
+def give_way(thread: Thread, *_: int) -> Waiting:
+    yield from thread.machine.scheduler.give_way(thread)
+    return 0
+
+
+@handles("prctl", when=When(0, (_SET_DEATH_SIGNAL, _SET_SECCOMP, _SET_TSC)))
+def configure(thread: Thread, option: int, value: int, *_: int) -> Result:
+    if signed(option) == _SET_DEATH_SIGNAL:
+        thread.process.parent_death_signal = signed(value)
+        return 0
+    return refuse(thread, detail="seccomp" if signed(option) == _SET_SECCOMP else "rdtsc", error=errno.EINVAL)
+
+
+@handles("unshare", when=When(0, mask=_NEW_PID_NETWORK_OR_TIME))
+def unshare(thread: Thread, *_: int) -> Result:
+    return refuse(thread, detail="a PID, network or time namespace", error=errno.EPERM)
+
+
+@handles("flock", "semop", "msgsnd", "msgrcv")
+def retry(thread: Thread, *_: int) -> Waiting:
+    return retry_in_kernel(thread)
+
+
+@handles("semtimedop")
+def retry_with_timeout(thread: Thread, id_: int, operations: int, count: int, timeout: int, *_: int) -> Waiting:
+    return retry_in_kernel(thread, thread.read_ns(timeout) if timeout else None)
+
+
+@handles("sched_getscheduler")
+def tell_policy(thread: Thread, *_: int) -> Result:
+    return os.SCHED_OTHER
+
+
+@handles("sched_setaffinity", "sched_setscheduler", "sched_setparam", "sched_setattr", "setpriority")
+def ignore(thread: Thread, *_: int) -> Result:
+    """The simulation has a scheduler of its own."""
+    return 0

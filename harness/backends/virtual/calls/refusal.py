@@ -1,0 +1,14 @@
+"""Calls that virtual time cannot simulate. They fail, and the node remembers them in case its program then stops."""
+
+from __future__ import annotations
+
+import errno
+
+from harness.backends.virtual.tracee import Thread
+from harness.backends.virtual.x86_64 import NAMES
+
+
+def refuse(thread: Thread, *_: int, detail: str = "", error: int = errno.ENOSYS) -> int:
+    name = NAMES.get(thread.number, f"system call {thread.number}")
+    thread.machine.refused[f"{name} ({detail})" if detail else name] = thread.machine.calls
+    return -error

@@ -1,0 +1,51 @@
+"""The classification of every system call: passed, absent, modelled or refused."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TypeVar
+
+from harness.backends.virtual.descriptors import Result
+from harness.backends.virtual.seccomp import When
+from harness.backends.virtual.x86_64 import NUMBERS
+
+Handler = Callable[..., Result]
+"""Takes the thread and the six arguments of its call."""
+AnyHandler = TypeVar("AnyHandler", bound=Handler)
+
+PASSED = frozenset(
+    """
+    lseek mprotect munmap brk mremap mincore madvise mlock munlock mlockall munlockall mlock2 mseal map_shadow_stack mbind
+    set_mempolicy get_mempolicy migrate_pages move_pages set_mempolicy_home_node pkey_mprotect pkey_alloc pkey_free membarrier
+    remap_file_pages memfd_create process_vm_readv process_vm_writev kcmp
+    rt_sigaction rt_sigprocmask rt_sigreturn rt_sigpending sigaltstack restart_syscall
+    clone clone3 fork vfork set_tid_address set_robust_list get_robust_list arch_prctl set_thread_area get_thread_area
+    modify_ldt
+    getpid getppid gettid getuid getgid geteuid getegid setuid setgid setreuid setregid setresuid getresuid setresgid getresgid
+    setfsuid setfsgid getgroups setgroups setpgid getpgid getpgrp setsid getsid capget capset umask uname sethostname
+    setdomainname getrlimit setrlimit prlimit64 getpriority sched_getparam sched_get_priority_max sched_get_priority_min
+    sched_getattr sched_rr_get_interval ioprio_get ioprio_set personality pidfd_open pidfd_getfd
+    pread64 preadv readahead fadvise64 sync_file_range access faccessat faccessat2 getdents getdents64 getcwd chdir fchdir
+    readlink readlinkat chmod fchmod fchmodat fchmodat2 chown fchown lchown fchownat dup pipe pipe2 socketpair eventfd eventfd2
+    epoll_create epoll_create1 epoll_ctl inotify_init inotify_init1 inotify_add_watch inotify_rm_watch
+    setxattr lsetxattr fsetxattr getxattr lgetxattr fgetxattr listxattr llistxattr flistxattr removexattr lremovexattr
+    fremovexattr shmget shmat shmctl shmdt semget semctl msgget msgctl mq_open mq_unlink mq_getsetattr
+    landlock_create_ruleset landlock_add_rule landlock_restrict_self
+    """.split()  # noqa: SIM905
+)
+"""The kernel executes them without the tracer. They cannot block, and their results depend on nothing outside the run."""
+ABSENT = frozenset({"rseq", "openat2", "copy_file_range", "futex_waitv", "cachestat", "statmount", "listmount"})
+"""They fail with ENOSYS as on an older kernel, which every runtime and library handles."""
+HANDLERS: dict[int, Handler] = {}
+"""The modelled calls. All calls that are not listed anywhere are refused: they fail with ENOSYS, and the run remembers them."""
+CONDITIONS: dict[str, When] = {}
+"""Modelled calls that the filter passes for most arguments."""
+
+
+def handles(*names: str, when: When | None = None) -> Callable[[AnyHandler], AnyHandler]:
+    def register(handler: AnyHandler) -> AnyHandler:
+        HANDLERS.update({NUMBERS[name]: handler for name in names})
+        CONDITIONS.update({name: when for name in names if when is not None})
+        return handler
+
+    return register

@@ -1,0 +1,225 @@
+"""Clocks, sleeping, and timers: alarm, setitimer, timer_create and timerfd."""
+
+from __future__ import annotations
+
+import errno
+import signal
+import struct
+from collections.abc import Callable
+from functools import partial
+
+from harness.backends.virtual.calls.signals import send_signal, send_timer_signal
+from harness.backends.virtual.calls.table import handles
+from harness.backends.virtual.clock import WALL_CLOCKS
+from harness.backends.virtual.descriptors import Queue, Result, describe
+from harness.backends.virtual.machine import Machine
+from harness.backends.virtual.tracee import Spans, Thread, Waiting, signed
+from harness.backends.virtual.waiting import TIMED_OUT, sleep_until
+
+SLACK_NS, LONGEST_SLACK_NS = 50_000, 4_000_000
+"""A sleep lasts longer than asked for: by Linux's timer slack, and by more for a thread that polls with short sleeps."""
+NAP_NS = 1_000_000
+SHORTEST_INTERVAL_NS = 50_000
+ABSOLUTE = 1
+_NOTIFY_NONE, _NOTIFY_THREAD = 1, 4
+
+
+def _reading(machine: Machine, clock: int) -> int:
+    return machine.wall() if signed(clock) in WALL_CLOCKS else machine.monotonic()
+
+
+@handles("clock_gettime")
+def read_clock(thread: Thread, clock: int, address: int, *_: int) -> Result:
+    thread.write_ns(address, _reading(thread.machine, clock))
+    return 0
+
+
+@handles("clock_getres")
+def read_resolution(thread: Thread, clock: int, address: int, *_: int) -> Result:
+    if address:
+        thread.write_ns(address, 1)
+    return 0
+
+
+@handles("gettimeofday")
+def read_time_of_day(thread: Thread, address: int, *_: int) -> Result:
+    if address:
+        thread.write_ns(address, thread.machine.wall(), 1000)
+    return 0
+
+
+@handles("time")
+def read_seconds(thread: Thread, address: int, *_: int) -> Result:
+    seconds = thread.machine.wall() // 10**9
+    if address:
+        thread.write(address, struct.pack("q", seconds))
+    return seconds
+
+
+@handles("settimeofday", "clock_settime", "adjtimex", "clock_adjtime")
+def set_clock(thread: Thread, *_: int) -> Result:
+    return -errno.EPERM
+
+
+@handles("nanosleep")
+def sleep(thread: Thread, duration: int, remaining: int, *_: int) -> Waiting:
+    duration_ns = thread.read_ns(duration)
+    thread.naps = thread.naps + 1 if duration_ns < NAP_NS else 0
+    deadline = thread.machine.monotonic() + duration_ns
+    if (
+        yield from sleep_until(thread, deadline + min(SLACK_NS << 2 * min(thread.naps, 9), LONGEST_SLACK_NS))
+    ) == TIMED_OUT:
+        return 0
+    if remaining:
+        thread.write_ns(remaining, deadline - thread.machine.monotonic())
+    return -errno.EINTR
+
+
+@handles("clock_nanosleep")
+def sleep_on_clock(thread: Thread, clock: int, flags: int, time: int, remaining: int, *_: int) -> Waiting:
+    if not flags & ABSOLUTE:
+        return (yield from sleep(thread, time, remaining))
+    outcome = yield from sleep_until(thread, thread.read_ns(time) + SLACK_NS, signed(clock) in WALL_CLOCKS)
+    return 0 if outcome == TIMED_OUT else -errno.EINTR
+
+
+class Timer:
+    """Calls ``expire`` when the node's monotonic clock reaches the deadline, for as long as ``alive`` says so."""
+
+    def __init__(self, machine: Machine, clock: int, expire: Callable[[], None], alive: Callable[[], object]) -> None:
+        self.machine, self.clock, self.expire, self.alive = machine, clock, expire, alive
+        self.deadline = self.interval_ns = self._generation = 0
+
+    def set(self, value_ns: int, interval_ns: int, absolute: bool = False) -> None:
+        self._generation += 1
+        self.interval_ns, self.deadline = interval_ns, 0
+        if value_ns:
+            self.deadline = max(
+                1, self.machine.monotonic() + value_ns - (_reading(self.machine, self.clock) if absolute else 0)
+            )
+            self._schedule()
+
+    def _schedule(self) -> None:
+        self.machine.scheduler.at(self.machine.clock.reaches(self.deadline), self._check, self._generation)
+
+    def _check(self, generation: int) -> None:
+        if generation != self._generation or not self.alive():
+            return
+        if (now_ns := self.machine.monotonic()) >= self.deadline:
+            self.deadline = self.interval_ns and max(self.deadline + self.interval_ns, now_ns + SHORTEST_INTERVAL_NS)
+            self.expire()
+        if self.deadline:
+            self._schedule()
+
+    def remaining_ns(self) -> int:
+        return self.deadline and max(1000, self.deadline - self.machine.monotonic())
+
+    def exchange(self, thread: Thread, new: int, old: int, flags: int = 0, unit_ns: int = 1) -> int:
+        """Store the setting at ``old`` and take that at ``new``; either may be 0. Both are an interval and a value."""
+        setting = (thread.read_ns(new + 16, unit_ns), thread.read_ns(new, unit_ns)) if new else None
+        if old:
+            thread.write_ns(old, self.interval_ns, unit_ns)
+            thread.write_ns(old + 16, self.remaining_ns(), unit_ns)
+        if setting is not None:
+            self.set(*setting, bool(flags & ABSOLUTE))
+        return 0
+
+
+def _interval_timer(thread: Thread, which: int) -> Timer:
+    """Computing takes no virtual time, so the timers of processor time never expire."""
+    process, which = thread.process, signed(which)
+    if -1 - which not in process.timers:
+        expire = partial(send_signal, process, signal.SIGALRM)
+        process.timers[-1 - which] = Timer(thread.machine, 1, expire, lambda: not which and process.threads)
+    timer: Timer = process.timers[-1 - which]
+    return timer
+
+
+@handles("alarm")
+def alarm(thread: Thread, seconds: int, *_: int) -> Result:
+    timer = _interval_timer(thread, 0)
+    remaining_s = -(-timer.remaining_ns() // 10**9)
+    timer.set((seconds & 0xFFFFFFFF) * 10**9, 0)
+    return remaining_s
+
+
+@handles("setitimer")
+def set_interval_timer(thread: Thread, which: int, new: int, old: int, *_: int) -> Result:
+    return _interval_timer(thread, which).exchange(thread, new, old, unit_ns=1000)
+
+
+@handles("getitimer")
+def get_interval_timer(thread: Thread, which: int, old: int, *_: int) -> Result:
+    return set_interval_timer(thread, which, 0, old)
+
+
+@handles("timer_create")
+def create_timer(thread: Thread, clock: int, event: int, id_at: int, *_: int) -> Result:
+    process = thread.process
+    id_ = max([-1, *process.timers]) + 1
+    value, number, notify, tid = struct.unpack("qiii", thread.read(event, 20)) if event else (id_, signal.SIGALRM, 0, 0)
+    expire = partial(send_timer_signal, process, number, tid if notify == _NOTIFY_THREAD else 0, id_, value)
+    runs = signed(clock) >= 0 and signed(clock) not in (2, 3) and notify != _NOTIFY_NONE
+    timer = process.timers[id_] = Timer(
+        thread.machine, clock, expire, lambda: runs and process.timers.get(id_) is timer
+    )
+    thread.write_int(id_at, id_)
+    return 0
+
+
+@handles("timer_settime")
+def set_timer(thread: Thread, id_: int, flags: int, new: int, old: int, *_: int) -> Result:
+    timer = thread.process.timers.get(signed(id_)) if signed(id_) >= 0 else None
+    return -errno.EINVAL if timer is None else timer.exchange(thread, new, old, flags)
+
+
+@handles("timer_gettime")
+def get_timer(thread: Thread, id_: int, old: int, *_: int) -> Result:
+    return set_timer(thread, id_, 0, 0, old)
+
+
+@handles("timer_getoverrun")
+def get_overrun(thread: Thread, id_: int, *_: int) -> Result:
+    return set_timer(thread, id_, 0, 0, 0)
+
+
+@handles("timer_delete")
+def delete_timer(thread: Thread, id_: int, *_: int) -> Result:
+    return 0 if signed(id_) >= 0 and thread.process.timers.pop(signed(id_), None) else -errno.EINVAL
+
+
+class TimerFile(Queue):
+    def __init__(self, machine: Machine, clock: int) -> None:
+        super().__init__(machine)
+        self.timer = Timer(machine, clock, partial(self.put, None), lambda: self.end)
+
+    def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Waiting:
+        if (error := (yield from self.until_item(thread, fd, 0))) is not None:
+            return error
+        return thread.scatter(spans, struct.pack("Q", self.clear(thread, fd)))
+
+    def clear(self, thread: Thread, fd: int) -> int:
+        count = len(self.items)
+        self.items.clear()
+        self.taken(thread, fd)
+        return count
+
+
+@handles("timerfd_create")
+def create_timer_file(thread: Thread, clock: int, flags: int, *_: int) -> Result:
+    return TimerFile(thread.machine, clock).hand_over(thread, flags)
+
+
+@handles("timerfd_settime")
+def set_timer_file(thread: Thread, fd: int, flags: int, new: int, old: int, *_: int) -> Result:
+    file = describe(thread, signed(fd))
+    if not isinstance(file, TimerFile):
+        return -errno.EINVAL
+    if new:
+        file.clear(thread, fd)
+    return file.timer.exchange(thread, new, old, flags)
+
+
+@handles("timerfd_gettime")
+def get_timer_file(thread: Thread, fd: int, old: int, *_: int) -> Result:
+    return set_timer_file(thread, fd, 0, 0, old)

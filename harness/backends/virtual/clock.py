@@ -1,0 +1,131 @@
+"""Clocks in virtual time, which programs read without a system call.
+
+The functions of each process's vDSO are overwritten with jumps into a page of ours. That code reads a page shared with the
+tracer: the virtual time, and the offsets of the node whose thread is running.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import mmap
+import os
+import struct
+from collections.abc import Callable
+from itertools import pairwise
+from pathlib import Path
+
+from harness.backends.virtual import x86_64
+from harness.backends.virtual.messages import BOOT_NS
+from harness.backends.virtual.seccomp import libc
+from harness.backends.virtual.tracee import FIRST_RESULT, Thread
+from harness.backends.virtual.x86_64 import CLOCK_CODE, PAGE
+
+EPOCH_NS = 1_767_225_600 * 10**9
+"""The wall clock at the start of a run: 2026-01-01 00:00 UTC."""
+WALL_CLOCKS = (0, 5, 8, 11)
+"""CLOCK_REALTIME, and its coarse, alarm and TAI variants."""
+_EVERYTHING = mmap.PROT_READ | mmap.PROT_WRITE | mmap.PROT_EXEC
+_FIXED = 0x10
+_AT_RANDOM, _AT_SYSINFO_EHDR = 25, 33
+_DYNAMIC_SYMBOLS, _FUNCTION = 11, 2
+
+
+class NodeClock:
+    """The clocks of one node, as functions of virtual time. Drift affects both clocks; a jump only the wall clock."""
+
+    def __init__(self) -> None:
+        self.rate = 1.0
+        self.wall_offset_ns = EPOCH_NS - BOOT_NS
+        self.floor_ns = 0
+        """The latest reading that a program may have seen. A slow clock must not fall behind it."""
+        self._since_ns = self._reading_ns = 0
+
+    def monotonic(self, now_ns: int) -> int:
+        if self.rate == 1.0:
+            return self._reading_ns + now_ns - self._since_ns
+        return max(self.floor_ns, self._reading_ns + int((now_ns - self._since_ns) * self.rate))
+
+    def wall(self, now_ns: int) -> int:
+        return self.monotonic(now_ns) + self.wall_offset_ns
+
+    def reaches(self, reading_ns: int, wall: bool = False) -> int:
+        """The virtual time at which the clock shows that reading, unless it is changed before."""
+        ahead_ns = reading_ns - self._reading_ns - (self.wall_offset_ns if wall else 0)
+        return self._since_ns + (ahead_ns if self.rate == 1.0 else int(ahead_ns / self.rate) + 1)
+
+    def set_rate(self, rate: float, now_ns: int) -> None:
+        self._reading_ns, self._since_ns, self.rate = self.monotonic(now_ns), now_ns, rate
+
+
+class ClockPages:
+    """The two pages that every traced process maps. ``path``: a new file that all nodes can open."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = os.fsencode(path)
+        code, addresses = bytearray(), {}
+        for name, function in x86_64.clock_functions().items():
+            addresses[name] = CLOCK_CODE + len(code)
+            code += function
+        self._vdso, image = _own_vdso()
+        patched, entries = bytearray(image), _entry_points(image)
+        for offset, name in entries.items():
+            jump = x86_64.jump(addresses.get(name, addresses[""]))
+            patched[offset : offset + len(jump)] = jump
+        if any(second - first < len(jump) for first, second in pairwise(sorted(entries))):
+            raise OSError("the functions of this kernel's vDSO are too short to be replaced")
+        self._patch_offset = min(entries)
+        self._patch = bytes(patched[min(entries) : max(entries) + len(jump)])
+        path.write_bytes(code.ljust(2 * PAGE, b"\0"))
+        self.created_ns = path.stat().st_ctime_ns
+        with path.open("r+b") as file:
+            self.words = memoryview(mmap.mmap(file.fileno(), 2 * PAGE))[PAGE:].cast("q")
+        self.words[x86_64.SLICE_END] = 2**63 - 1
+
+    def adopt(self, shared: bool) -> None:
+        """Make this process read the virtual clock, or with ``shared`` false a private copy of it that stands still."""
+        fd = os.open(self._path, os.O_RDWR)
+        flags = _FIXED | (mmap.MAP_SHARED if shared else mmap.MAP_PRIVATE)
+        libc.mmap(ctypes.c_void_p(CLOCK_CODE), 2 * PAGE, _EVERYTHING, flags, fd, ctypes.c_long(0))
+        os.close(fd)
+        if not shared:
+            ctypes.c_int64.from_address(x86_64.CLOCK_DATA).value = BOOT_NS  # the write makes the page a copy
+        with Path("/proc/self/mem").open("r+b", buffering=0) as memory:
+            os.pwrite(memory.fileno(), self._patch, self._vdso + self._patch_offset)
+
+    def install(self, thread: Thread, wait: Callable[[Thread], int], trap_cpuid: bool) -> None:
+        """Prepare a process that has just called exec: map the pages, patch its vDSO, and seed its AT_RANDOM bytes."""
+        vector = dict(struct.iter_unpack("QQ", thread.proc_file("auxv")))
+        thread.write(vector[_AT_SYSINFO_EHDR] + self._patch_offset, self._patch)
+        thread.write(vector[_AT_RANDOM], thread.machine.entropy.randbytes(16))
+        thread.load_registers()
+        scratch = thread.registers[x86_64.STACK] - 512
+        thread.write(scratch, self._path + b"\0")
+        calls = [
+            ("open", scratch, os.O_RDWR),
+            ("mmap", CLOCK_CODE, 2 * PAGE, _EVERYTHING, _FIXED | mmap.MAP_SHARED, FIRST_RESULT, 0),
+            ("close", FIRST_RESULT),
+            *([("arch_prctl", x86_64.ARCH_SET_CPUID, 0)] if trap_cpuid else []),
+        ]
+        if thread.inject(wait, calls)[1] != CLOCK_CODE:
+            raise OSError(
+                "the virtual clock cannot be mapped into the process, perhaps because it has changed its root"
+            )
+
+
+def _own_vdso() -> tuple[int, bytes]:
+    line = next(line for line in Path("/proc/self/maps").read_text().splitlines() if line.endswith("[vdso]"))
+    first, last = (int(part, 16) for part in line.split()[0].split("-"))
+    return first, ctypes.string_at(first, last - first)
+
+
+def _entry_points(image: bytes) -> dict[int, str]:
+    """Offset and name of each function in the ELF image."""
+    table, count = struct.unpack_from("Q", image, 0x28)[0], struct.unpack_from("H", image, 0x3C)[0]
+    sections = [struct.unpack_from("IIQQQQI", image, table + 64 * number) for number in range(count)]
+    *_, start, size, strings = next(section for section in sections if section[1] == _DYNAMIC_SYMBOLS)
+    entries = {}
+    for name_at, kind, offset in struct.iter_unpack("IB3xQ8x", image[start : start + size]):
+        if kind & 15 == _FUNCTION:
+            name = image[sections[strings][4] + name_at :].partition(b"\0")[0]
+            entries[offset] = name.decode().removeprefix("__vdso_")
+    return entries

@@ -1,0 +1,91 @@
+"""Looking into a replay: printing a node's system calls, and leaving the cluster frozen for a debugger."""
+
+from __future__ import annotations
+
+import errno
+import os
+import signal
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any
+
+from harness.backends.virtual.machine import Machine
+from harness.backends.virtual.tracee import ALL_CHILDREN, DETACH, RESTART_ALWAYS, Thread, ptrace, signed
+from harness.backends.virtual.x86_64 import NAMES, RESULT
+
+PREVIEW_BYTES = 80
+_SIGNATURES = {
+    "d": "close fsync fdatasync syncfs exit exit_group fstat fstatfs alarm accept accept4 bind connect getsockname getpeername "
+    "recvmsg sendmsg epoll_wait epoll_pwait wait4 readv writev",
+    "dd": "ftruncate listen shutdown kill tkill dup2 dup3 flock fcntl",
+    "ddd": "socket tgkill setsockopt getsockopt",
+    "dxd": "read recvfrom",
+    "db": "write sendto",
+    "db_d": "pwrite64",
+    "s": "mkdir unlink rmdir stat lstat execve statfs creat truncate",
+    "sx": "open",
+    "ss": "rename link symlink",
+    "ds": "mkdirat unlinkat newfstatat statx utimensat",
+    "dsx": "openat",
+    "dsds": "renameat renameat2 linkat",
+    "xdd": "futex",
+    "t": "nanosleep",
+    "ddt": "clock_nanosleep",
+    "": "sched_yield sync pause",
+}
+"""For each argument: decimal, hexadecimal, string, time, bytes with their length in the next argument, or skipped."""
+_SIGNATURE_OF = {name: signature for signature, names in _SIGNATURES.items() for name in names.split()}
+
+
+class CallPrinter:
+    """Prints each intercepted call of some machines when it returns. ``?`` stands for a result that only the kernel knows."""
+
+    def __init__(self, machines: tuple[str, ...], started_ns: Callable[[], int | None]) -> None:
+        self._machines = machines
+        self._started_ns = started_ns
+
+    def __call__(self, thread: Thread, arguments: tuple[int, ...], result: Any) -> None:
+        machine, started_ns = thread.machine, self._started_ns()
+        if machine.name not in self._machines:
+            return
+        name = NAMES.get(thread.number, str(thread.number))
+        signature = "" if name == "execve" else _SIGNATURE_OF.get(name, "xxx")
+        shown = [
+            _show(thread, kind, *arguments[place : place + 2]) for place, kind in enumerate(signature) if kind != "_"
+        ]
+        if thread.notification is None and name != "execve":
+            result = thread.registers[RESULT]
+        outcome = (
+            "?"
+            if not isinstance(result, int)
+            else errno.errorcode.get(-result, "interrupted")
+            if result < 0
+            else result
+        )
+        time = "start-up" if started_ns is None else f"{(machine.scheduler.now - started_ns) / 1e9:.6f}"
+        print(f"{time:>10} {machine.name} [{thread.tid}] {name}({', '.join(shown)}) = {outcome}")
+
+
+def _show(thread: Thread, kind: str, value: int, following: int = 0) -> str:
+    with suppress(OSError):
+        if kind == "s":
+            return repr(thread.read_path(value))[1:]
+        if kind == "b":
+            return f"{repr(thread.read(value, min(following, PREVIEW_BYTES)))[1:]}, {following}"
+        if kind == "t":
+            return f"{thread.read_ns(value) / 1e9:g} s"
+    return str(signed(value)) if kind == "d" else hex(value & 2**64 - 1)
+
+
+def freeze(machine: Machine) -> list[int]:
+    """Stop every process of the machine with SIGSTOP, and stop tracing it; returns their ids."""
+    for process in machine.processes:
+        for thread in process.threads:
+            if thread.notification is not None:
+                thread.interrupt()
+                thread.respond(RESTART_ALWAYS)
+                os.waitpid(thread.tid, ALL_CHILDREN)
+        os.kill(process.pid, signal.SIGSTOP)
+        for thread in process.threads:
+            ptrace(DETACH, thread.tid, None, None)
+    return [process.pid for process in machine.processes]

@@ -1,0 +1,323 @@
+"""What a program's file descriptor refers to, and what reading and writing it means.
+
+The kernel keeps the descriptor table, so dup, fork, exec, epoll and passing descriptors need no model. The tracer looks a
+descriptor up when it is first used, and forgets it when it is closed.
+"""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import select
+import socket
+import stat
+import struct
+from _socket import socket as RawSocket  # cheaper to make than socket.socket
+from _socket import socketpair
+from collections import deque
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+from harness.backends.virtual.tracee import RESTART, WOULD_BLOCK, Spans, Thread, Waiting
+from harness.backends.virtual.waiting import READY, SIGNALLED, takes_signal, until_ready
+
+if TYPE_CHECKING:
+    from harness.backends.virtual.machine import Machine
+
+Result = Any
+"""What handles a call returns an answer (int), None to let the kernel execute the call, ``UNSEEN``, or ``Waiting`` code that
+returns one of these. It may also raise OSError, which answers with that errno."""
+UNSEEN = object()
+"""The kernel executes the call. It takes no virtual time and leaves no trace, so the run does not depend on it."""
+RANDOM_DEVICES = (os.makedev(1, 8), os.makedev(1, 9))
+DONT_WAIT, WAIT_FOR_ALL, PEEK = int(socket.MSG_DONTWAIT), int(socket.MSG_WAITALL), int(socket.MSG_PEEK)
+
+
+class Description:
+    """A file or device that never blocks."""
+
+    is_host_file = False
+    """Whether fstat tells nothing that differs between runs."""
+    _flags = 0
+    _flags_seen = -1
+
+    def flags(self, thread: Thread, fd: int) -> int:
+        """As F_GETFL has them."""
+        if self._flags_seen != thread.machine.flags_changed:
+            ours = thread.process.borrow(fd)
+            self._flags, self._flags_seen = fcntl.fcntl(ours, fcntl.F_GETFL), thread.machine.flags_changed
+            os.close(ours)
+        return self._flags
+
+    def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
+        return UNSEEN
+
+    def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
+        return UNSEEN
+
+    def release(self) -> None:
+        """One descriptor of it is about to be closed."""
+
+
+class PlainFile(Description):
+    """A file of the host, or one in a private directory such as /tmp."""
+
+    def __init__(self, found: os.stat_result, run_began_ns: int) -> None:
+        self.key = (found.st_dev, found.st_ino)
+        self.is_host_file = found.st_ctime_ns < run_began_ns
+
+    def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
+        thread.machine.modified_ns[self.key] = thread.machine.wall()
+        self.is_host_file = False
+        return UNSEEN
+
+
+class RandomDevice(Description):
+    def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
+        return thread.scatter(spans, thread.machine.entropy.randbytes(min(total(spans), 1 << 25)))
+
+
+class Output(Description):
+    """A program's standard output and error. It is a pipe for the program, but the bytes never pass through it."""
+
+    def __init__(self, take: Callable[[bytes], None]) -> None:
+        self.take = take
+
+    def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
+        data = thread.gather(spans)
+        thread.machine.log_data(thread, data)
+        self.take(data)
+        return len(data)
+
+
+class Stream(Description):
+    """A pipe, Unix socket, eventfd or the like. The kernel moves the bytes once it can do so without blocking."""
+
+    def blocks(self, thread: Thread, fd: int, flags: int) -> bool:
+        current = self._flags if self._flags_seen == thread.machine.flags_changed else self.flags(thread, fd)
+        return not (current & os.O_NONBLOCK or flags & DONT_WAIT)
+
+    def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
+        if not self.blocks(thread, fd, flags):
+            return None
+        if flags & WAIT_FOR_ALL and not flags & PEEK:
+            return self._read_all(thread, fd, spans)
+        return self.wait(thread, fd, select.POLLIN)
+
+    def wait(self, thread: Thread, fd: int, event: int) -> Waiting:
+        """Returns None when the descriptor is ready, and otherwise the error with which the call ends."""
+        timeout_ns = _socket_timeout(thread, fd, event)
+        outcome = yield from until_ready(thread, {fd: event}, timeout_ns)
+        if outcome == SIGNALLED:
+            return RESTART if timeout_ns is None else -errno.EINTR
+        return None if outcome == READY else -errno.EAGAIN
+
+    def _read_all(self, thread: Thread, fd: int, spans: Spans) -> Waiting:
+        data, size = b"", total(spans)
+        while len(data) < size:
+            if (error := (yield from self.wait(thread, fd, select.POLLIN))) is not None and not data:
+                return error
+            if error is not None:
+                break
+            line = RawSocket(fileno=thread.process.borrow(fd))
+            try:
+                more = line.recv(size - len(data), DONT_WAIT)
+                data += more
+                if not more or line.type != socket.SOCK_STREAM:
+                    break
+            except OSError:
+                if not data:
+                    raise
+                break
+            finally:
+                line.close()
+        return thread.scatter(spans, data)
+
+    def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
+        return self._write_all(thread, fd, spans) if self.blocks(thread, fd, flags) else None
+
+    def _write_all(self, thread: Thread, fd: int, spans: Spans) -> Waiting:
+        size = total(spans)
+        if size <= select.PIPE_BUF and (yield from until_ready(thread, {fd: select.POLLOUT}, 0)) == READY:
+            return None
+        done = thread.perform()
+        if done in WOULD_BLOCK:  # the kernel restarts the call
+            if (yield from self.wait(thread, fd, select.POLLOUT)) == -errno.EAGAIN:
+                thread.set_result(-errno.EAGAIN)
+            return done
+        data = thread.gather(spans) if 0 < done < size else b""
+        while 0 < done < size and (yield from self.wait(thread, fd, select.POLLOUT)) is None:
+            ours = thread.process.borrow(fd)
+            try:
+                done += os.write(ours, data[done : done + select.PIPE_BUF])
+            except OSError:
+                break
+            finally:
+                os.close(ours)
+        thread.set_result(done)
+        return done
+
+
+class Epoll(Description):
+    """An epoll instance. The tracer keeps a descriptor of its own for it, because programs wait on it all the time."""
+
+    def __init__(self, machine: Machine, ours: int) -> None:
+        self._scheduler = machine.scheduler
+        self._ours = ours
+        self._poll = select.poll()
+        self._poll.register(ours, select.POLLIN)
+        self._waiters: list[Thread] = []
+        self._scheduler.watch_descriptor(ours, select.EPOLLIN | select.EPOLLET, self._wake)
+
+    def _wake(self, events: int) -> None:
+        for thread in self._waiters:
+            self._scheduler.wake(thread)
+
+    def wait(self, thread: Thread, timeout_ns: int | None, mask: int | None) -> Waiting:
+        """Returns None if the kernel's call will return at once, and 0 after the timeout."""
+        machine, poll, waiters = thread.machine, self._poll.poll, self._waiters
+        deadline = None if timeout_ns is None else machine.monotonic() + timeout_ns
+        waiters.append(thread)
+        try:
+            while self._ours >= 0 and not poll(0):
+                if thread.signalled and takes_signal(thread, mask):
+                    return None
+                if deadline is not None and machine.monotonic() >= deadline:
+                    return 0
+                thread.streak = 0
+                self._scheduler.block(thread, deadline)
+                yield
+            return None if self._ours >= 0 else -errno.EBADF
+        finally:
+            waiters.remove(thread)
+
+    def release(self) -> None:
+        self._scheduler.unwatch_descriptor(self._ours)
+        os.close(self._ours)
+        self._ours = -1
+        self._wake(0)
+
+
+class Emulated(Stream):
+    """A kernel object that the tracer stands in for. The program holds one end of a Unix socket pair, the tracer the other.
+
+    That gives the program a real descriptor whose readiness the tracer controls, and tells the tracer when it is closed."""
+
+    def __init__(self, machine: Machine) -> None:
+        self.machine = machine
+        self.end: RawSocket | None = None
+        """Ours. None before a program has the other end, and after either was closed."""
+
+    def hand_over(self, thread: Thread, flags: int) -> int:
+        """Give the program its descriptor, and return the number. ``flags``: O_NONBLOCK and O_CLOEXEC."""
+        self.end, theirs = socketpair(socket.AF_UNIX, socket.SOCK_STREAM, 0)
+        self.prepare(self.end, theirs)
+        if flags & os.O_NONBLOCK:
+            theirs.setblocking(False)
+        self._inode = os.fstat(theirs.fileno()).st_ino
+        self._flags, self._flags_seen = flags & os.O_NONBLOCK, self.machine.flags_changed
+        self.machine.known_files[self._inode] = self
+        self.machine.scheduler.watch_descriptor(self.end.fileno(), 0, self.on_events)
+        fd = thread.give(theirs.fileno(), bool(flags & os.O_CLOEXEC))
+        theirs.close()
+        if fd >= 0:
+            thread.process.files[fd] = self
+        return fd
+
+    def prepare(self, ours: RawSocket, theirs: RawSocket) -> None:
+        """Set up the new pair."""
+
+    def on_events(self, events: int) -> None:
+        """The program has closed its last descriptor."""
+        self.close_end()
+        self.machine.known_files.pop(self._inode, None)
+
+    def close_end(self) -> None:
+        if self.end is not None:
+            self.machine.scheduler.unwatch_descriptor(self.end.fileno())
+            self.end.close()
+            self.end = None
+
+
+class Queue(Emulated):
+    """An emulated object that is readable while it has items. One byte in the socket pair says so to poll and epoll."""
+
+    def __init__(self, machine: Machine) -> None:
+        super().__init__(machine)
+        self.items: deque[Any] = deque()
+        self._tokens = 0
+
+    def put(self, item: Any) -> None:
+        self.items.append(item)
+        if self.end is not None:
+            try:
+                self._tokens += self.end.send(b"!", DONT_WAIT)  # each one is an edge for EPOLLET
+            except OSError:
+                return  # the pair is full, and so readable; or the program has just closed it
+
+    def taken(self, thread: Thread, fd: int) -> None:
+        """Call after removing items."""
+        if self._tokens and not self.items:
+            ours = thread.process.borrow(fd)
+            os.read(ours, self._tokens)
+            os.close(ours)
+            self._tokens = 0
+
+    def until_item(self, thread: Thread, fd: int, flags: int) -> Waiting:
+        """Returns None when there is an item, and otherwise the error with which the call ends."""
+        if not self.items and not self.blocks(thread, fd, flags):
+            return -errno.EAGAIN
+        if not self.items and (error := (yield from self.wait(thread, fd, select.POLLIN))) is not None:
+            return error
+        return None if self.items else -errno.EINVAL  # it was closed or shut down meanwhile
+
+    def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
+        return -errno.EINVAL
+
+
+def total(spans: Spans) -> int:
+    return spans[0][1] if len(spans) == 1 else sum(size for _, size in spans)
+
+
+def describe(thread: Thread, fd: int) -> Description:
+    """Raises OSError (EBADF)."""
+    process, machine = thread.process, thread.machine
+    if (found := process.files.get(fd)) is not None:
+        return found
+    if (ours := process.borrow(fd)) < 0:
+        raise OSError(errno.EBADF, "bad descriptor")
+    status = os.fstat(ours)
+    kind = stat.S_IFMT(status.st_mode)
+    if machine.disk is not None and status.st_dev == machine.disk.device and kind in (stat.S_IFREG, stat.S_IFDIR):
+        found = machine.disk.open_file(ours, status)
+    elif not kind and os.readlink(f"/proc/self/fd/{ours}") == "anon_inode:[eventpoll]":  # noqa: PTH115
+        found = Epoll(machine, ours)
+    else:
+        os.close(ours)
+        found = _without_descriptor(machine, kind, status)
+    process.files[fd] = found
+    return found
+
+
+def _without_descriptor(machine: Machine, kind: int, status: os.stat_result) -> Description:
+    if kind in (stat.S_IFREG, stat.S_IFDIR):
+        return PlainFile(status, machine.supervisor.real_start_ns)
+    if kind == stat.S_IFCHR and os.major(status.st_rdev) == 1:
+        return RandomDevice() if status.st_rdev in RANDOM_DEVICES else Description()
+    return (kind in (stat.S_IFSOCK, stat.S_IFIFO) and machine.known_files.get(status.st_ino)) or Stream()
+
+
+def _socket_timeout(thread: Thread, fd: int, event: int) -> int | None:
+    """SO_RCVTIMEO or SO_SNDTIMEO, if it is a socket and has one."""
+    ours = thread.process.borrow(fd)
+    try:
+        line = RawSocket(socket.AF_UNIX, socket.SOCK_STREAM, 0, ours)
+    except (OSError, ValueError):
+        if ours >= 0:
+            os.close(ours)
+        return None
+    option = socket.SO_RCVTIMEO if event == select.POLLIN else socket.SO_SNDTIMEO
+    seconds, microseconds = struct.unpack("qq", line.getsockopt(socket.SOL_SOCKET, option, 16))
+    line.close()
+    return int(seconds * 10**9 + microseconds * 1000) or None

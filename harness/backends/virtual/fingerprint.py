@@ -1,0 +1,30 @@
+"""Hashes of the programs, libraries and scripts that a run executed. A replay is exact only while they are the same."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import stat
+from collections.abc import Iterable
+from contextlib import suppress
+from functools import lru_cache
+from pathlib import Path
+
+
+def hashes(paths: Iterable[str]) -> dict[str, str]:
+    """Path -> SHA-256, for those that are regular files of the host."""
+    found = {}
+    for path in sorted(
+        one for one in set(paths) if one.startswith("/") and not one.startswith(("/run/", "/proc/", "/dev/"))
+    ):
+        with suppress(OSError, ValueError):
+            status = os.stat(path)  # noqa: PTH116
+            if stat.S_ISREG(status.st_mode):
+                found[path] = _hash(path, status.st_size, status.st_ctime_ns)
+    return found
+
+
+@lru_cache(maxsize=4096)
+def _hash(path: str, size: int, changed_ns: int) -> str:
+    with Path(path).open("rb") as file:
+        return hashlib.file_digest(file, "sha256").hexdigest()

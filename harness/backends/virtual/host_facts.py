@@ -1,0 +1,123 @@
+"""Files in /proc, /sys and /etc that would tell a program about the host, the time or its own use of memory.
+
+A program that opens one of them gets a text that is the same in every run.
+"""
+
+from __future__ import annotations
+
+import re
+import uuid
+from collections.abc import Callable
+from functools import cache
+from pathlib import Path
+
+from harness.backends.virtual.clock import EPOCH_NS
+from harness.backends.virtual.messages import BOOT_NS
+from harness.backends.virtual.tracee import Thread
+
+MEMORY_BYTES = 8 << 30
+PREFIXES = (b"/proc/", b"/etc/host", b"/etc/resolv.conf")
+SYS = {
+    **{
+        f"devices/system/cpu/{name}": "0\n"
+        for name in ("online", "possible", "present", "kernel_max", "cpu0/topology/core_id")
+    },
+    "kernel/mm/transparent_hugepage/enabled": "always [madvise] never\n",
+    "kernel/mm/transparent_hugepage/hpage_pmd_size": "2097152\n",
+}
+"""All that /sys holds."""
+_KB = MEMORY_BYTES >> 10
+_MOUNTS = "/dev/sda1 / ext4 rw,relatime 0 0\nproc /proc proc rw 0 0\n"
+_CPU = " 0 0 0 100000 0 0 0 0 0 0\n"
+_CONSTANT = {
+    "/etc/resolv.conf": "nameserver 127.0.0.1\n",
+    "/proc/loadavg": "0.00 0.00 0.00 1/1 1\n",
+    "/proc/meminfo": f"MemTotal: {_KB} kB\nMemFree: {_KB // 2} kB\nMemAvailable: {_KB // 2} kB\n"
+    + "".join(
+        f"{name}: 0 kB\n" for name in ("Buffers", "Cached", "Active", "Inactive", "SwapTotal", "SwapFree", "Shmem")
+    )
+    + "Hugepagesize: 2048 kB\n",
+    "/proc/stat": f"cpu {_CPU}cpu0{_CPU}intr 0\nctxt 0\nbtime {(EPOCH_NS - BOOT_NS) // 10**9}\nprocesses 1\n"
+    "procs_running 1\nprocs_blocked 0\n",
+    "/proc/mounts": _MOUNTS,
+    "/proc/sys/fs/file-nr": "1024\t0\t1048576\n",
+    "/proc/sys/kernel/random/entropy_avail": "256\n",
+    **{
+        f"/proc/{name}": ""
+        for name in ("vmstat", "diskstats", "interrupts", "softirqs", "cgroups", "swaps", "zoneinfo")
+    },
+    **{f"/proc/{name}": "" for name in ("locks", "schedstat", "pressure/cpu", "pressure/io", "pressure/memory")},
+}
+_OF_A_PROCESS = re.compile(r"/proc/(self|thread-self|\d+)(?:/task/(\d+))?/(\w+)")
+_CONSTANT_OF_A_PROCESS = {
+    "statm": "25600 6400 1600 256 0 12800 0\n",
+    "io": "".join(f"{name}: 0\n" for name in ("rchar", "wchar", "syscr", "syscw", "read_bytes", "write_bytes")),
+    "cgroup": "0::/\n",
+    "mounts": _MOUNTS,
+    "mountinfo": "1 1 8:1 / / rw,relatime - ext4 /dev/sda1 rw\n2 1 0:2 / /proc rw - proc proc rw\n",
+    "schedstat": "0 0 0\n",
+    "oom_score": "0\n",
+    **dict.fromkeys(("smaps", "smaps_rollup", "numa_maps", "sched", "mountstats"), ""),
+}
+_CHANGING_STATUS = re.compile(
+    r"^(?:(Vm|Rss)\w+:\t).*|^(\w*ctxt_switches:\t|SigQ:\t|Cpus_allowed_list:\t).*", re.MULTILINE
+)
+
+
+def content(thread: Thread, path: bytes) -> bytes | None:
+    """None: the real file does no harm."""
+    name = path.decode(errors="replace")
+    if name in _COMPUTED:
+        return _COMPUTED[name](thread).encode()
+    if match := _OF_A_PROCESS.fullmatch(name):
+        own = {"self": thread.process.pid, "thread-self": thread.tid}
+        text = _of_a_process(int(match[2] or own.get(match[1]) or match[1]), match[3])
+    else:
+        text = _CONSTANT.get(name)
+    return None if text is None else text.encode(errors="surrogateescape")
+
+
+def _of_a_process(pid: int, name: str) -> str | None:
+    if name not in ("stat", "status", "maps"):
+        return _CONSTANT_OF_A_PROCESS.get(name)
+    text = Path(f"/proc/{pid}/{name}").read_text(errors="surrogateescape")
+    if name == "maps":  # without devices and inodes
+        return re.sub(r"^(\S+ \S+ \S+) \S+ (0 ?|\d+ )", r"\1 00:00 0 ", text, flags=re.MULTILINE)
+    if name == "status":
+        text = _CHANGING_STATUS.sub(
+            lambda line: line[0].partition("\t")[0] + ("\t   25600 kB" if line[1] else "\t0"), text
+        )
+        return re.sub(r"Cpus_allowed:\t.*", "Cpus_allowed:\t1", re.sub(r"State:\t[^Z].*", "State:\tS (sleeping)", text))
+    head, _, tail = text.rpartition(") ")
+    fields = tail.split()
+    fields[0], fields[6:17] = (
+        "Z" if fields[0] == "Z" else "S",
+        ["0"] * 9 + ["20", "0"],
+    )  # flags, faults, times, priority
+    fields[19:22] = [str(BOOT_NS // 10**7 + pid), str(100 << 20), "6400"]  # start time, virtual and resident size
+    fields[32] = fields[36] = fields[39] = "0"  # wait channel, processor, I/O delay
+    return f"{head}) {' '.join(fields)}\n"
+
+
+@cache
+def _processor() -> str:
+    first = Path("/proc/cpuinfo").read_text().partition("\n\n")[0]
+    first = re.sub(r"^(cpu MHz|bogomips)(\s*): .*", r"\1\2: 2000.000", first, flags=re.MULTILINE)
+    first = re.sub(r"^(siblings|cpu cores)(\s*): .*", r"\1\2: 1", first, flags=re.MULTILINE)
+    return re.sub(r" rd(rand|seed|pid)\b", "", first) + "\n\n"
+
+
+def _hosts(thread: Thread) -> str:
+    nodes = "".join(f"{address} {machine.name}\n" for address, machine in thread.machine.network.machines.items())
+    return f"127.0.0.1 localhost\n::1 localhost ip6-localhost\n{nodes}"
+
+
+_COMPUTED: dict[str, Callable[[Thread], str]] = {
+    "/etc/hosts": _hosts,
+    "/etc/hostname": lambda thread: f"{thread.machine.name}\n",
+    "/proc/cpuinfo": lambda thread: _processor(),
+    "/proc/uptime": lambda thread: f"{thread.machine.monotonic() / 1e9:.2f} 0.00\n",
+    "/proc/sys/kernel/random/uuid": lambda thread: (
+        f"{uuid.UUID(bytes=thread.machine.entropy.randbytes(16), version=4)}\n"
+    ),
+}

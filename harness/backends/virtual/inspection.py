@@ -1,0 +1,52 @@
+"""What ``torture replay --trace`` and ``--stop-at`` ask of the backend."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from pathlib import Path
+from typing import NamedTuple
+
+import psutil
+
+
+class Inspection(NamedTuple):
+    trace: tuple[str, ...] = ()
+    """Nodes, or "clients", whose system calls are printed."""
+    stop_at_ns: int | None = None
+    """When to freeze the cluster, counted from the start of the load."""
+    frozen: Callable[[str], None] = print
+    """Gets a description of the frozen processes. They are killed when it returns, and ``Frozen`` is raised."""
+
+
+class Frozen(BaseException):
+    """The run has ended at ``stop_at_ns``, without a verdict."""
+
+
+INSPECTION: ContextVar[Inspection] = ContextVar("inspection", default=Inspection())  # noqa: B039 (immutable)
+
+
+@contextmanager
+def inspecting(inspection: Inspection) -> Iterator[None]:
+    token = INSPECTION.set(inspection)
+    try:
+        yield
+    finally:
+        INSPECTION.reset(token)
+
+
+def describe_frozen(tracer: int, processes: dict[str, list[int]], now_ns: int) -> str:
+    """``processes``: of each node, by their ids in the tracer's namespace."""
+    outside = {}
+    for process in psutil.Process(tracer).children(recursive=True):
+        ids = Path(f"/proc/{process.pid}/status").read_text().partition("NSpid:")[2].partition("\n")[0].split()
+        outside[int(ids[-1])] = process
+    lines = [
+        f"The cluster is frozen at {now_ns / 1e9:.6f} s. Attach with gdb -p PID, dlv attach PID or py-spy dump --pid PID."
+    ]
+    for name, pids in processes.items():
+        lines += [f"  {name}  {outside[pid].pid:>7}  {shlex.join(outside[pid].cmdline())[:100]}" for pid in pids]
+        lines += [] if pids else [f"  {name}  is down"]
+    return "\n".join(lines)

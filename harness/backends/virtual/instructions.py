@@ -1,0 +1,77 @@
+"""Instructions that would show a program the real time or the real processor. They raise SIGSEGV, and the tracer answers."""
+
+from __future__ import annotations
+
+import ctypes
+import mmap
+from typing import Any
+
+from harness.backends.virtual import x86_64
+from harness.backends.virtual.seccomp import libc
+from harness.backends.virtual.tracee import Thread
+from harness.backends.virtual.x86_64 import INSTRUCTION, RAX, RCX, RDX
+
+_SET_TSC, _RAISE_SIGSEGV = 26, 2
+_ARCH_PRCTL = x86_64.NUMBERS["arch_prctl"]
+RDTSC_NS = 1_000
+
+
+def native_function(code: bytes) -> Any:
+    """Machine code as a function that takes up to three integers."""
+    page = mmap.mmap(-1, x86_64.PAGE, mmap.MAP_PRIVATE, mmap.PROT_READ | mmap.PROT_WRITE | mmap.PROT_EXEC)
+    page.write(code)
+    function: Any = ctypes.CFUNCTYPE(None)(ctypes.addressof(ctypes.c_char.from_buffer(page)))
+    function.argtypes, function.page = None, page
+    return function
+
+
+def can_trap_cpuid() -> bool:
+    return bool(libc.syscall(_ARCH_PRCTL, x86_64.ARCH_SET_CPUID, 1) == 0)
+
+
+class Instructions:
+    """The tracer forbids itself these instructions too. Otherwise each switch to a tracee and back would rewrite control
+    registers, which is slow in a virtual machine."""
+
+    def __init__(self) -> None:
+        self.traps_cpuid = can_trap_cpuid()
+        self._cpuid = native_function(x86_64.CPUID_FUNCTION)
+        self._answers: dict[tuple[int, int], tuple[int, ...]] = {}
+
+    def forbid(self) -> None:
+        """For this process and its descendants. It must already read the virtual clock."""
+        libc.prctl(_SET_TSC, _RAISE_SIGSEGV, 0, 0, 0)
+        libc.syscall(_ARCH_PRCTL, x86_64.ARCH_SET_CPUID, 0)
+
+    def emulate(self, thread: Thread) -> bool:
+        """Whether the thread's SIGSEGV came from one of these instructions, which it has then executed."""
+        thread.load_registers()
+        registers, machine = thread.registers, thread.machine
+        try:
+            code = thread.read(registers[INSTRUCTION], 3)
+        except OSError:
+            return False
+        found = next((one for one in (x86_64.RDTSC, x86_64.RDTSCP, x86_64.CPUID) if code.startswith(one)), None)
+        if found is None:
+            return False
+        if found == x86_64.CPUID:
+            answer = self._identify(registers[RAX] & 0xFFFFFFFF, registers[RCX] & 0xFFFFFFFF)
+            for register, value in zip(x86_64.CPUID_RESULTS, answer, strict=True):
+                registers[register] = value
+        else:
+            machine.scheduler.now += RDTSC_NS
+            registers[RDX], registers[RAX] = divmod(machine.monotonic(), 2**32)
+            registers[RCX] = 0 if found == x86_64.RDTSCP else registers[RCX]
+        registers[INSTRUCTION] += len(found)
+        thread.store_registers()
+        return True
+
+    def _identify(self, leaf: int, subleaf: int) -> tuple[int, ...]:
+        key = (leaf, subleaf if leaf in x86_64.CPUID_SUBLEAVES else 0)
+        if key not in self._answers:
+            result = (ctypes.c_uint32 * 4)()
+            libc.syscall(_ARCH_PRCTL, x86_64.ARCH_SET_CPUID, 1)
+            self._cpuid(ctypes.c_uint32(key[0]), ctypes.c_uint32(key[1]), result)
+            libc.syscall(_ARCH_PRCTL, x86_64.ARCH_SET_CPUID, 0)
+            self._answers[key] = x86_64.censor_cpuid(*key, tuple(result))
+        return self._answers[key]

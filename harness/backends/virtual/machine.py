@@ -1,0 +1,110 @@
+"""One node, or the clients' host, as its programs see it."""
+
+from __future__ import annotations
+
+from random import Random
+from typing import TYPE_CHECKING
+from zlib import crc32
+
+from harness.backends.virtual import call_log
+from harness.backends.virtual.clock import NodeClock
+from harness.backends.virtual.tracee import Process, Thread
+
+if TYPE_CHECKING:
+    from harness.backends.virtual.descriptors import Description
+    from harness.backends.virtual.disk import Disk
+    from harness.backends.virtual.network import Network
+    from harness.backends.virtual.supervisor import Supervisor
+
+TIME_SLICE_NS = 3_000_000
+"""What a busy loop that shares the node's core runs for, before the node's turn."""
+
+
+class Machine:
+    """``number``: of the node, or ``CLIENTS``."""
+
+    def __init__(self, number: int, name: str, address: str, supervisor: Supervisor, network: Network) -> None:
+        self.number = number
+        self.name = name
+        self.address = address
+        self.supervisor = supervisor
+        self.scheduler = supervisor.scheduler
+        self.network = network
+        self.clock = NodeClock()
+        self.entropy: Random = self.scheduler.stream(f"{name}/entropy")
+        self.draw = self.scheduler.stream(f"{name}/timing").random
+        self.disk: Disk | None = None
+        self.processes: list[Process] = []
+        self.powered = True
+        self.boots = 0
+        self.interfaces = -1
+        """A real socket in the node's network namespace, which answers questions about its interfaces."""
+        self.calls_per_turn = 10**9
+        """After how many calls, on average, a thread is preempted although it could go on."""
+
+        self.known_files: dict[int, Description] = {}
+        """Sockets and pipes that the tracer has made, by the number of their inode."""
+        self.flags_changed = 0
+        """Counts the calls that may have changed O_NONBLOCK or O_APPEND of a descriptor."""
+        self.shared_futexes: dict[int, list[Thread]] = {}
+        self.modified_ns: dict[tuple[int, int], int] = {}
+        """Device and inode of a file outside the disk -> when it was written, by the node's wall clock."""
+        self.stable_numbers: dict[tuple[int, int], int] = {}
+        """Device and inode of a socket or pipe -> the number that the programs see instead."""
+        self.refused: dict[str, int] = {}
+        """Name of a refused call -> the number of calls that the node had made when it last tried it."""
+        self.calls = 0
+
+        self.hindered = False
+        """Whether any fault may keep a runnable thread from running."""
+        self.pauses = 0
+        self.hogs = 0
+        self._parked: list[Thread] = []
+        self._slice_ends_ns = 0
+
+    def monotonic(self) -> int:
+        return self.clock.monotonic(self.scheduler.now)
+
+    def wall(self) -> int:
+        return self.clock.wall(self.scheduler.now)
+
+    def threads(self) -> list[Thread]:
+        return [thread for process in self.processes for thread in process.threads]
+
+    def log_data(self, thread: Thread, data: bytes) -> None:
+        """Make bytes that a program has produced part of the digest."""
+        row = call_log.ROW.pack(self.scheduler.now, self.number, thread.tid, call_log.DATA, crc32(data))
+        self.supervisor.log.rows.append(row)
+
+    def clock_changed(self) -> None:
+        self.supervisor.forget_clock()
+        for thread in self.threads():
+            if thread.waits:
+                self.scheduler.set_timer(thread)
+
+    def holds_back(self, thread: Thread) -> bool:
+        """Whether the thread must not run now. If so, it is parked until ``hindrance_changed``."""
+        now_ns = self.scheduler.now
+        if self.hogs and now_ns >= self._slice_ends_ns:
+            wait_ns = int(self.draw() * self.hogs * TIME_SLICE_NS)
+            self._slice_ends_ns = now_ns + wait_ns + TIME_SLICE_NS
+            self.pause_for(wait_ns)
+        if self.pauses or thread.held or thread.process.stopped:
+            self._parked.append(thread)
+            return True
+        return False
+
+    def pause(self, change: int) -> None:
+        self.pauses += change
+        self.hindrance_changed()
+
+    def pause_for(self, duration_ns: int) -> None:
+        self.pause(1)
+        self.scheduler.at(self.scheduler.now + duration_ns, self.pause, -1)
+
+    def hindrance_changed(self) -> None:
+        held = any(thread.held or thread.process.stopped for thread in self.threads())
+        self.hindered = bool(self.pauses or self.hogs or held)
+        if not self.pauses:
+            self.scheduler.runnable += self._parked
+            self._parked.clear()

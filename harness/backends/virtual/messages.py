@@ -1,0 +1,59 @@
+"""What the harness and the tracer say to each other."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any, NamedTuple
+
+BOOT_NS = 1000 * 10**9
+"""The monotonic clock at the start of a run."""
+FOLDERS = Path("/run/torture")
+"""The nodes' folders are directly below it, in every run."""
+
+
+class Setup(NamedTuple):
+    seed: int
+    directory: str
+    working_directory: str
+    nodes: tuple[tuple[str, str], ...]
+    """Name and address of each."""
+    log_events: dict[str, str]
+    environment: dict[str, str]
+    """The harness's, for the clients."""
+    trace: tuple[str, ...]
+    """Machines whose system calls are printed."""
+
+
+class Program(NamedTuple):
+    name: str
+    command: tuple[str, ...]
+    environment: dict[str, str]
+    log: str
+    user: int
+    group: int
+
+
+class Ended(NamedTuple):
+    """The first process of a program has ended, or its last one."""
+
+    node: int
+    program: str
+    code: int
+    first: bool
+    left: int
+    """Processes of the program that still run."""
+    refused: list[str]
+    """Calls that were refused shortly before."""
+
+
+class Reply(NamedTuple):
+    result: Any
+    now_ns: int
+    events: list[tuple[int, str]]
+    ended: list[Ended]
+
+
+class Failure(NamedTuple):
+    text: str
+    unsupported: bool
+    """The cause is the program or the machine, and not a mistake in the tracer."""

@@ -1,0 +1,135 @@
+"""The life of the nodes in virtual time, as the harness sees it: which programs run, and why one has ended."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from msgspec.structs import replace
+
+from harness.backends.contract import CannotRun, Note
+from harness.backends.virtual import x86_64
+from harness.backends.virtual.launcher import USE_BOXES
+from harness.backends.virtual.messages import FOLDERS, Ended, Program
+from harness.record import assertions
+from harness.record.log_lines import last_lines
+from harness.systems.incarnation import Incarnation, incarnation, source_name
+from harness.systems.system import Cluster, Node, System
+from nemesis.faults.disks import Conditions
+from nemesis.port import Evidence
+
+INHERITED = re.compile(
+    r"HOME|USER|LD_LIBRARY_PATH|PYTHONPATH|PYTHONHOME|JAVA_HOME|CLASSPATH|NODE_PATH|(A|T|UB|L|M)SAN_OPTIONS"
+)
+"""The harness's variables that nodes get. Every other one would make a replay depend on the shell that it runs in."""
+FIXED = {"LANG": "C.UTF-8", "TZ": "UTC", **x86_64.HIDE_RDRAND_FROM_OPENSSL}
+SAID_LINES, BUG_LINES = 5, 100
+
+
+class Part:
+    """One program of a node: its only one, or a named process."""
+
+    def __init__(self) -> None:
+        self.starts = 0
+        self.alive = self.expected_to_die = False
+        self.kept_down = False
+        """A fault has stopped it, and has not ended."""
+        self.exit_code: int | None = None
+
+
+class VirtualNode:
+    """``call``: calls a method of the tracer's ``Simulation``."""
+
+    def __init__(self, node: Node, system: System, cluster: Cluster, directory: Path, call: Callable[..., Any]) -> None:
+        self.node, self.name, self.number = node, node.name, node.number
+        self._system, self._cluster, self._directory, self._call = system, cluster, directory, call
+        self.parts: dict[str, Part] = {}
+        self.incarnations = 0
+        self.wiped = self.stopping = False
+        self.conditions = Conditions()
+        self.named_files: dict[str, None] = {}
+        """Files that its commands name, such as scripts."""
+
+    @property
+    def up(self) -> bool:
+        """A node whose only running process a fault keeps down is still up."""
+        return any(part.alive or (name and part.kept_down and not self.stopping) for name, part in self.parts.items())
+
+    def selected(self, process: str) -> list[Part]:
+        return [part for name, part in self.parts.items() if process in ("", name)]
+
+    def _described(self, empty_disk: bool) -> Incarnation:
+        inherited = {name: value for name, value in sorted(os.environ.items()) if INHERITED.fullmatch(name)}
+        return incarnation(self._system, self.node, self._cluster, empty_disk=empty_disk, inherited=inherited | FIXED)
+
+    def start(self) -> Evidence:
+        """A new incarnation."""
+        self.incarnations += 1
+        self.node = replace(self.node, incarnation=self.incarnations)
+        described = self._described(self.wiped or self.incarnations == 1)
+        self.wiped = self.stopping = False
+        self._call("change_disk", self.number, "put_files", described.files)
+        self.parts = {process.name: self.parts.get(process.name) or Part() for process in described.processes}
+        return {"incarnation": self.incarnations} | self._start_parts(described, list(self.parts))
+
+    def revive(self) -> Evidence:
+        """Start the named processes that are down, except those that a fault keeps down."""
+        down = [name for name, part in self.parts.items() if not part.alive and not part.kept_down]
+        return {"started": down} | self._start_parts(self._described(False), down) if down else {}
+
+    def _start_parts(self, described: Incarnation, names: list[str]) -> Evidence:
+        for process in (one for one in described.processes if one.name in names):
+            first = process.command[0]
+            if ("/" not in first or first[0] == "/") and not shutil.which(first, path=process.environment["PATH"]):
+                return {"error": f"the program {first!r} was not found"}
+            part, source = self.parts[process.name], source_name(self.name, process.name)
+            part.starts += 1
+            part.alive, part.expected_to_die, part.kept_down, part.exit_code = True, False, False, None
+            file = Path(assertions.environment(self._directory, source, part.starts)[assertions.VARIABLE])
+            environment = process.environment | {assertions.VARIABLE: str(FOLDERS / assertions.FOLDER / file.name)}
+            log = f"{source}.{part.starts}.log"
+            self.named_files |= dict.fromkeys(part for word in process.command for part in re.split("[=:]", word))
+            self._call(
+                "start",
+                self.number,
+                Program(process.name, process.command, environment, log, described.user, described.group),
+            )
+        return {}
+
+    def kill(self, process: str = "") -> None:
+        self.expect_end(process)
+        self._call("kill", self.number, process or None)
+
+    def expect_end(self, process: str) -> None:
+        self.stopping |= not process
+        for part in self.selected(process):
+            part.expected_to_die, part.kept_down = True, bool(process)
+
+    def hear(self, ended: Ended, note: Note) -> None:
+        """Raises CannotRun if the program has probably ended because a call was refused."""
+        part = self.parts[ended.program]
+        part.alive = bool(ended.left)
+        part.exit_code = ended.code if ended.first else part.exit_code
+        if part.expected_to_die:
+            if ended.left:
+                self._call("terminate", self.number, ended.program)
+            return
+        source = source_name(self.name, ended.program)
+        lines = last_lines(self._directory / "logs" / f"{source}.{part.starts}.log", BUG_LINES)
+        if ended.refused and (ended.code or not ended.left):
+            said = f" Its last line: {lines[-1]!r:.300}." if lines else ""
+            raise CannotRun(
+                f"this program cannot run in virtual time: {source} exited with code {part.exit_code} right after it called "
+                f"{' and '.join(ended.refused)}, which is not simulated.{said} {USE_BOXES}"
+            )
+        seen: Evidence = {"code": part.exit_code, "said": "\n".join(lines[-SAID_LINES:])}
+        admitted = [line for line in lines if self._system.bug_line and re.search(self._system.bug_line, line)]
+        seen |= ({"bug": admitted[-1]} if admitted else {}) | ({"process": ended.program} if ended.program else {})
+        if ended.left:
+            note("background", (self.name,), seen | {"processes_left": ended.left})
+        else:
+            note("exit", (source,), seen)

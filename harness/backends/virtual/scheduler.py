@@ -1,0 +1,131 @@
+"""Virtual time, and the choice of the thread that runs next.
+
+``run`` may be interrupted and continued at any time without changing what happens, so a run does not depend on how often the
+harness looks at it.
+"""
+
+from __future__ import annotations
+
+import heapq
+import random
+import select
+from collections.abc import Callable
+from typing import Any
+
+from harness.backends.virtual.messages import BOOT_NS
+from harness.backends.virtual.tracee import Thread, Waiting
+
+FOREVER_NS = 10**18
+"""A deadline later than this is not worth a timer."""
+YIELD_NS, LONGEST_YIELD_NS = 2_000, 2_000_000
+STALE_TIMERS_MAX = 20_000
+
+
+class Scheduler:
+    def __init__(self, seed: int) -> None:
+        self.seed = seed
+        self.now = BOOT_NS
+        self.runnable: list[Thread] = []
+        self.events: list[tuple[int, str]] = []
+        """Watched events that the harness has not seen yet: node and kind. Nothing runs until it has."""
+        self.watched: frozenset[str] = frozenset()
+        self.suspended: Thread | None = None
+        """The thread that caused the events. It runs next."""
+        self.ready = select.epoll()
+        self.on_ready: dict[int, Callable[[int], None]] = {}
+        """Descriptor of ours -> what to do with its epoll events."""
+        self._timers: list[tuple[int, int, Callable[..., None], tuple[Any, ...]]] = []
+        self._serial = 0
+        self._sweep_at = STALE_TIMERS_MAX
+        self._draw = self.stream("threads").random
+
+    def stream(self, name: str) -> random.Random:
+        return random.Random(f"{self.seed}/virtual/{name}")
+
+    def at(self, time_ns: int, action: Callable[..., None], *arguments: Any) -> None:
+        self._serial += 1
+        heapq.heappush(self._timers, (time_ns, self._serial, action, arguments))
+
+    def report(self, node: int, kind: str) -> None:
+        if kind in self.watched and node >= 0:
+            self.events.append((node, kind))
+
+    def run(self, until_ns: int) -> None:
+        """Until that time, or until there are events."""
+        timers, runnable, events, draw = self._timers, self.runnable, self.events, self._draw
+        poll, on_ready, pop = self.ready.poll, self.on_ready, heapq.heappop
+        if len(timers) > self._sweep_at:
+            self._sweep()
+        if self.suspended is not None:
+            thread, self.suspended = self.suspended, None
+            if thread.alive and not thread.machine.holds_back(thread):
+                next(thread.life, None)
+        while not events:
+            for fd, what in poll(0, 256):
+                if fd in on_ready:
+                    on_ready[fd](what)
+            if self.now >= until_ns:
+                return
+            if runnable and not (timers and timers[0][0] <= self.now):
+                thread = runnable.pop(int(draw() * len(runnable)) if len(runnable) > 1 else 0)
+                if thread.alive and not (thread.machine.hindered and thread.machine.holds_back(thread)):
+                    next(thread.life, None)
+            elif timers and timers[0][0] < until_ns:
+                time_ns, _, action, arguments = pop(timers)
+                if time_ns > self.now:
+                    self.now = time_ns
+                action(*arguments)
+            else:
+                self.now = until_ns
+
+    def _sweep(self) -> None:
+        """Drop the timers of waits that have ended, which long timeouts would otherwise pile up."""
+        self._timers[:] = [one for one in self._timers if one[2] != self._time_is_up or one[3][0].turn == one[3][1]]
+        heapq.heapify(self._timers)
+        self._sweep_at = 2 * len(self._timers) + STALE_TIMERS_MAX
+
+    # -- waiting
+
+    def block(self, thread: Thread, deadline: int | None, wall: bool = False) -> None:
+        """The caller yields next. The thread runs again after ``wake``, or when its node's clock shows the deadline."""
+        thread.waits = True
+        thread.deadline, thread.deadline_is_wall = deadline, wall
+        self.set_timer(thread)
+
+    def set_timer(self, thread: Thread) -> None:
+        thread.turn += 1
+        if thread.deadline is not None:
+            time_ns = thread.machine.clock.reaches(thread.deadline, thread.deadline_is_wall)
+            if time_ns < FOREVER_NS:
+                self._serial += 1
+                heapq.heappush(self._timers, (time_ns, self._serial, self._time_is_up, (thread, thread.turn)))
+
+    def _time_is_up(self, thread: Thread, turn: int) -> None:
+        if thread.turn == turn and thread.waits:
+            thread.waits = False
+            self.runnable.append(thread)
+
+    def wake(self, thread: Thread) -> None:
+        if thread.waits:
+            thread.waits = False
+            self.runnable.append(thread)
+
+    def delay(self, thread: Thread, duration_ns: int) -> Waiting:
+        """Let time pass. Signals do not end this wait."""
+        deadline = thread.machine.monotonic() + duration_ns
+        while thread.machine.monotonic() < deadline:
+            self.block(thread, deadline)
+            yield
+
+    def give_way(self, thread: Thread) -> Waiting:
+        """For a thread that spins: the longer it does so, the more time passes for each of its rounds."""
+        thread.streak += 1
+        return self.delay(thread, min(YIELD_NS << min(thread.streak, 20), LONGEST_YIELD_NS))
+
+    def watch_descriptor(self, fd: int, events: int, action: Callable[[int], None]) -> None:
+        self.ready.register(fd, events)
+        self.on_ready[fd] = action
+
+    def unwatch_descriptor(self, fd: int) -> None:
+        if self.on_ready.pop(fd, None) is not None:
+            self.ready.unregister(fd)

@@ -1,0 +1,107 @@
+"""The seccomp filter, and the notifications by which it hands system calls to the tracer. See seccomp_unotify(2)."""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import fcntl
+import os
+import struct
+import sys
+from collections.abc import Callable, Collection, Mapping
+from typing import NamedTuple
+
+from harness.backends.virtual import x86_64
+
+libc = ctypes.CDLL(None, use_errno=True)
+
+NOTIFICATION = struct.Struct("Q8xi12x6q")
+"""Id, number of the call, six arguments."""
+RESPONSE = struct.Struct("QqiI")
+"""Id, result, error, flags."""
+RECEIVE, SEND, _ADD_FD, _SET_FLAGS = 0xC0502100, 0xC0182101, 0x40182103, 0x40082104
+CONTINUE = 1
+EMPTY = bytes(NOTIFICATION.size)
+
+_LOAD, _IF_EQUAL, _IF_ANY_BIT, _AND, _RETURN = 0x20, 0x15, 0x45, 0x54, 0x06
+_ALLOW, _NOTIFY, _ERRNO = 0x7FFF0000, 0x7FC00000, 0x00050000
+ALLOW_EVERYTHING = struct.pack("HBBI", _RETURN, 0, 0, _ALLOW)
+_NO_NEW_PRIVILEGES, _SET_FILTER = 38, 1
+_SPECULATE, _NEW_LISTENER, _WAIT_KILLABLE = 4, 8, 32
+_SYNCHRONOUS_WAKE_UP = 1
+
+
+class When(NamedTuple):
+    """A call is intercepted only if ``argument & mask`` is one of ``values``; without values, if it is not zero."""
+
+    argument: int
+    values: tuple[int, ...] = ()
+    mask: int = 0xFFFFFFFF
+
+
+def build_filter(passed: Collection[str], absent: Collection[str], conditions: Mapping[str, When]) -> bytes:
+    """A BPF program. Every call that it does not name is intercepted, including those of future kernels."""
+    program = [(_LOAD, 0, 0, 4), (_IF_EQUAL, 1, 0, x86_64.AUDIT_ARCH), (_RETURN, 0, 0, _ERRNO | errno.ENOSYS)]
+    program.append((_LOAD, 0, 0, 0))
+    blocks = {name: _conditional(when) for name, when in conditions.items()}
+    blocks |= {name: [(_RETURN, 0, 0, _ERRNO | errno.ENOSYS)] for name in sorted(absent)}
+    for name, block in blocks.items():
+        program += [(_IF_EQUAL, 0, len(block), x86_64.NUMBERS[name]), *block]
+    numbers = sorted(x86_64.NUMBERS[name] for name in passed)
+    program += [(_IF_EQUAL, len(numbers) - place, 0, number) for place, number in enumerate(numbers)]
+    program += [(_RETURN, 0, 0, _NOTIFY), (_RETURN, 0, 0, _ALLOW)]
+    return b"".join(struct.pack("HBBI", *instruction) for instruction in program)
+
+
+def _conditional(when: When) -> list[tuple[int, int, int, int]]:
+    tests = [(_IF_EQUAL, len(when.values) - place, 0, value) for place, value in enumerate(when.values)]
+    return [
+        (_LOAD, 0, 0, 16 + 8 * when.argument),
+        (_AND, 0, 0, when.mask),
+        *(tests or [(_IF_ANY_BIT, 1, 0, when.mask)]),
+        (_RETURN, 0, 0, _ALLOW),
+        (_RETURN, 0, 0, _NOTIFY),
+    ]
+
+
+def install(program: bytes) -> int:
+    """Filter this process and its descendants; returns the listener. Raises OSError, on kernels before 5.19 too."""
+    table = ctypes.create_string_buffer(program)
+    header = struct.pack("HP", len(program) // 8, ctypes.addressof(table))
+    libc.prctl(_NO_NEW_PRIVILEGES, 1, 0, 0, 0)
+    flags = _SPECULATE | _NEW_LISTENER | _WAIT_KILLABLE
+    listener: int = libc.syscall(x86_64.NUMBERS["seccomp"], _SET_FILTER, flags, header)
+    if listener < 0:
+        raise last_error()
+    return listener
+
+
+def prefer_same_core(listener: int) -> None:
+    """A hint to the kernel's scheduler, which kernels before 6.6 ignore."""
+    libc.ioctl(listener, ctypes.c_ulong(_SET_FLAGS), _SYNCHRONOUS_WAKE_UP)
+
+
+def add_descriptor(listener: int, notification: int, fd: int, close_on_exec: bool) -> int:
+    """Give the waiting thread a copy of our descriptor; returns its number there, or a negative errno."""
+    request = struct.pack("Q4I", notification, 0, fd, 0, os.O_CLOEXEC if close_on_exec else 0)
+    while (number := libc.ioctl(listener, ctypes.c_ulong(_ADD_FD), request)) < 0:
+        if ctypes.get_errno() != errno.EINTR:
+            return -ctypes.get_errno()
+    return int(number)
+
+
+def last_error() -> OSError:
+    return OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+
+def _ioctl_without_retry(fd: int, request: int, argument: bytes) -> bytes:
+    buffer = ctypes.create_string_buffer(argument, len(argument))
+    if libc.ioctl(fd, ctypes.c_ulong(request), buffer) < 0:
+        raise last_error()
+    return buffer.raw
+
+
+interruptible_ioctl: Callable[[int, int, bytes], bytes] = (
+    fcntl.ioctl if sys.version_info < (3, 14) else _ioctl_without_retry
+)
+"""Raises InterruptedError when a signal arrives. Since Python 3.14, ``fcntl.ioctl`` would try again instead."""

@@ -1,0 +1,281 @@
+"""The tracer's side of a run: the operations that ``backend.py`` calls. Nothing happens between two calls."""
+
+from __future__ import annotations
+
+import gc
+import os
+import pickle
+import random
+import resource
+import signal
+import socket
+import sys
+from collections.abc import Mapping
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from harness.backends.boxes.namespaces import become_user, drop_host_capabilities
+from harness.backends.boxes.network import CLIENTS_ADDRESS
+from harness.backends.boxes.private_files import boot_id
+from harness.backends.output import OutputLog
+from harness.backends.virtual import faults, sandbox
+from harness.backends.virtual.call_log import CallLog
+from harness.backends.virtual.calls.signals import send_signal
+from harness.backends.virtual.clock import ClockPages
+from harness.backends.virtual.debugging import CallPrinter, freeze
+from harness.backends.virtual.descriptors import Output
+from harness.backends.virtual.disk import Disk
+from harness.backends.virtual.instructions import Instructions
+from harness.backends.virtual.machine import Machine
+from harness.backends.virtual.messages import FOLDERS, Ended, Program, Setup
+from harness.backends.virtual.network import Address, Network
+from harness.backends.virtual.scheduler import Scheduler
+from harness.backends.virtual.supervisor import Supervisor
+from harness.backends.virtual.tracee import Process
+from harness.ipc.seq_queue import SeqQueue
+from nemesis.draws import stream
+from nemesis.links import CLIENTS
+from nemesis.port import Evidence, Parameter
+
+CALLS_PER_TURN = (10**9, 10**9, 40, 5)
+"""Each run has one of these: threads run until they wait, or are preempted after so many calls on average."""
+RECENT_CALLS = 300
+"""A program that ends within so many calls of a refused one has probably ended because of it."""
+OPEN_FILES = 8192
+FLUSH_ROWS = 20_000
+
+
+class Simulation:
+    def __init__(self, setup: Setup) -> None:
+        self.setup = setup
+        self.directory = Path(setup.directory)
+        sandbox.prepare(self.directory)
+        pages, instructions = ClockPages(sandbox.CLOCK), Instructions()
+        self.scheduler = Scheduler(setup.seed)
+        self.supervisor = Supervisor(self.scheduler, CallLog(self.directory), pages, instructions)
+        self.supervisor.on_end = self._on_end
+        self.network = Network(self.scheduler, self.directory)
+        self.ended: list[Ended] = []
+        """Processes whose end the harness has not seen yet."""
+        self.clients = self._add_machine(CLIENTS, "clients", CLIENTS_ADDRESS)
+        self.nodes = [self._add_machine(number, *node) for number, node in enumerate(setup.nodes)]
+        self._boxes = [sandbox.Box(*node) for node in setup.nodes]
+        self._booted: dict[Machine, int] = {}
+        self._logs: dict[tuple[Machine, str], tuple[OutputLog, int, int]] = {}
+        """Of each running program: its log, our end of its pipe, and its first process."""
+        self._closed_logs: list[OutputLog] = []
+        self._started_ns: int | None = None
+        self._undo: dict[int, list[faults.Undo]] = {}
+        self._paused: set[Machine] = set()
+        calls_per_turn = self.scheduler.stream("preemption").choice(CALLS_PER_TURN)
+        for machine, box in zip(self.nodes, self._boxes, strict=True):
+            machine.disk = Disk(machine, sandbox.make_disk(machine.name), FOLDERS / machine.name)
+            machine.interfaces, machine.calls_per_turn = box.interfaces, calls_per_turn
+        if setup.trace:
+            self.supervisor.tracer = CallPrinter(setup.trace, lambda: self._started_ns)
+        pages.adopt(shared=False)
+        instructions.forbid()
+
+    def _add_machine(self, number: int, name: str, address: str) -> Machine:
+        machine = self.network.machines[address] = Machine(number, name, address, self.supervisor, self.network)
+        return machine
+
+    def disk(self, node: int) -> Disk:
+        disk = self.nodes[node].disk
+        assert disk is not None
+        return disk
+
+    # -- time
+
+    def run(self, until_ns: int, watched: frozenset[str]) -> None:
+        self.scheduler.watched = watched
+        self.scheduler.run(until_ns)
+        if len(self.supervisor.log.rows) > FLUSH_ROWS:
+            self.supervisor.log.flush()
+            self.network.flush()
+
+    def start_clock(self) -> None:
+        self._started_ns = self.scheduler.now
+        for log in (*self._closed_logs, *(log for log, _, _ in self._logs.values())):
+            log.started_ns = self._started_ns
+
+    # -- programs
+
+    def start(self, node: int, program: Program) -> int:
+        """Returns the process id, or 0 if it has ended at once."""
+        machine, box = self.nodes[node], self._boxes[node]
+        machine.powered = True
+        if self._booted.get(machine) != machine.boots:
+            self._booted[machine] = machine.boots
+            others = [other.name for other in self.nodes if other is not machine]
+            box.boot(boot_id(self.setup.seed, machine.name, machine.boots), others)
+
+        def prepare() -> None:
+            box.enter()
+            os.closerange(3, 2**31 - 1)
+            signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+            signal.signal(signal.SIGXFSZ, signal.SIG_DFL)
+            drop_host_capabilities()
+            if program.user:
+                become_user(program.user, program.group)
+
+        run = partial(os.execvpe, program.command[0], program.command, program.environment)
+        return self._spawn(machine, program.name, program.log, prepare, run)
+
+    def start_helper(self, name: str, call: bytes, line: int) -> int:
+        """A copy of this process, on the clients' machine, that calls the pickled function with the queue ``line``."""
+
+        def prepare() -> None:
+            gc.freeze()  # the tracer's objects must never close their descriptors here
+            os.dup2(line, 3)
+            os.closerange(4, 2**31 - 1)
+            self.supervisor.pages.adopt(shared=True)
+            os.environ.update(self.setup.environment)
+            sys.stdout, sys.stderr = (os.fdopen(fd, "w", buffering=1, closefd=False) for fd in (1, 2))
+
+        def run() -> None:
+            random.seed()
+            gc.collect()
+            gc.enable()
+            function, arguments = pickle.loads(call)
+            function(SeqQueue(socket.socket(fileno=3)), *arguments)
+
+        try:
+            return self._spawn(self.clients, name, f"{name}.log", prepare, run)
+        finally:
+            os.close(line)
+
+    def _spawn(self, machine: Machine, name: str, log_name: str, prepare: Any, run: Any) -> int:
+        ours, theirs = os.pipe()
+        started_ns = self.scheduler.now if self._started_ns is None else self._started_ns
+        events = self.setup.log_events if machine.number >= 0 else {}
+        log = OutputLog(self.directory / "logs" / log_name, events, started_ns, lambda: self.scheduler.now, decimals=6)
+
+        def take(data: bytes) -> None:
+            for event in log.take(data):
+                self.scheduler.report(machine.number, f"said:{event}")
+
+        def prepare_all() -> None:
+            os.setpgid(0, 0)
+            for fd, source in enumerate((os.open(os.devnull, os.O_RDONLY), theirs, theirs)):
+                os.dup2(source, fd)
+            os.umask(0o022)
+            resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+            resource.setrlimit(
+                resource.RLIMIT_NOFILE, (min(OPEN_FILES, resource.getrlimit(resource.RLIMIT_NOFILE)[1]),) * 2
+            )
+            prepare()
+
+        machine.known_files[os.fstat(ours).st_ino] = Output(take)
+        process = self.supervisor.spawn(machine, name, prepare_all, run)
+        os.close(theirs)
+        if process is None:
+            raise OSError(
+                f"a process for {machine.name} cannot be set up: {os.read(ours, 4096).decode(errors='replace')}"
+            )
+        self._logs[machine, name] = (log, ours, process.pid)
+        return process.pid
+
+    def _on_end(self, process: Process, code: int) -> None:
+        machine, name = process.machine, process.program
+        log, pipe, first = self._logs[machine, name]
+        left = len(self._processes(machine, name))
+        if process.pid == first or not left:
+            refused = [call for call, count in machine.refused.items() if machine.calls - count < RECENT_CALLS]
+            self.ended.append(Ended(machine.number, name, code, process.pid == first, left, refused))
+            self.scheduler.events.append((machine.number, ""))
+        if not left:
+            del self._logs[machine, name]
+            machine.known_files.pop(os.fstat(pipe).st_ino)
+            os.close(pipe)
+            log.end()
+            self._closed_logs.append(log) if self._started_ns is None else log.close()
+
+    @staticmethod
+    def _processes(machine: Machine, name: str | None) -> list[Process]:
+        return [process for process in machine.processes if name in (None, process.program)]
+
+    def kill(self, node: int, name: str | None = None) -> None:
+        """All processes of that program, or of the node."""
+        machine = self.nodes[node]
+        while processes := self._processes(machine, name):
+            self.supervisor.kill(processes[-1])
+        if name is None:
+            self.pause(node, None, False)
+        machine.hindrance_changed()
+
+    def terminate(self, node: int, name: str | None) -> None:
+        self.pause(node, name, False)
+        for process in self._processes(self.nodes[node], name):
+            if process.parent is None:
+                send_signal(process, signal.SIGTERM)
+
+    def pause(self, node: int, name: str | None, on: bool) -> None:
+        machine = self.nodes[node]
+        if name is None and on != (machine in self._paused):
+            self._paused ^= {machine}
+            machine.pause(1 if on else -1)
+        for process in self._processes(machine, name) if name is not None or not on else ():
+            process.stopped = on
+        machine.hindrance_changed()
+
+    # -- faults
+
+    def cut_power(self, node: int, unsynced: str, seed: str) -> Evidence:
+        machine = self.nodes[node]
+        self.network.cut_power(machine)
+        self.kill(node)
+        machine.boots += 1
+        return self.disk(node).treat(lambda volume: volume.cut_power(unsynced, stream(seed)))
+
+    def change_disk(self, node: int, operation: str, *arguments: Any) -> Any:
+        self.nodes[node].boots += operation == "wipe"
+        return getattr(self.disk(node), operation)(*arguments)
+
+    def inject(
+        self, fault: int, operation: str, nodes: list[int], params: Mapping[str, Parameter], seed: int
+    ) -> Evidence:
+        evidence: Evidence = {}
+        for machine in (self.nodes[node] for node in nodes):
+            if machine.processes or operation != "starve":
+                seen, undo = faults.OPERATIONS[operation](machine, params, seed)
+                self._undo.setdefault(fault, []).append(undo)
+                evidence |= {machine.name: seen} if seen else {}
+        return evidence
+
+    def undo(self, fault: int) -> None:
+        for undo in self._undo.pop(fault, ()):
+            undo()
+
+    # -- questions
+
+    def listening(self, node: int) -> list[Address]:
+        return [one.local for one in self.network.sockets if one.machine is self.nodes[node] and one.is_listening()]
+
+    def traffic(self) -> Evidence:
+        return {"messages": self.network.messages, "bytes": self.network.bytes}
+
+    def freeze(self) -> dict[str, list[int]]:
+        """Leave all nodes stopped and untraced; returns their processes. The run cannot go on."""
+        return {machine.name: freeze(machine) for machine in self.nodes}
+
+    def finish(self, data: str) -> dict[str, Any]:
+        """Kill everything and write the record; ``data``: where to copy the disks."""
+        digest = self.supervisor.log.digest()
+        calls = self.supervisor.log.count
+        self.network.flush()
+        for machine in (*self.nodes, self.clients):
+            while machine.processes:
+                self.supervisor.kill(machine.processes[-1])
+        for node, machine in enumerate(self.nodes):
+            self.disk(node).copy_to(Path(data, machine.name))
+        used = [resource.getrusage(who) for who in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN)]
+        return {
+            "digest": digest,
+            "calls": calls,
+            "refused_calls": sorted({call for machine in (*self.nodes, self.clients) for call in machine.refused}),
+            "processor_s": round(sum(one.ru_utime + one.ru_stime for one in used), 3),
+            "tracer_megabytes": used[0].ru_maxrss >> 10,
+            "programs": list(self.supervisor.executed),
+        }

@@ -1,0 +1,372 @@
+"""Runs threads: from one system call to the next, and through signals, fork, exec and exit."""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import signal
+import traceback
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from types import GeneratorType
+from typing import Any, NoReturn
+
+from harness.backends.virtual import call_log, seccomp, tracee, x86_64
+from harness.backends.virtual.call_log import NO_RESULT, CallLog
+from harness.backends.virtual.calls import FILTER, HANDLERS, refuse
+from harness.backends.virtual.calls.futexes import wake_all_shared
+from harness.backends.virtual.calls.signals import send_signal, signal_sent
+from harness.backends.virtual.clock import ClockPages
+from harness.backends.virtual.descriptors import UNSEEN, Description, describe
+from harness.backends.virtual.instructions import Instructions, native_function
+from harness.backends.virtual.machine import Machine
+from harness.backends.virtual.scheduler import Scheduler
+from harness.backends.virtual.seccomp import CONTINUE, EMPTY, NOTIFICATION, RECEIVE, RESPONSE, SEND, interruptible_ioctl
+from harness.backends.virtual.tracee import ALL_CHILDREN, CONT, Process, Thread, Waiting, bit, ptrace
+from harness.backends.virtual.waiting import IGNORED_BY_DEFAULT
+from harness.backends.virtual.watchdog import Watchdog
+from harness.backends.virtual.x86_64 import MONOTONIC_OFFSET, NOW, SLICE_END, WALL_OFFSET
+
+CALL_NS = 2_000
+"""The virtual time that a system call takes. Computing takes none."""
+SLICE_NS = 100_000
+"""A thread that only reads the clock for so long is made to yield."""
+CALLS_BEFORE_YIELD, UNSEEN_BEFORE_YIELD = 500, 50_000
+STOPPING = (signal.SIGSTOP, signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU)
+CANNOT_RUN = 127
+_NO_ADDRESS_RANDOMIZATION = 0x40000
+
+
+class Supervisor:
+    def __init__(self, scheduler: Scheduler, log: CallLog, pages: ClockPages, instructions: Instructions) -> None:
+        self.scheduler = scheduler
+        self.log = log
+        self.pages = pages
+        self.instructions = instructions
+        self.watchdog = Watchdog()
+        self.real_start_ns = pages.created_ns
+        """The host's wall clock when the run began. A file time after it would leak real time."""
+        self.executed: dict[str, None] = {}
+        """Programs and libraries that were run."""
+        self.on_end: Callable[[Process, int], None] = lambda process, code: None
+        self.tracer: Callable[[Thread, tuple[int, ...], Any], None] | None = None
+        self._clock_of: Machine | None = None
+        self._breakpoint = native_function(x86_64.BREAKPOINT_FUNCTION)
+
+    # -- starting and ending processes
+
+    def spawn(
+        self, machine: Machine, program: str, prepare: Callable[[], None], run: Callable[[], object]
+    ) -> Process | None:
+        """Fork a process that calls ``prepare`` freely and then ``run`` under the filter. None if ``prepare`` failed."""
+        wait_for_tracer, release = os.pipe()
+        pid = os.fork()
+        if pid == 0:
+            self._become_tracee(wait_for_tracer, prepare, run)
+        seized = ptrace(tracee.SEIZE, pid, None, tracee.OPTIONS) == 0
+        error = seccomp.last_error()
+        os.write(release, b"!")
+        os.close(release)
+        os.close(wait_for_tracer)
+        if not seized:
+            raise error
+        while (status := os.waitpid(pid, ALL_CHILDREN)[1]) >> 8 != signal.SIGTRAP:
+            if not os.WIFSTOPPED(status):
+                return None
+            ptrace(CONT, pid, None, 0 if status >> 16 or os.WSTOPSIG(status) == signal.SIGCHLD else os.WSTOPSIG(status))
+        process = Process(pid, machine, -1, None, program)
+        machine.processes.append(process)
+        thread = self._adopt(pid, process)
+        thread.load_registers()
+        process.listener = process.borrow(thread.registers[x86_64.ARGUMENTS[0]])
+        seccomp.prefer_same_core(process.listener)
+        return process
+
+    def _become_tracee(self, wait_for_tracer: int, prepare: Callable[[], None], run: Callable[[], object]) -> NoReturn:
+        code = CANNOT_RUN
+        try:
+            for number in (signal.SIGCHLD, signal.SIGALRM, signal.SIGINT):
+                signal.signal(number, signal.SIG_DFL)
+            os.read(wait_for_tracer, 1)
+            seccomp.libc.personality(_NO_ADDRESS_RANDOMIZATION)
+            prepare()
+            listener = seccomp.install(FILTER)
+            self._breakpoint(listener)
+            os.close(listener)
+            run()
+            code = 0
+        except OSError as error:
+            os.write(2, f"{error}\n".encode())
+        except BaseException:
+            traceback.print_exc()
+        finally:
+            os._exit(code)
+
+    def _adopt(self, tid: int, process: Process) -> Thread:
+        thread = Thread(tid, process)
+        thread.life = self._life(thread)
+        self.scheduler.runnable.append(thread)
+        return thread
+
+    def kill(self, process: Process) -> None:
+        if process.threads:
+            self.note_files(process)
+            os.kill(process.pid, signal.SIGKILL)
+            self.reap(process)
+
+    def reap(self, process: Process) -> None:
+        """The process is dying: wait until it is gone, and tell those whom it concerns."""
+        machine, status = process.machine, 0
+        threads, process.threads = process.threads, []
+        for tid in [thread.tid for thread in threads if thread.tid != process.pid] + [process.pid]:
+            while os.WIFSTOPPED(status := os.waitpid(tid, ALL_CHILDREN)[1]):
+                ptrace(CONT, tid, None, None)
+        for thread in threads:
+            self._forget(thread)
+        process.forget_descriptors(list(process.files))
+        process.timers.clear()
+        os.close(process.handle)
+        os.close(process.memory)
+        machine.processes.remove(process)
+        if not any(other.listener == process.listener for other in machine.processes):
+            os.close(process.listener)
+        with suppress(ChildProcessError):
+            while os.waitpid(-1, os.WNOHANG)[0]:  # zombies that it left to us, as the first process of the namespace
+                pass
+        code = os.waitstatus_to_exitcode(status)
+        self.log.rows.append(call_log.ROW.pack(self.scheduler.now, machine.number, process.pid, call_log.EXIT, code))
+        self._tell_relatives(process, code)
+        self.on_end(process, code)
+
+    def _tell_relatives(self, process: Process, code: int) -> None:
+        self._release_vfork_parent(process)
+        wake_all_shared(process.machine)
+        if (parent := process.parent) is not None and parent.threads:
+            signal_sent(parent, signal.SIGCHLD, process.pid, code)
+            for thread in parent.threads:
+                if x86_64.NAMES.get(thread.number) in ("wait4", "waitid"):
+                    self.scheduler.wake(thread)
+        for child in [one for one in process.machine.processes if one.parent is process]:
+            child.parent = None
+            if child.parent_death_signal:
+                send_signal(child, child.parent_death_signal)
+
+    def _forget(self, thread: Thread) -> None:
+        thread.alive = False
+        if not thread.life.gi_running:  # type: ignore[attr-defined]
+            thread.life.close()
+
+    def _release_vfork_parent(self, process: Process) -> None:
+        if process.vfork_parent is not None:
+            self.scheduler.wake(process.vfork_parent)
+            process.vfork_parent = None
+
+    def end_thread(self, thread: Thread) -> None:
+        """It has called exit, and other threads of its process go on."""
+        process = thread.process
+        thread.respond(None)
+        if thread.tid == process.pid:  # the kernel reports the main thread's end only with the last thread's
+            while thread.state() != "Z":
+                os.sched_yield()
+        else:
+            os.waitpid(thread.tid, ALL_CHILDREN)
+        process.threads.remove(thread)
+        thread.alive = False
+        wake_all_shared(thread.machine)
+
+    def execute(self, thread: Thread) -> None:
+        """It has called exec."""
+        process = thread.process
+        thread.interrupt()
+        thread.respond(None)
+        while not os.WIFSTOPPED((found := os.waitpid(-1, ALL_CHILDREN))[1]):  # its other threads end first
+            if found[0] == process.pid:
+                self.watchdog.give_up(thread, "was killed by the kernel while it called exec")
+        if found[1] >> 16 != tracee.EXECUTED:
+            return
+        for other in [one for one in process.threads if one is not thread]:
+            self._forget(other)
+        thread.tid, process.threads = process.pid, [thread]
+        process.forget_descriptors(list(process.files))
+        process.futexes.clear()
+        process.signal_files.clear()
+        process.timers = {key: timer for key, timer in process.timers.items() if key < 0}  # alarms survive
+        os.close(process.memory)
+        process.memory = os.open(f"/proc/{process.pid}/mem", os.O_RDWR)
+        ptrace(tracee.SYSCALL, thread.tid, None, None)
+        os.waitpid(thread.tid, ALL_CHILDREN)
+        self.pages.install(thread, self._until_stop, self.instructions.traps_cpuid)
+        self._release_vfork_parent(process)
+
+    def note_files(self, process: Process) -> None:
+        """Remember which programs and libraries it has loaded."""
+        if process.machine.number >= 0:
+            for line in Path(f"/proc/{process.threads[0].tid}/maps").read_bytes().splitlines():
+                if b" r-xp " in line and b"/" in line:
+                    self.executed[os.fsdecode(line[line.index(b"/") :])] = None
+
+    def open_files(self, machine: Machine) -> Iterator[Description]:
+        for process in machine.processes:
+            for name in os.listdir(f"/proc/{process.threads[0].tid}/fd"):  # noqa: PTH208
+                yield describe(process.threads[0], int(name))
+
+    def forget_clock(self) -> None:
+        self._clock_of = None
+
+    # -- running a thread
+
+    def _life(self, thread: Thread) -> Waiting:
+        """The hot path: everything that it needs is in local variables."""
+        machine, scheduler, watchdog, listener = thread.machine, self.scheduler, self.watchdog, thread.process.listener
+        words, events, log, clock = self.pages.words, scheduler.events, self.log.rows.append, machine.clock
+        pack_row, pack_response, unpack, ioctl = call_log.ROW.pack, RESPONSE.pack, NOTIFICATION.unpack, fcntl.ioctl
+        result: Any = None
+        seen = unseen = 0
+        preempt_at = self._next_preemption(machine, seen)
+        while True:
+            words[NOW] = now = scheduler.now
+            words[SLICE_END] = now + SLICE_NS
+            if self._clock_of is not machine:
+                self._show_clock(machine)
+            watchdog.running = thread
+            if thread.notification is None:
+                ptrace(CONT, thread.tid, None, thread.signal)
+                thread.signal = 0
+            elif result is None:
+                ioctl(listener, SEND, pack_response(thread.notification, 0, 0, CONTINUE))
+            else:
+                ioctl(listener, SEND, pack_response(thread.notification, result, 0, 0))
+            try:
+                stop = self._wait(thread) if watchdog.child_changed else interruptible_ioctl(listener, RECEIVE, EMPTY)
+            except OSError:
+                stop = self._wait(thread)
+            watchdog.running = None
+            scheduler.now = words[NOW]
+            if self._clock_of is None:
+                clock.floor_ns = words[NOW] + words[MONOTONIC_OFFSET]
+            if isinstance(stop, int):
+                thread.notification = None
+                yield from self._on_stop(thread, stop)
+                if not thread.alive:
+                    return
+                continue
+
+            thread.notification, number, a, b, c, d, e, f = unpack(stop)
+            thread.number = number
+            if seen >= preempt_at or unseen >= UNSEEN_BEFORE_YIELD:
+                yield from self._preempt(thread, seen >= CALLS_BEFORE_YIELD or unseen >= UNSEEN_BEFORE_YIELD)
+                seen, unseen = seen % CALLS_BEFORE_YIELD, 0
+                preempt_at = self._next_preemption(machine, seen)
+            try:
+                result = HANDLERS.get(number, refuse)(thread, a, b, c, d, e, f)
+                if type(result) is GeneratorType:
+                    turn = thread.turn
+                    result = yield from result
+                    if thread.turn != turn:
+                        preempt_at, seen, unseen = max(1, preempt_at - seen), 0, 0
+            except OSError as error:
+                result = self._error_result(thread, error)
+            if not thread.alive:
+                return
+            if self.tracer is not None:
+                self.tracer(thread, (a, b, c, d, e, f), result)
+            if result is UNSEEN:
+                result = None
+                unseen += 1
+                continue
+            scheduler.now = now = scheduler.now + CALL_NS
+            log(pack_row(now, machine.number, thread.tid, number, NO_RESULT if result is None else result))
+            machine.calls += 1
+            seen += 1
+            if events:
+                scheduler.suspended = thread
+                yield
+
+    @staticmethod
+    def _error_result(thread: Thread, error: OSError) -> int:
+        """The error of a handler is the call's result, unless the kernel has already executed the call."""
+        if thread.notification is None or not error.errno:
+            raise error
+        return -error.errno
+
+    @staticmethod
+    def _next_preemption(machine: Machine, seen: int) -> int:
+        return min(CALLS_BEFORE_YIELD, seen + 1 + int(2 * machine.calls_per_turn * machine.draw()))
+
+    def _preempt(self, thread: Thread, spins: bool) -> Waiting:
+        if spins:
+            yield from self.scheduler.give_way(thread)
+        else:
+            self.scheduler.runnable.append(thread)
+            yield
+
+    def _show_clock(self, machine: Machine) -> None:
+        words = self.pages.words
+        words[MONOTONIC_OFFSET] = machine.monotonic() - self.scheduler.now
+        words[WALL_OFFSET] = machine.clock.wall_offset_ns
+        self._clock_of = machine if machine.clock.rate == 1.0 else None
+
+    def _wait(self, thread: Thread) -> bytes | int:
+        """For the thread's next notification, or the status of its next ptrace stop."""
+        watchdog = self.watchdog
+        while True:
+            watchdog.child_changed = False
+            tid, status = os.waitpid(thread.tid, os.WNOHANG | ALL_CHILDREN)
+            if tid and os.WIFSTOPPED(status):
+                return status
+            if tid:
+                watchdog.give_up(thread, "was killed from outside the simulation, perhaps for lack of memory")
+            watchdog.check(thread)
+            try:
+                if not watchdog.child_changed:
+                    return interruptible_ioctl(thread.process.listener, RECEIVE, EMPTY)
+            except OSError as error:
+                if error.errno not in (errno.EINTR, errno.ENOENT):
+                    raise
+
+    def _until_stop(self, thread: Thread) -> int:
+        while isinstance(stop := self._wait(thread), bytes):
+            thread.notification = NOTIFICATION.unpack(stop)[0]
+            thread.respond(None)
+        return stop
+
+    def _on_stop(self, thread: Thread, status: int) -> Waiting:
+        event, number = status >> 16, os.WSTOPSIG(status)
+        if event in (tracee.FORKED, tracee.VFORKED, tracee.CLONED):
+            yield from self._on_birth(thread, event)
+        elif not event and not (number == signal.SIGSEGV and self.instructions.emulate(thread)):
+            yield from self._on_signal(thread, number)
+
+    def _on_birth(self, thread: Thread, event: int) -> Waiting:
+        tid, process = thread.event_message(), thread.process
+        os.waitpid(tid, ALL_CHILDREN)
+        if not os.access(f"/proc/{process.pid}/task/{tid}", os.F_OK):
+            process = Process(tid, thread.machine, process.listener, process, process.program)
+            thread.machine.processes.append(process)
+        self._adopt(tid, process)
+        if event == tracee.VFORKED:
+            process.vfork_parent = thread
+            while process.vfork_parent is thread:
+                self.scheduler.block(thread, None)
+                yield
+
+    def _on_signal(self, thread: Thread, number: int) -> Waiting:
+        machine, state = thread.machine, thread.signal_state()
+        if state.caught & bit(number):
+            thread.signal = number
+            self.log.rows.append(
+                call_log.ROW.pack(self.scheduler.now, machine.number, thread.tid, call_log.SIGNAL, number)
+            )
+        elif (state.ignored | IGNORED_BY_DEFAULT) & bit(number):
+            return
+        elif number in STOPPING:
+            thread.process.stopped = True
+            machine.hindrance_changed()
+            self.scheduler.runnable.append(thread)
+            yield
+        else:
+            self.note_files(thread.process)
+            ptrace(CONT, thread.tid, None, number)
+            self.reap(thread.process)

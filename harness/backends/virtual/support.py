@@ -1,0 +1,69 @@
+"""Whether this machine can run the backend `virtual`."""
+
+from __future__ import annotations
+
+import os
+import platform
+import re
+import signal
+import sys
+from functools import cache
+from pathlib import Path
+
+from harness.backends.virtual import x86_64
+
+OLDEST_KERNEL = (5, 19)
+
+
+@cache
+def why_not() -> str:
+    """Empty if it can; otherwise what is missing, and what would help."""
+    if sys.platform != "linux" or platform.machine() != x86_64.MACHINE:
+        return f"virtual time needs Linux on x86-64, and this is {platform.system()} on {platform.machine()}"
+    if tuple(map(int, re.findall(r"\d+", platform.release())[:2])) < OLDEST_KERNEL:
+        return (
+            f"virtual time needs Linux {'.'.join(map(str, OLDEST_KERNEL))} or newer, and this is {platform.release()}"
+        )
+    return _try_in_a_child()
+
+
+def _try_in_a_child() -> str:
+    import subprocess
+
+    from harness.backends.same_code import python
+
+    tried = subprocess.run(python(__name__), capture_output=True, text=True, check=False)
+    return (tried.stdout.strip() or f"the probe has failed: {tried.stderr.strip()[-300:]}") if tried.returncode else ""
+
+
+def _probe() -> str:
+    from harness.backends.boxes.namespaces import leave_the_machine, mount
+    from harness.backends.virtual import seccomp, tracee
+
+    try:
+        leave_the_machine()
+    except OSError as error:
+        return (
+            f"user namespaces are forbidden ({error.strerror}). In Docker, add --security-opt seccomp=unconfined; on Ubuntu, "
+            "set kernel.apparmor_restrict_unprivileged_userns=0"
+        )
+    if (first := os.fork()) != 0:
+        os._exit(os.waitstatus_to_exitcode(os.waitpid(first, 0)[1]))
+    try:
+        mount("proc", Path("/proc"), "proc")
+    except OSError as error:
+        return f"/proc cannot be mounted ({error.strerror}). In Docker, add --security-opt systempaths=unconfined"
+    if (child := os.fork()) == 0:
+        signal.pause()
+    if tracee.ptrace(tracee.SEIZE, child, None, tracee.OPTIONS):
+        return f"ptrace is forbidden ({seccomp.last_error().strerror}). Set kernel.yama.ptrace_scope to 2 or less"
+    try:
+        seccomp.install(seccomp.ALLOW_EVERYTHING)
+    except OSError as error:
+        return f"seccomp notifications are not available ({error.strerror}); another supervisor may be using them"
+    return ""
+
+
+if __name__ == "__main__":
+    print(problem := _probe(), flush=True)
+    os._exit(bool(problem))

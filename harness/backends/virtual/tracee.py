@@ -1,0 +1,284 @@
+"""Threads and processes of the programs under test, and what the tracer can do to them.
+
+A thread that is not running is parked in one of two ways. It waits for the answer to a seccomp notification
+(``notification`` is its id), or it is in a ptrace stop. Notifications are the fast path; ptrace is needed for registers,
+signals, and the birth and death of threads.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import fcntl
+import os
+import re
+import signal
+import struct
+from collections.abc import Callable, Generator, Iterable
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from harness.backends.virtual import seccomp, x86_64
+from harness.backends.virtual.seccomp import CONTINUE, RESPONSE, SEND, libc
+from harness.backends.virtual.x86_64 import ARGUMENTS, CALL_NUMBER, INSTRUCTION, RESULT
+
+if TYPE_CHECKING:
+    from harness.backends.virtual.descriptors import Description
+    from harness.backends.virtual.machine import Machine
+
+Waiting = Generator[None, None, Any]
+"""Code that runs on behalf of a thread. It yields whenever the thread has to wait."""
+Spans = list[tuple[int, int]]
+"""Addresses and lengths of buffers."""
+
+ptrace = libc.ptrace
+ptrace.argtypes = (ctypes.c_long, ctypes.c_long, ctypes.c_void_p, ctypes.c_void_p)
+CONT, SINGLESTEP, GETREGS, SETREGS, DETACH, SYSCALL = 7, 9, 12, 13, 17, 24
+GETEVENTMSG, SEIZE, INTERRUPT = 0x4201, 0x4206, 0x4207
+OPTIONS = 0x1F | 0x100000  # mark system call stops; follow fork, vfork, clone and exec; die with the tracer
+FORKED, VFORKED, CLONED, EXECUTED, INTERRUPTED = 1, 2, 3, 4, 128
+"""Ptrace events, as in ``status >> 16``."""
+ALL_CHILDREN = 0x40000000
+
+RESTART, RESTART_ALWAYS, RESTART_UNLESS_HANDLED, RESTART_BLOCK = -512, -513, -514, -516
+"""Results by which the kernel marks an interrupted call. Signal delivery restarts the call or turns them into EINTR."""
+WOULD_BLOCK = (RESTART, RESTART_ALWAYS, RESTART_UNLESS_HANDLED, RESTART_BLOCK, -errno.EINTR)
+PATH_MAX = 4096
+DROPS_EARLY_ANSWERS = [int(part) for part in re.findall(r"\d+", os.uname().release)[:2]] < [6, 17]
+_PIDFD_GETFD = x86_64.NUMBERS["pidfd_getfd"]
+
+
+def signed(value: int) -> int:
+    """An argument of type int: the upper half of its register is undefined."""
+    return ((value + 0x80000000) & 0xFFFFFFFF) - 0x80000000
+
+
+def bit(number: int) -> int:
+    """A signal in a signal set."""
+    return 1 << number - 1
+
+
+class SignalState(NamedTuple):
+    """Signal sets of a thread."""
+
+    pending: int
+    blocked: int
+    ignored: int
+    caught: int
+
+
+class Process:
+    def __init__(self, pid: int, machine: Machine, listener: int, parent: Process | None, program: str) -> None:
+        self.pid = pid
+        self.machine = machine
+        self.listener = listener
+        self.parent = parent
+        self.program = program
+        """Name of the node's program that this process is, or descends from."""
+        self.threads: list[Thread] = []
+        self.handle = os.pidfd_open(pid)
+        self.memory = os.open(f"/proc/{pid}/mem", os.O_RDWR)
+        self.files: dict[int, Description] = {}
+        """Descriptors that it has used since they were opened."""
+        self.futexes: dict[int, list[Thread]] = {}
+        self.signal_files: list[Any] = []
+        self.timers: dict[int, Any] = {}
+        self.stopped = False
+        """By SIGSTOP from another process of the node."""
+        self.parent_death_signal = 0
+        self.vfork_parent: Thread | None = None
+        self.leader_exited = False
+
+    def borrow(self, fd: int) -> int:
+        """The same open file as a descriptor of ours; negative if there is none."""
+        ours: int = libc.syscall(_PIDFD_GETFD, self.handle, signed(fd), 0)
+        return ours
+
+    def forget_descriptors(self, fds: Iterable[int]) -> None:
+        for fd in fds:
+            if found := self.files.pop(fd, None):
+                found.release()
+
+
+class Thread:
+    __slots__ = (
+        "alive", "deadline", "deadline_is_wall", "held", "life", "machine", "naps", "notification", "number", "process",
+        "registers", "retry_until", "signal", "signalled", "streak", "tid", "turn", "waits",
+    )  # fmt: skip
+
+    def __init__(self, tid: int, process: Process) -> None:
+        self.tid = tid
+        self.process = process
+        self.machine = process.machine
+        self.registers = (ctypes.c_long * x86_64.REGISTER_COUNT)()
+        self.life: Waiting
+        self.alive = True
+        self.notification: int | None = None
+        self.number = -1
+        """Of the system call in progress."""
+        self.signal = 0
+        """To be delivered when it leaves its ptrace stop."""
+        self.waits = False
+        self.turn = 0
+        """Counts its waits, so that the timer of an earlier wait cannot end a later one."""
+        self.deadline: int | None = None
+        self.deadline_is_wall = False
+        self.retry_until: int | None = None
+        """Deadline of a call that the kernel restarts again and again."""
+        self.signalled = False
+        """A signal may be pending for it."""
+        self.streak = 0
+        """How often it has yielded since it last had a reason to wait."""
+        self.naps = 0
+        """How many short sleeps it has asked for in a row."""
+        self.held = 0
+        """Faults that starve it."""
+        process.threads.append(self)
+
+    # -- memory
+
+    def read(self, address: int, size: int) -> bytes:
+        """Raises OSError (EFAULT)."""
+        try:
+            return os.pread(self.process.memory, size, address)
+        except (OSError, OverflowError):
+            raise OSError(errno.EFAULT, "bad address") from None
+
+    def write(self, address: int, data: bytes) -> None:
+        """Raises OSError (EFAULT)."""
+        try:
+            os.pwrite(self.process.memory, data, address)
+        except (OSError, OverflowError):
+            raise OSError(errno.EFAULT, "bad address") from None
+
+    def read_path(self, address: int) -> bytes:
+        data = self.read(address, 256)
+        return (data if 0 in data else self.read(address, PATH_MAX)).partition(b"\0")[0]
+
+    def read_int(self, address: int) -> int:
+        return int.from_bytes(self.read(address, 4), "little", signed=True)
+
+    def write_int(self, address: int, value: int) -> None:
+        self.write(address, (value & 0xFFFFFFFF).to_bytes(4, "little"))
+
+    def read_ns(self, address: int, unit_ns: int = 1) -> int:
+        """A timespec, or with a unit of 1000 a timeval. Raises OSError."""
+        seconds, part = struct.unpack("qq", self.read(address, 16))
+        if seconds < 0 or part < 0 or (unit_ns == 1 and part >= 10**9):
+            raise OSError(errno.EINVAL, "invalid time")
+        return int(seconds * 10**9 + part * unit_ns)
+
+    def write_ns(self, address: int, time_ns: int, unit_ns: int = 1) -> None:
+        seconds, part = divmod(max(0, time_ns), 10**9)
+        self.write(address, struct.pack("qq", seconds, part // unit_ns))
+
+    def read_spans(self, address: int, count: int) -> Spans:
+        """An array of struct iovec."""
+        return list(struct.iter_unpack("qq", self.read(address, 16 * count))) if count else []
+
+    def gather(self, spans: Spans) -> bytes:
+        if len(spans) == 1:
+            return self.read(*spans[0])
+        return b"".join([self.read(address, size) for address, size in spans if size])
+
+    def scatter(self, spans: Spans, data: bytes) -> int:
+        """Fill the buffers with as much as fits; returns how much that was."""
+        done = 0
+        for address, size in spans:
+            if part := data[done : done + size]:
+                self.write(address, part)
+                done += len(part)
+        return done
+
+    def give(self, fd: int, close_on_exec: bool) -> int:
+        """Install a copy of our descriptor; returns its number there, or a negative errno."""
+        assert self.notification is not None
+        return seccomp.add_descriptor(self.process.listener, self.notification, fd, close_on_exec)
+
+    # -- execution
+
+    def respond(self, result: int | None) -> None:
+        """Answer the notification. With None the kernel executes the call."""
+        answer = RESPONSE.pack(self.notification, result or 0, 0, CONTINUE if result is None else 0)
+        self.notification = None
+        fcntl.ioctl(self.process.listener, SEND, answer)
+
+    def interrupt(self) -> None:
+        """Make it enter a ptrace stop, and look for signals, when its call returns."""
+        ptrace(INTERRUPT, self.tid, None, None)
+        self.settle()
+
+    def settle(self) -> None:
+        """A signal wakes a parked thread for a moment. Kernels before 6.17 drop an answer that arrives just then."""
+        while DROPS_EARLY_ANSWERS and self.state() == "R":
+            os.sched_yield()
+
+    def perform(self) -> int:
+        """Have the kernel execute the call now, and return its result. The thread is then in a ptrace stop.
+
+        The call cannot block: it sees the pending interrupt, and returns one of ``WOULD_BLOCK`` instead."""
+        self.interrupt()
+        self.respond(None)
+        os.waitpid(self.tid, ALL_CHILDREN)
+        self.load_registers()
+        return int(self.registers[RESULT])
+
+    def set_result(self, result: int) -> None:
+        """Change the result of a call after ``perform``."""
+        self.registers[RESULT] = result
+        self.store_registers()
+
+    def inject(self, wait: Callable[[Thread], int], calls: Iterable[tuple[Any, ...]]) -> list[int]:
+        """Execute calls that the program did not make. ``wait`` lets the thread run to its next ptrace stop."""
+        self.load_registers()
+        saved, place = self.registers[:], self.registers[INSTRUCTION]
+        code = self.read(place, len(x86_64.SYSCALL))
+        self.write(place, x86_64.SYSCALL)
+        results: list[int] = []
+        for name, *arguments in calls:
+            self.registers[INSTRUCTION], self.registers[RESULT] = place, x86_64.NUMBERS[name]
+            self.registers[CALL_NUMBER] = -1
+            for register, value in zip(ARGUMENTS, arguments, strict=False):
+                self.registers[register] = results[0] if value is FIRST_RESULT else value
+            self.store_registers()
+            ptrace(SINGLESTEP, self.tid, None, None)
+            while (status := wait(self)) >> 8 != signal.SIGTRAP:
+                self.signal = 0 if status >> 16 else os.WSTOPSIG(status)
+                ptrace(SINGLESTEP, self.tid, None, None)
+            self.load_registers()
+            results.append(self.registers[RESULT])
+        self.write(place, code)
+        self.registers[:] = list(saved)
+        self.store_registers()
+        return results
+
+    def load_registers(self) -> None:
+        ptrace(GETREGS, self.tid, None, ctypes.addressof(self.registers))
+
+    def store_registers(self) -> None:
+        ptrace(SETREGS, self.tid, None, ctypes.addressof(self.registers))
+
+    def event_message(self) -> int:
+        message = ctypes.c_ulong()
+        ptrace(GETEVENTMSG, self.tid, None, ctypes.addressof(message))
+        return message.value
+
+    # -- what the kernel knows
+
+    def proc_file(self, name: str) -> bytes:
+        fd = os.open(f"/proc/{self.process.pid}/task/{self.tid}/{name}", os.O_RDONLY)
+        try:
+            return os.read(fd, 8192)
+        finally:
+            os.close(fd)
+
+    def state(self) -> str:
+        return chr(self.proc_file("stat").rpartition(b")")[2][1])
+
+    def signal_state(self) -> SignalState:
+        words = self.proc_file("status").partition(b"SigPnd:")[2].split(maxsplit=9)
+        own, shared, blocked, ignored, caught = (int(word, 16) for word in words[:9:2])
+        return SignalState(own | shared, blocked, ignored, caught)
+
+
+FIRST_RESULT = object()
+"""As an argument of an injected call: the result of the first one."""

@@ -1,0 +1,121 @@
+"""How a system call waits: for a time, for descriptors, or for whatever the kernel would wait for. Signals end all of these."""
+
+from __future__ import annotations
+
+import errno
+import os
+import select
+import signal
+from collections.abc import Mapping
+from contextlib import suppress
+
+from harness.backends.virtual.tracee import RESTART_UNLESS_HANDLED, WOULD_BLOCK, Process, Thread, Waiting, bit
+
+READY, TIMED_OUT, SIGNALLED = range(3)
+IGNORED_BY_DEFAULT = bit(signal.SIGCHLD) | bit(signal.SIGCONT) | bit(signal.SIGURG) | bit(signal.SIGWINCH)
+RETRY_NS = 5_000_000
+"""How often a call is tried again when only the kernel knows what it waits for, such as a file lock."""
+
+
+def announce_signal(process: Process, number: int, target: Thread | None = None) -> None:
+    """A signal has been sent: wake the threads that may take it. Like Linux, prefer the main thread."""
+    threads = process.threads
+    for thread in threads:
+        thread.settle()
+    if target is not None:
+        threads = [target]
+    elif len(threads) > 1 and not threads[0].signal_state().blocked & bit(number):
+        threads = threads[:1]
+    for thread in threads:
+        thread.signalled = True
+        process.machine.scheduler.wake(thread)
+
+
+def takes_signal(thread: Thread, mask: int | None = None) -> bool:
+    """Whether a signal ends the thread's wait. If so, it is delivered when the call returns. ``mask``: of this call."""
+    state = thread.signal_state()
+    thread.signalled = bool(state.pending)
+    ignored = state.ignored | (IGNORED_BY_DEFAULT & ~state.caught)
+    if not state.pending & ~(state.blocked if mask is None else mask) & ~ignored:
+        return False
+    if thread.notification is not None:
+        thread.interrupt()
+    return True
+
+
+def sleep_until(thread: Thread, deadline: int | None, wall: bool = False, mask: int | None = None) -> Waiting:
+    """Returns TIMED_OUT or SIGNALLED."""
+    machine = thread.machine
+    thread.streak = 0
+    while not (thread.signalled and takes_signal(thread, mask)):
+        if deadline is not None and (machine.wall() if wall else machine.monotonic()) >= deadline:
+            return TIMED_OUT
+        machine.scheduler.block(thread, deadline, wall)
+        yield
+    return SIGNALLED
+
+
+def until_ready(
+    thread: Thread, wanted: Mapping[int, int], timeout_ns: int | None, mask: int | None = None, hang_ups: bool = True
+) -> Waiting:
+    """Wait for poll events on the thread's descriptors. After READY, a call that would wait for them returns at once.
+
+    ``hang_ups``: POLLHUP and POLLERR count whatever was asked for, as for poll but not for select."""
+    machine, scheduler = thread.machine, thread.machine.scheduler
+    borrowed: dict[int, int] = {}
+    poll, watching = select.poll(), False
+    try:
+        for fd, events in wanted.items():
+            if (ours := thread.process.borrow(fd)) < 0:
+                return READY
+            borrowed[ours] = events
+            poll.register(ours, events)
+        deadline = None if timeout_ns is None else machine.monotonic() + timeout_ns
+        while not (found := poll.poll(0)) or not (hang_ups or any(_selects(borrowed[fd], what) for fd, what in found)):
+            if thread.signalled and takes_signal(thread, mask):
+                return SIGNALLED
+            if deadline is not None and machine.monotonic() >= deadline:
+                return TIMED_OUT
+            if not watching:
+                watching, thread.streak = True, 0
+                for ours, events in borrowed.items():
+                    with suppress(PermissionError):  # a regular file, which has no events
+                        scheduler.watch_descriptor(ours, events | select.EPOLLET, lambda _: scheduler.wake(thread))
+            scheduler.block(thread, deadline)
+            yield
+        return READY
+    finally:
+        for ours in borrowed:
+            scheduler.unwatch_descriptor(ours)
+            os.close(ours)
+
+
+def _selects(wanted: int, events: int) -> bool:
+    if events & select.POLLERR:
+        events |= select.POLLIN | select.POLLOUT
+    return bool(wanted & (events | select.POLLIN if events & select.POLLHUP else events))
+
+
+def retry_in_kernel(thread: Thread, timeout_ns: int | None = None, on_timeout: int = -errno.EAGAIN) -> Waiting:
+    """Try the call. If it would block, wait a moment and let the kernel restart it, which brings it here again."""
+    machine = thread.machine
+    deadline, thread.retry_until = thread.retry_until, None
+    result = thread.perform()
+    if result not in WOULD_BLOCK:
+        return result
+    now_ns = machine.monotonic()
+    if deadline is None and timeout_ns is not None:
+        deadline = now_ns + timeout_ns
+    if deadline is not None and now_ns >= deadline:
+        thread.set_result(on_timeout)
+        return on_timeout
+    if result == -errno.EINTR:
+        thread.set_result(RESTART_UNLESS_HANDLED)
+    if not (thread.signalled and takes_signal(thread)):
+        thread.streak += 1
+        again_ns = now_ns + RETRY_NS * min(thread.streak, 20)
+        machine.scheduler.block(thread, again_ns if deadline is None else min(deadline, again_ns))
+        yield
+        if not (thread.signalled and takes_signal(thread)):
+            thread.retry_until = deadline
+    return result

@@ -1,0 +1,82 @@
+"""Notices a thread that will not give control back, which would otherwise hang the whole simulation.
+
+The tracer's own clock is virtual, so real time is counted in timer ticks. A tick also ends a wait whose SIGCHLD came just
+before it began.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+from collections.abc import Callable
+from contextlib import suppress
+from typing import NoReturn
+
+from harness.backends.virtual.tracee import Thread
+from harness.backends.virtual.x86_64 import NAMES
+
+TICK_S = 0.05
+SPIN_S = 5.0
+"""Processor time that a thread may use between two system calls."""
+STUCK_S = 3.0
+"""How long a thread may sleep in the kernel. No call that the tracer lets through should sleep."""
+
+
+class Unsupported(Exception):
+    """The program does something that virtual time cannot simulate."""
+
+
+class Watchdog:
+    def __init__(self) -> None:
+        self.running: Thread | None = None
+        self.child_changed = False
+        self._ticks = self._checked_at = 0
+        self._suspect: tuple[Thread, int | None] | None = None
+        self._asleep_ticks = 0
+        self._used_before_s = 0.0
+
+    def start(self, heartbeats: int, now_ns: Callable[[], int]) -> None:
+        """``heartbeats``: a pipe that gets a byte each second in which a thread runs or virtual time passes."""
+        self._heartbeats, self._now_ns, self._beat_ns = heartbeats, now_ns, 0
+        os.set_blocking(heartbeats, False)
+        signal.signal(signal.SIGCHLD, self._on_child)
+        signal.signal(signal.SIGALRM, self._on_tick)
+        signal.setitimer(signal.ITIMER_REAL, TICK_S, TICK_S)
+
+    def _on_child(self, *_: object) -> None:
+        self.child_changed = True
+
+    def _on_tick(self, *_: object) -> None:
+        self._ticks += 1
+        if self._ticks % round(1 / TICK_S) == 0 and (self.running is not None or self._now_ns() != self._beat_ns):
+            self._beat_ns = self._now_ns()
+            with suppress(OSError):
+                os.write(self._heartbeats, b"!")
+
+    def check(self, thread: Thread) -> None:
+        """Called whenever a wait for the thread is interrupted. Raises Unsupported."""
+        if self._checked_at == self._ticks:
+            return
+        self._checked_at = self._ticks
+        fields = thread.proc_file("stat").rpartition(b")")[2].split()
+        used_s = (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+        if self._suspect != (thread, thread.notification):
+            self._suspect, self._asleep_ticks, self._used_before_s = (thread, thread.notification), 0, used_s
+        self._asleep_ticks = self._asleep_ticks + 1 if fields[0] == b"S" else 0
+        if used_s - self._used_before_s > SPIN_S:
+            self.give_up(
+                thread,
+                f"computed for {SPIN_S:g} s without a system call. Only one thread runs at a time, so a loop that waits for "
+                "another thread never ends",
+            )
+        if self._asleep_ticks * TICK_S > STUCK_S:
+            number = thread.proc_file("syscall").split()[0]
+            name = NAMES.get(int(number), number.decode()) if number.isdigit() else "a page fault"
+            self.give_up(thread, f"waits in {name} for something that is not simulated")
+
+    def give_up(self, thread: Thread, what: str) -> NoReturn:
+        try:
+            program = f" ({thread.proc_file('comm').decode(errors='replace').strip()})"
+        except OSError:
+            program = ""
+        raise Unsupported(f"thread {thread.tid}{program} of {thread.machine.name} {what}")

@@ -1,0 +1,146 @@
+"""Everything that depends on the processor architecture: system call numbers, registers and machine code."""
+
+from __future__ import annotations
+
+import struct
+
+MACHINE = "x86_64"
+AUDIT_ARCH = 0xC000003E
+
+_FROM_0 = """
+read write open close stat fstat lstat poll lseek mmap mprotect munmap brk rt_sigaction rt_sigprocmask rt_sigreturn
+ioctl pread64 pwrite64 readv writev access pipe select sched_yield mremap msync mincore madvise shmget shmat shmctl
+dup dup2 pause nanosleep getitimer alarm setitimer getpid sendfile socket connect accept sendto recvfrom sendmsg
+recvmsg shutdown bind listen getsockname getpeername socketpair setsockopt getsockopt clone fork vfork execve exit
+wait4 kill uname semget semop semctl shmdt msgget msgsnd msgrcv msgctl fcntl flock fsync fdatasync truncate
+ftruncate getdents getcwd chdir fchdir rename mkdir rmdir creat link unlink symlink readlink chmod fchmod chown
+fchown lchown umask gettimeofday getrlimit getrusage sysinfo times ptrace getuid syslog getgid setuid setgid geteuid
+getegid setpgid getppid getpgrp setsid setreuid setregid getgroups setgroups setresuid getresuid setresgid getresgid
+getpgid setfsuid setfsgid getsid capget capset rt_sigpending rt_sigtimedwait rt_sigqueueinfo rt_sigsuspend
+sigaltstack utime mknod uselib personality ustat statfs fstatfs sysfs getpriority setpriority sched_setparam
+sched_getparam sched_setscheduler sched_getscheduler sched_get_priority_max sched_get_priority_min
+sched_rr_get_interval mlock munlock mlockall munlockall vhangup modify_ldt pivot_root _sysctl prctl arch_prctl
+adjtimex setrlimit chroot sync acct settimeofday mount umount2 swapon swapoff reboot sethostname setdomainname iopl
+ioperm create_module init_module delete_module get_kernel_syms query_module quotactl nfsservctl getpmsg putpmsg
+afs_syscall tuxcall security gettid readahead setxattr lsetxattr fsetxattr getxattr lgetxattr fgetxattr listxattr
+llistxattr flistxattr removexattr lremovexattr fremovexattr tkill time futex sched_setaffinity sched_getaffinity
+set_thread_area io_setup io_destroy io_getevents io_submit io_cancel get_thread_area lookup_dcookie epoll_create
+epoll_ctl_old epoll_wait_old remap_file_pages getdents64 set_tid_address restart_syscall semtimedop fadvise64
+timer_create timer_settime timer_gettime timer_getoverrun timer_delete clock_settime clock_gettime clock_getres
+clock_nanosleep exit_group epoll_wait epoll_ctl tgkill utimes vserver mbind set_mempolicy get_mempolicy mq_open
+mq_unlink mq_timedsend mq_timedreceive mq_notify mq_getsetattr kexec_load waitid add_key request_key keyctl
+ioprio_set ioprio_get inotify_init inotify_add_watch inotify_rm_watch migrate_pages openat mkdirat mknodat fchownat
+futimesat newfstatat unlinkat renameat linkat symlinkat readlinkat fchmodat faccessat pselect6 ppoll unshare
+set_robust_list get_robust_list splice tee sync_file_range vmsplice move_pages utimensat epoll_pwait signalfd
+timerfd_create eventfd fallocate timerfd_settime timerfd_gettime accept4 signalfd4 eventfd2 epoll_create1 dup3 pipe2
+inotify_init1 preadv pwritev rt_tgsigqueueinfo perf_event_open recvmmsg fanotify_init fanotify_mark prlimit64
+name_to_handle_at open_by_handle_at clock_adjtime syncfs sendmmsg setns getcpu process_vm_readv process_vm_writev
+kcmp finit_module sched_setattr sched_getattr renameat2 seccomp getrandom memfd_create kexec_file_load bpf execveat
+userfaultfd membarrier mlock2 copy_file_range preadv2 pwritev2 pkey_mprotect pkey_alloc pkey_free statx
+io_pgetevents rseq
+"""
+_FROM_424 = """
+pidfd_send_signal io_uring_setup io_uring_enter io_uring_register open_tree move_mount fsopen fsconfig fsmount
+fspick pidfd_open clone3 close_range openat2 pidfd_getfd faccessat2 process_madvise epoll_pwait2 mount_setattr
+quotactl_fd landlock_create_ruleset landlock_add_rule landlock_restrict_self memfd_secret process_mrelease
+futex_waitv set_mempolicy_home_node cachestat fchmodat2 map_shadow_stack futex_wake futex_wait futex_requeue
+statmount listmount lsm_get_self_attr lsm_set_self_attr lsm_list_modules mseal
+"""
+NAMES = dict(enumerate(_FROM_0.split())) | dict(enumerate(_FROM_424.split(), 424))
+NUMBERS = {name: number for number, name in NAMES.items()}
+
+# Indexes into user_regs_struct.
+REGISTER_COUNT = 27
+RBX, R10, R9, R8, RAX, RCX, RDX, RSI, RDI, ORIG_RAX, RIP, RSP = 5, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 19
+ARGUMENTS = (RDI, RSI, RDX, R10, R8, R9)
+RESULT, CALL_NUMBER, INSTRUCTION, STACK = RAX, ORIG_RAX, RIP, RSP
+
+SYSCALL = b"\x0f\x05"
+BREAKPOINT_FUNCTION = b"\xcc\xc3"  # int3; ret
+ARCH_SET_CPUID = 0x1012
+
+STAT_SIZE, STAT_TIMES = 144, 72
+STAT_HEAD = struct.Struct("QQQI")
+"""Of struct stat: device, inode, links and mode."""
+
+# -- the clock ------------------------------------------------------------------------------------------------------------
+
+CLOCK_CODE = 0x7000_0000_0000
+"""Where every process maps the clock: one page of code, then one page of data."""
+PAGE = 4096
+CLOCK_DATA = CLOCK_CODE + PAGE
+NOW, MONOTONIC_OFFSET, WALL_OFFSET, SLICE_END = range(4)
+"""Indexes of the 64-bit words in the data page."""
+READ_NS = 100
+"""What reading the clock costs. A frozen clock would hang every loop that waits for time to pass."""
+
+
+def clock_functions() -> dict[str, bytes]:
+    """Replacements for the functions of the vDSO, by name. The one named "" answers ENOSYS for all others."""
+    read = (
+        b"\x48\xb9" + struct.pack("Q", CLOCK_DATA)  # mov rcx, CLOCK_DATA
+        + b"\x48\x83\x01" + bytes([READ_NS])  # add qword [rcx], READ_NS
+        + b"\x48\x8b\x01"  # mov rax, [rcx]
+        + b"\x48\x3b\x41\x18\x7c\x0c"  # cmp rax, [rcx + SLICE_END]; jl over the next 12 bytes
+        + b"\x51\xb8" + struct.pack("I", NUMBERS["sched_yield"]) + SYSCALL  # push rcx; sched_yield()
+        + b"\x59\x48\x8b\x01"  # pop rcx; mov rax, [rcx]
+        + b"\x48\x03\x41\x08"  # add rax, [rcx + MONOTONIC_OFFSET]
+    )  # fmt: skip
+    wall = b"\x48\x03\x41\x10"  # add rax, [rcx + WALL_OFFSET]
+    # Skips the next 4 bytes unless edi is CLOCK_REALTIME, CLOCK_REALTIME_COARSE or CLOCK_TAI.
+    if_wall_clock = b"\x85\xff\x74\x0a\x83\xff\x05\x74\x05\x83\xff\x0b\x75\x04"
+    return_zero = b"\x31\xc0\xc3"
+
+    def divide(by: int) -> bytes:  # rax, rdx = divmod(rax, by)
+        return b"\x31\xd2\xb9" + struct.pack("I", by) + b"\x48\xf7\xf1"
+
+    def if_rdi(code: bytes) -> bytes:  # test rdi, rdi; jz over the code
+        return b"\x48\x85\xff\x74" + bytes([len(code)]) + code
+
+    def if_rsi(code: bytes) -> bytes:
+        return b"\x48\x85\xf6\x74" + bytes([len(code)]) + code
+
+    store_at_rsi, store_at_rdi = b"\x48\x89\x06\x48\x89\x56\x08", b"\x48\x89\x07\x48\x89\x57\x08"  # rax, then rdx
+    return {
+        "clock_gettime": read + if_wall_clock + wall + divide(10**9) + store_at_rsi + return_zero,
+        "gettimeofday": read + wall + divide(1000) + divide(10**6) + if_rdi(store_at_rdi) + return_zero,
+        "time": read + wall + divide(10**9) + if_rdi(b"\x48\x89\x07") + b"\xc3",
+        "getcpu": if_rdi(b"\xc7\x07\0\0\0\0") + if_rsi(b"\xc7\x06\0\0\0\0") + return_zero,
+        "clock_getres": b"\x31\xc0\xba\x01\0\0\0" + if_rsi(store_at_rsi) + return_zero,  # 0 s and 1 ns
+        "": b"\x48\xc7\xc0\xda\xff\xff\xff\xc3",  # return -ENOSYS
+    }
+
+
+def jump(address: int) -> bytes:
+    return b"\x48\xb8" + struct.pack("Q", address) + b"\xff\xe0"  # mov rax, address; jmp rax
+
+
+# -- instructions that would leak the state of the host ---------------------------------------------------------------------
+
+RDTSC, RDTSCP, CPUID = b"\x0f\x31", b"\x0f\x01\xf9", b"\x0f\xa2"
+CPUID_FUNCTION = (  # void cpuid(int leaf, int subleaf, uint32_t result[4])
+    b"\x53\x49\x89\xd0\x89\xf8\x89\xf1"
+    + CPUID
+    + b"\x41\x89\x00\x41\x89\x58\x04\x41\x89\x48\x08\x41\x89\x50\x0c\x5b\xc3"
+)
+CPUID_RESULTS = (RAX, RBX, RCX, RDX)
+CPUID_SUBLEAVES = frozenset(
+    {0x4, 0x7, 0xB, 0xD, 0xF, 0x10, 0x12, 0x14, 0x17, 0x18, 0x1D, 0x1F, 0x24, 0x8000001D, 0x80000026}
+)
+"""Leaves whose answer depends on ecx."""
+HIDE_RDRAND_FROM_OPENSSL = {"OPENSSL_ia32cap": "~0x4000000000000000:~0x40000"}
+"""For processors that cannot trap cpuid."""
+
+
+def censor_cpuid(leaf: int, subleaf: int, result: tuple[int, ...]) -> tuple[int, ...]:
+    """Hide hardware random numbers, transactional memory and the identity of the core."""
+    eax, ebx, ecx, edx = result
+    if leaf == 1:
+        ebx, ecx = ebx & 0xFFFFFF, ecx & ~(1 << 30)  # APIC id; rdrand
+    elif leaf == 7 and subleaf == 0:
+        ebx, ecx = ebx & ~(1 << 18 | 1 << 11 | 1 << 4), ecx & ~(1 << 22)  # rdseed, rtm, hle; rdpid
+    elif leaf in (0xB, 0x1F, 0x80000026):
+        edx = 0
+    elif leaf == 0x8000001E:
+        eax, ebx, ecx = 0, ebx & ~0xFF, ecx & ~0xFF
+    return eax, ebx, ecx, edx

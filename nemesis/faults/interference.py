@@ -1,0 +1,61 @@
+"""Faults of one connection or one thread. Only a backend that schedules threads and carries bytes itself can inject them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Protocol, runtime_checkable
+
+from nemesis.faults.kind import Kind
+from nemesis.faults.steps import Active, Nodes, Steps
+from nemesis.port import Evidence, NotSupported, Parameter
+
+NEEDS_VIRTUAL_TIME = "only virtual time can single out a connection or a thread; use torture simulate --system"
+
+
+@runtime_checkable
+class Interferes(Protocol):
+    def interfere(
+        self, fault: int, operation: str, agents: list[int], params: dict[str, Parameter], seed: int
+    ) -> Evidence:
+        """The evidence has an entry for each node on which it found something to interfere with."""
+
+    def stop_interfering(self, fault: int) -> Evidence: ...
+
+
+class Interference(Steps):
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        if not isinstance(nodes.backend, Interferes):
+            raise NotSupported(NEEDS_VIRTUAL_TIME)
+        alive, evidence = nodes.running(active)
+        return evidence | nodes.backend.interfere(active.index, active.fault.kind, alive, active.params, active.seed())
+
+    def heal(self, active: Active, nodes: Nodes) -> Evidence:
+        return nodes.backend.stop_interfering(active.index) if isinstance(nodes.backend, Interferes) else {}
+
+    def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
+        return any(name in evidence for name in targets)
+
+
+RESET = Kind(
+    "reset",
+    "simulation",
+    "Resets one of the target's busiest TCP connections. In virtual time only.",
+    "reset a connection of {targets}",
+    lasts=False,
+    steps=Interference(),
+)
+HOLD = Kind(
+    "hold",
+    "simulation",
+    "Holds back everything on one of the target's busiest TCP connections, and delivers it when the fault ends. Other "
+    "connections work. In virtual time only.",
+    "hold a connection of {targets}",
+    steps=Interference(),
+)
+STARVE = Kind(
+    "starve",
+    "simulation",
+    "One of the target's busiest threads does not run, while its other threads do. In virtual time only.",
+    "starve a thread of {targets}",
+    steps=Interference(),
+)
