@@ -27,7 +27,7 @@ from benchmarks.show import page, print_report
 FIRST = ("real", "failover", "command_line", "simulator")
 """The order of these; others follow by name."""
 RESULTS = Path(__file__).parent / "results" / "latest.json"
-DOCS = ROOT / "docs" / "benchmarks.md"
+DOCS = ROOT / "docs" / "reference" / "benchmarks.md"
 
 
 class Result(msgspec.Struct):
@@ -90,10 +90,10 @@ def write_page(here: dict[str, str], results: dict[str, Result], console: Consol
 @click.option(
     "--write-docs",
     is_flag=True,
-    help="Write the newest result of each benchmark into docs/benchmarks.md; sections without one stay.",
+    help="Write the newest result of each benchmark into docs/reference/benchmarks.md; sections without one stay.",
 )
 @click.option(
-    "--no-run", is_flag=True, help="Run nothing; only write what was measured before into docs/benchmarks.md."
+    "--no-run", is_flag=True, help="Run nothing; only write what was measured before into docs/reference/benchmarks.md."
 )
 @click.option("--list", "list_only", is_flag=True, help="List the benchmarks and end.")
 def main(names: tuple[str, ...], quick: bool, write_docs: bool, no_run: bool, list_only: bool) -> None:

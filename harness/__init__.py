@@ -1,4 +1,4 @@
-"""A fault-injection harness for distributed systems. ``docs/api.md`` describes the names that this module exports.
+"""A fault-injection harness for distributed systems. ``docs/reference/api.md`` describes the names that this module exports.
 
 They are imported on first use, so that ``import harness`` stays fast.
 """

@@ -1,6 +1,6 @@
 """A page about the protocol code: every method that a planted bug may override, its rule, and its location.
 
-``make docs`` writes it to docs/protocol.md from the docstrings.
+``make docs`` writes it to docs/reference/protocol.md from the docstrings.
 """
 
 from __future__ import annotations

@@ -21,7 +21,8 @@ WHAT = (
 )
 LEGENDS = {
     "mutants": "breaks: A agreement, V validity, I integrity or order, D durability, L linearizability, X exactly-once,\n"
-    "P progress, R replicas diverge. equivalent: harmless on its own. Plant one with --mutant ID; see docs/mutants.md.",
+    "P progress, R replicas diverge. equivalent: harmless on its own. Plant one with --mutant ID. "
+    "See docs/reference/mutants.md.",
 }
 
 

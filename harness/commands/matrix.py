@@ -38,9 +38,9 @@ if TYPE_CHECKING:
     from harness.paxos.mutation.matrix import MatrixResult
 
 RECORDED = Path("docs/kill-matrix.json")
-DOCUMENT = Path("docs/kill-matrix.md")
-CONFIRMED = Path("docs/kill-matrix-confirmed.md")
-POWER = Path("docs/power.md")
+DOCUMENT = Path("docs/reference/kill-matrix.md")
+CONFIRMED = Path("docs/reference/kill-matrix-confirmed.md")
+POWER = Path("docs/reference/power.md")
 
 
 class Options(msgspec.Struct, frozen=True):
@@ -129,7 +129,7 @@ class Options(msgspec.Struct, frozen=True):
     "--write",
     is_flag=True,
     help=f"Write {RECORDED} and {DOCUMENT}; or {CONFIRMED}, {POWER}. "
-    "With --ids or --strategy the other rows of the matrix stay. With --systems docs/real-bugs.md.",
+    "With --ids or --strategy the other rows of the matrix stay. With --systems docs/reference/real-bugs.md.",
 )
 @json_option
 def command(**given: Any) -> int:
@@ -242,6 +242,7 @@ def _report(result: MatrixResult, options: Options) -> int:
     if options.write:
         part = RECORDED.exists() and bool(options.ids or options.strategies)
         write_recorded(result, RECORDED, read_recorded(RECORDED) if part else None)
+        DOCUMENT.parent.mkdir(exist_ok=True)
         DOCUMENT.write_text(document(read_recorded(RECORDED)))
     if options.as_json:
         emit(summary(result) | {"state": str(state)})
@@ -293,6 +294,7 @@ def _confirm(result: MatrixResult, options: Options) -> int:
     else:
         click.echo(table(found))
     if options.write and not interrupted:
+        CONFIRMED.parent.mkdir(exist_ok=True)
         CONFIRMED.write_text("# Kills confirmed on real processes\n\n" + table(found))
     return code
 
@@ -309,5 +311,6 @@ def _compare(result: MatrixResult, options: Options) -> int:
     else:
         print_power(compared)
     if options.write:
+        POWER.parent.mkdir(exist_ok=True)
         POWER.write_text(power_document(compared))
     return code

@@ -17,7 +17,7 @@ from harness.known_bugs.rows import Row, read_rows
 from harness.known_bugs.state import State, read_lines
 
 STATE = Path("docs/real-bugs.jsonl")
-DOCUMENT = Path("docs/real-bugs.md")
+DOCUMENT = Path("docs/reference/real-bugs.md")
 TRIALS = 3
 
 
@@ -43,6 +43,7 @@ def matrix_systems(
         known = State(read_rows(), read_lines(file))
         outcome = measure(rows, known, file, trials or TRIALS, tell, jobs)
         if write:
+            DOCUMENT.parent.mkdir(exist_ok=True)
             DOCUMENT.write_text(document(read_rows(), known), encoding="utf-8")
     _report(outcome, as_json)
     return outcome.exit_code

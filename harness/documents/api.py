@@ -1,4 +1,4 @@
-"""docs/api.md, the reference of the public API. Signatures and descriptions come from the code; a test runs the examples."""
+"""docs/reference/api.md, the public API. Signatures and descriptions come from the code; a test runs the examples."""
 
 from __future__ import annotations
 
@@ -67,12 +67,12 @@ A failed check is a result, not an exception. Plans store a `System` object by v
 trust, as you would any Python file.
 """
 CLASSES = {
-    "System": "How your nodes start and how clients talk to them. See [your system](your-system.md).",
+    "System": "How your nodes start and how clients talk to them. See [your system](../your-system.md).",
     "Refused": "Raise it in a client if the operation certainly had no effect.",
-    "Workload": "What clients do, and the model that checks it. See [extending](extending.md).",
+    "Workload": "What clients do, and the model that checks it. See [extending](../extending.md).",
     "Checker": "Your own check of a run. Its method `check(run)` gets a `Recording`, described below.",
     "Inconclusive": "Raise it in a checker if the run contains nothing to check.",
-    "Plan": "Everything that a run does, as data. See [plans](plans.md).",
+    "Plan": "Everything that a run does, as data. See [plans](../plans.md).",
     "Fault": "One fault of a plan, with the fields of a plan file.",
     "UserError": "Raised for a wrong argument, a bad file or a system that does not start. A bad plan raises `ValueError`.",
     "HarnessFault": "Raised if the harness itself fails before there is a verdict.",

@@ -1,4 +1,4 @@
-"""``python -m harness.documents.commands``: write docs/commands.md, the reference of the command line, of the commands."""
+"""``python -m harness.documents.commands`` writes docs/reference/commands.md from the commands' help texts."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import click
 
 from harness.cli import COMMANDS, torture
 
-PAGE = Path(__file__).parents[2] / "docs" / "commands.md"
+PAGE = Path(__file__).parents[2] / "docs" / "reference" / "commands.md"
 WIDTH = 110
 EXIT_CODES = """\
 | code | means |
@@ -29,7 +29,7 @@ def reference() -> str:
     """The whole page."""
     parts = [
         "# Commands\n\nWritten by `make docs` from the commands themselves; do not edit. "
-        "Exit codes: [verdicts](verdicts.md#exit-codes).\n",
+        "Exit codes: [verdicts](../verdicts.md#exit-codes).\n",
         _block(torture, "torture"),
     ]
     context = click.Context(torture, info_name="torture")

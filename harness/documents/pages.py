@@ -18,13 +18,15 @@ from paxos_impl.rules import page as protocol
 DOCS = Path(__file__).parents[2] / "docs"
 
 PAGES: dict[str, Callable[[str], str]] = {
-    "commands.md": lambda _: reference(),
-    "api.md": lambda _: api.document(),
-    "rules.md": lambda _: rules.document(),
-    "protocol.md": lambda _: protocol(),
-    "mutants.md": lambda _: planted_bugs.document(),
-    "kill-matrix.md": lambda _: kill_matrix(read_recorded(DOCS / "kill-matrix.json")),
-    "real-bugs.md": lambda _: real_bugs(read_rows(), State(read_rows(), read_lines(DOCS / "real-bugs.jsonl"))),
+    "reference/commands.md": lambda _: reference(),
+    "reference/api.md": lambda _: api.document(),
+    "reference/rules.md": lambda _: rules.document(),
+    "reference/protocol.md": lambda _: protocol(),
+    "reference/mutants.md": lambda _: planted_bugs.document(),
+    "reference/kill-matrix.md": lambda _: kill_matrix(read_recorded(DOCS / "kill-matrix.json")),
+    "reference/real-bugs.md": lambda _: real_bugs(
+        read_rows(), State(read_rows(), read_lines(DOCS / "real-bugs.jsonl"))
+    ),
     "plans.md": fill,
     "schemas/plan.schema.json": lambda _: plan_schema.document(),
     "verdicts.md": fill,

@@ -1,4 +1,4 @@
-"""``docs/mutants.md``: how to plant a bug, the rule methods, and all planted bugs, from the code itself."""
+"""``docs/reference/mutants.md``: how to plant a bug, the rule methods, and all planted bugs, from the code itself."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``docs/rules.md``: every rule that a checker or an oracle may call broken, from the docstrings of their files."""
+"""``docs/reference/rules.md``: every rule that a checker or an oracle may call broken, from the docstrings of their files."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def judges() -> Iterator[tuple[str, str, list[Rule]]]:
 
 
 def document() -> str:
-    """The text of docs/rules.md."""
+    """The text of docs/reference/rules.md."""
     lines = [_INTRO]
     for name, about, rules in judges():
         lines += [f"## `{name}.py`", "", about, "", "| rule | what must be |", "|---|---|"]

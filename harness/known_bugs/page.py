@@ -1,4 +1,4 @@
-"""``docs/real-bugs.md``: what is found again of real systems, from the rows and the committed state."""
+"""``docs/reference/real-bugs.md``: what is found again of real systems, from the rows and the committed state."""
 
 from __future__ import annotations
 

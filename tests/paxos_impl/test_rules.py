@@ -1,4 +1,4 @@
-"""docs/protocol.md is what the docstrings say now."""
+"""docs/reference/protocol.md is what the docstrings say now."""
 
 from __future__ import annotations
 

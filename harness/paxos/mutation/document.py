@@ -1,4 +1,4 @@
-"""``docs/kill-matrix.md``: the recorded kill matrix, to read."""
+"""``docs/reference/kill-matrix.md``: the recorded kill matrix, to read."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from paxos_impl.mutants.waiting import PAIRS, WAITING
 
 
 def document(recorded: Recorded) -> str:
-    """``docs/kill-matrix.md``, from the recorded rows alone."""
+    """``docs/reference/kill-matrix.md``, from the recorded rows alone."""
     known = all_mutants()
     rows = [row for row in recorded.rows if row.strategy == "portfolio"]
     real = [row for row in rows if not is_equivalent(find(row.mutant))]
@@ -33,7 +33,7 @@ def document(recorded: Recorded) -> str:
         "",
         "It is a score on known bugs, no forecast: strategies were widened with those that survived in view (the rule behind",
         "them, not the row), and few trials say little of a single row. Bugs without a row have no recorded figure. A forecast",
-        "for bugs that nobody had in view: [measured](measured.md#bugs-that-nobody-had-in-mind).",
+        "for bugs that nobody had in view: [measured](../measured.md#bugs-that-nobody-had-in-mind).",
         *_measured_with(recorded),
         "",
         "| id | bug | family | trials | killed | schedules: median | p95 | events: median | p95 | fired first | clients |",

@@ -12,7 +12,7 @@ from tests.harness.documents.examples import check_examples, pattern
 
 ELSEWHERE = {"extending.md"}
 SLOW = {"tutorial.md"}
-PAGES = [path for path in sorted(DOCS.glob("*.md")) if "<!-- tested -->" in path.read_text(encoding="utf-8")]
+PAGES = [path for path in sorted(DOCS.rglob("*.md")) if "<!-- tested -->" in path.read_text(encoding="utf-8")]
 
 
 @pytest.mark.parametrize(

@@ -12,8 +12,8 @@ from harness.cli import COMMANDS, torture
 from harness.documents.pages import DOCS, PAGES
 from harness.documents.tables import fill, markdown
 
-HAND_WRITTEN = [path for path in [DOCS.parent / "README.md", *sorted(DOCS.glob("*.md"))] if path.name not in PAGES]
-EVERY_PAGE = [DOCS.parent / "README.md", *sorted(DOCS.glob("*.md"))]
+HAND_WRITTEN = [DOCS.parent / "README.md", *sorted(DOCS.glob("*.md"))]
+EVERY_PAGE = [*HAND_WRITTEN, *sorted(DOCS.glob("reference/*.md"))]
 LINK = re.compile(r"\]\(([^)#:\s]*)(?:#([^)\s]+))?\)")
 COMMAND = re.compile(r"^(?:\$ )?(?:\.venv/bin/)?torture ([a-z]+)\b(.*)$", re.MULTILINE)
 
@@ -42,7 +42,7 @@ def test_every_page_is_found_from_the_readme() -> None:
         links = {page.parent / target for page in new for target, _ in LINK.findall(page.read_text(encoding="utf-8"))}
         new = {link.resolve() for link in links if link.suffix == ".md"} - found
     printed_by_old_releases = {DOCS / "track-record.md", DOCS / "checking.md"}
-    assert {*DOCS.glob("*.md")} - found <= printed_by_old_releases
+    assert set(EVERY_PAGE) - found <= printed_by_old_releases
 
 
 @pytest.mark.parametrize("page", EVERY_PAGE, ids=[path.name for path in EVERY_PAGE])

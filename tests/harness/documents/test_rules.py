@@ -1,4 +1,4 @@
-"""docs/rules.md leaves out no rule."""
+"""docs/reference/rules.md leaves out no rule."""
 
 from __future__ import annotations
 

@@ -47,7 +47,7 @@ def test_the_page_says_what_the_document_says(tmp_path: Path) -> None:
     html = write_page(recorded.rows, tmp_path / "kill-matrix.html").read_text(encoding="utf-8")
     matrix = kill_matrix(recorded.rows)
     assert html.count("<tr data-verdict=") == len(matrix.bugs)
-    document = (DOCS / "kill-matrix.md").read_text(encoding="utf-8")
+    document = (DOCS / "reference" / "kill-matrix.md").read_text(encoding="utf-8")
     assert document.count("\n| ") > len(matrix.bugs)
     assert all(f"| {row.id} |" in document and f"<b>{row.id}</b>" in html for row in (*matrix.bugs, *matrix.harmless))
     assert "Content-Security-Policy" in html and "http" not in html.replace("http-equiv", "")
