@@ -1,4 +1,4 @@
-"""Agreement at a glance: which learner knows which slot, where they differ, and who led when."""
+"""The agreement view: which node has which slot or logged key, where they differ, and who led when."""
 
 from __future__ import annotations
 

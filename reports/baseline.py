@@ -1,7 +1,6 @@
-"""Side by side with another run, the baseline: what differs, in numbers. It does not decide.
+"""Compares a run's figures with those of another run, the baseline. It gives no verdict.
 
-Two runs cannot tell a slower program from a busy machine or from chance: here is one run of each. ``torture compare``
-decides, from many runs.
+Two single runs cannot separate a slower program from a busy machine or from chance. ``torture compare`` does, from many runs.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ CHART_ROW = 26
 
 @dataclass(frozen=True)
 class Figure:
-    """A number of both runs. ``change``: ratio of this run to the baseline in words; empty if there is none to tell."""
+    """A number of both runs. ``change``: ratio of this run to the baseline in words; empty if there is none."""
 
     name: str
     before: str
@@ -71,11 +70,11 @@ def _figures(model: RunModel, baseline: RunModel) -> tuple[Figure, ...]:
     rows: list[tuple[str, Callable[[RunModel], float | None], Callable[[float | None], str]]] = [
         ("operations", lambda run: len(run.operations), _count),
         ("succeeded", _ok_share, share),
-        ("successes a second", lambda run: len(_ok(run)) * 1e9 / run.duration_ns, _count),
+        ("successes per second", lambda run: len(_ok(run)) * 1e9 / run.duration_ns, _count),
         *[(f"latency {name}", lambda run, at=quantile: _quantile(run, at), _span) for quantile, name in QUANTILES[:3]],
         ("available windows", lambda run: run.availability.share, share),
         ("time in outages", lambda run: sum(end - begin for begin, end in run.availability.outages), _span),
-        ("faults landed", lambda run: sum(fault.landed for fault in run.faults), _count),
+        ("faults that took effect", lambda run: sum(fault.landed for fault in run.faults), _count),
         ("recovery after a heal, median", _recovery, _span),
         ("never recovered", _never_recovered, _count),
         ("leaderships", lambda run: leaders(run).total, _count),
@@ -129,7 +128,7 @@ def _change(before: float | None, after: float | None) -> str:
 
 
 def _chart(model: RunModel, baseline: RunModel) -> Chart | None:
-    """Latency quantiles of both runs on one scale of logarithms; None if neither has a success."""
+    """Latency quantiles of both runs on one logarithmic scale; None if neither has a success."""
     pairs = [(name, _quantile(baseline, at), _quantile(model, at)) for at, name in QUANTILES]
     known = [value for _, *pair in pairs for value in pair if value is not None]
     if not known:

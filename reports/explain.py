@@ -11,7 +11,7 @@ Rules it knows (Lamport, "Paxos Made Simple", 2001, sections 2.2 and 2.5)
 * a promise or vote that an agent has sent is on its disk before that, and survives a crash;
 * replicas execute the slots in order with equal results, and each command once (state machine replication).
 
-It explains and does not judge. The verdict is that of the checkers, which know more than a trace of a few steps.
+This module only explains. The verdict comes from the checkers, which see the whole run.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class Remark(msgspec.Struct, frozen=True):
 
 
 class Letters:
-    """A letter for each value, in the order of appearance, so that values are told apart without colour."""
+    """A letter for each value, in the order of appearance, so that values can be distinguished without colour."""
 
     def __init__(self) -> None:
         self._letters: dict[bytes, str] = {}
@@ -186,7 +186,7 @@ class Reader:
                 "value, for ever.",
                 conflict=True,
             )
-        why = "what one knows to be chosen it may tell all" if ballot is None else "a majority has voted for it there"
+        why = "any node may pass on a chosen value" if ballot is None else "a majority has voted for it there"
         return Remark(f"{text}: {why} (learning).")
 
     def recovered(self, item: ProtocolEvent) -> Remark:
@@ -206,11 +206,11 @@ class Reader:
                 continue
             if self._told is not None and (agent, at, slot) in self._told:
                 return Remark(
-                    f"{text} and without the vote for {letter} in slot {slot} at ballot {ballot_name(at)}, of which it had "
-                    "told. A vote must survive a crash (phase 2b).",
+                    f"{text} and without the vote for {letter} in slot {slot} at ballot {ballot_name(at)}, which it had "
+                    "reported. A vote must survive a crash (phase 2b).",
                     conflict=True,
                 )
-        return Remark(f"{text}: whatever it has told of must be there (phases 1b and 2b).")
+        return Remark(f"{text}: every promise and vote that it reported must be there (phases 1b and 2b).")
 
     def _was_told(self, agent: str, ballot: Ballot, slot: int) -> bool:
         """Whether others may rely on it. Assumed if the record has no promise of anybody."""
@@ -237,8 +237,8 @@ class Reader:
         first, slot.outcome = slot.outcome, slot.outcome or (item.agent, digest)
         if first is not None and first[1] != digest:
             return Remark(
-                f"{text} with another outcome than {first[0]}. Replicas that execute the same slots in order are in the same "
-                "state.",
+                f"{text} with a different outcome than {first[0]}. Replicas that execute the same slots in order are in "
+                "the same state.",
                 conflict=True,
             )
         return Remark(f"{text}: replicas execute slot by slot, in the same order (state machine replication).")
@@ -247,7 +247,7 @@ class Reader:
         return Remark(f"{item.agent} starts (incarnation {item.incarnation}).")
 
     def stopped(self, item: ProtocolEvent) -> Remark:
-        return Remark(f"{item.agent} stops in good order.")
+        return Remark(f"{item.agent} shuts down cleanly.")
 
     def step_down(self, item: ProtocolEvent) -> Remark:
         reason = f": {shown(item.event.extra, 60)}" if item.event.extra else ""
@@ -260,7 +260,7 @@ class Reader:
         return Remark(f"Fault {shown(name.split()[0], 8)} {item.event.extra['word']}: {shown(what, 120)}.")
 
     def verdict(self, item: ProtocolEvent) -> Remark:
-        return Remark(f"Here it shows: {shown(item.event.extra, 400)}.", conflict=True)
+        return Remark(f"The violation shows here: {shown(item.event.extra, 400)}.", conflict=True)
 
 
 def _value(letter: str) -> str:

@@ -45,7 +45,9 @@ class Entry:
 def write_index(store: Path) -> Path:
     """Write index.html into the store. Raises NotADirectoryError if there is no such directory."""
     if not store.is_dir():
-        raise NotADirectoryError(f"{store} is no directory of runs; give the one that `torture run --store` wrote to")
+        raise NotADirectoryError(
+            f"{store} is not a directory of runs; give the one that `torture run --store` wrote to"
+        )
     found = entries(store)
     kept = found[:RUNS_AT_MOST]
     counts = [

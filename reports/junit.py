@@ -1,10 +1,10 @@
-"""JUnit XML for build servers: a test suite a run, a test case a check.
+"""JUnit XML for build servers: one test suite per run, one test case per check.
 
 A violation is a ``failure``; a check that broke, and a check without enough evidence, is an ``error``: both must be seen,
 and only ``failure`` says that the tested system is wrong.
 
-A case is named after the test, its world and the check, not after the seed: build servers know by the name whether a failure is
-new. The seed is a property of the suite.
+A case is named after the test, its backend and the check, not after the seed: build servers know by the name whether a
+failure is new. The seed is a property of the suite.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ def _whole_run(model: RunModel, suite: str) -> ET.Element:
     case = ET.Element("testcase", name="run", classname=suite, time="0")
     results = model.results
     if results is None:
-        ET.SubElement(case, "error", type="NONE", message="results.json is missing or damaged: the run was not judged")
+        ET.SubElement(case, "error", type="NONE", message="results.json is missing or damaged: the run was not checked")
     elif results.verdict is Verdict.FAIL:
         ET.SubElement(case, "failure", type="FAIL", message=shown(results.sentence, 500))
     elif results.verdict is not Verdict.PASS:

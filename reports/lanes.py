@@ -1,4 +1,4 @@
-"""Fault lanes: which bar stands in which row, so that faults of one kind that overlap do not hide each other."""
+"""The lanes of the timeline: faults (overlapping ones get separate rows), the leader, log events and violations."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""The messages of a run as a space-time diagram to step through, for programs that speak by messages which we carried.
+"""messages.html: all messages of a Maelstrom run as a space-time diagram to step through.
 
-The page holds its data, and draws the part around one message at a time: a run may have very many.
+A run can have very many, so the page draws only those around the current one.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
-"""What a report knows of a run, read from its directory alone.
+"""The data of a report, read from the run directory alone.
 
 Rules
 -----
-* All times are nanoseconds since the run began (the record's clock minus ``started_ns`` of the results).
-* A missing or damaged part never stops a report: it is left out and said in ``warnings``.
-* Nothing is judged here. The verdict is that of ``results.json``; without one there is none.
+* All times are nanoseconds on the run's clock (the record's clock minus ``started_ns`` of the results).
+* A missing or damaged file never stops a report: it is skipped, with an entry in ``warnings``.
+* Nothing is checked here. The verdict comes from ``results.json``; without that file there is none.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ OUTCOMES = ("ok", "fail", "info")
 OUTCOME_WORDS = {"ok": "succeeded", "fail": "failed", "info": "unknown"}
 OUTCOME_MEANING = {
     "ok": "answered with success",
-    "fail": "surely did not happen",
+    "fail": "definitely did not happen",
     "info": "may have happened: no answer in time, or none before the record ends",
 }
 READABLE = (OSError, msgspec.MsgspecError, ValueError)
@@ -161,7 +161,7 @@ def load(directory: Path) -> RunModel:
     """Read a run directory. Raises NotADirectoryError if there is none; anything less is a warning."""
     if not directory.is_dir():
         raise NotADirectoryError(
-            f"{directory} is no run directory; give one that `torture run` made, such as store/latest"
+            f"{directory} is not a run directory; give one that `torture run` wrote, such as store/latest"
         )
     warnings: list[str] = []
     results = _try(lambda: read_results(directory), None, "results.json", warnings)
@@ -172,7 +172,7 @@ def load(directory: Path) -> RunModel:
     faults = last_tries(sorted(_rows(directory, "faults", FaultEvent, warnings), key=lambda row: row.time_ns))
     events = [*_agent_events(directory, "decided", warnings), *_agent_events(directory, "trace", warnings)]
     if not history:
-        warnings.append("history/ holds no operation: there is nothing to say about latency and availability")
+        warnings.append("history/ has no operations, so latency and availability are unknown")
     started = results.started_ns if results else _first_time(history, faults, events)
     protocol = tuple(
         ProtocolEvent(row.time_ns - started, agent, incarnation, row)
@@ -211,16 +211,16 @@ def _try(read: Callable[[], Part], missing: Part, name: str, warnings: list[str]
     try:
         return read()
     except FileNotFoundError:
-        warnings.append(f"{name} is missing: what it would say is left out")
+        warnings.append(f"{name} is missing, so the report omits its data")
     except READABLE as error:
-        warnings.append(f"{name} cannot be read ({shown(str(error), 200)}): what it would say is left out")
+        warnings.append(f"{name} cannot be read ({shown(str(error), 200)}), so the report omits its data")
     return missing
 
 
 def _object(path: Path) -> dict[str, Any]:
     found = json.loads(path.read_bytes())
     if not isinstance(found, dict):
-        raise ValueError("it is no JSON object")
+        raise ValueError("it is not a JSON object")
     return found
 
 
@@ -342,7 +342,7 @@ def _final_faults(edges: list[FaultEvent], operations: pd.DataFrame) -> tuple[Fa
 
 
 def _faults_from_record(edges: list[FaultEvent], operations: pd.DataFrame) -> tuple[FaultResult, ...]:
-    """Faults as the nemesis recorded them: those of a run that nobody has judged yet, and the final ones."""
+    """Faults as the nemesis recorded them: those of a run that has not been checked yet, and the final ones."""
     begins = {row.fault: row for row in edges if row.edge == "begin"}
     ends = {row.fault: row for row in edges if row.edge == "end"}
     done = operations.loc[operations["outcome"] == "ok", "end_ns"].to_numpy()

@@ -4,7 +4,7 @@ Rules
 -----
 * Nothing is fetched: the content-security policy allows only this page's own script and style, by their hashes.
 * Where a server forbids even these (Jenkins does), the same style and the pictures are taken from the files beside the page.
-* Text from outside is escaped by the templates, after ``wording.shown`` has made it one harmless line.
+* Untrusted text is escaped by the templates, after ``wording.shown`` has made it one harmless line.
 * Without JavaScript, static pictures replace the interactive timeline.
 * A part that cannot be made becomes a warning on the page. The verdict stays what ``results.json`` says.
 """
@@ -183,6 +183,7 @@ def _environment() -> Environment:
         share=wording.share,
         joined=wording.joined,
         href=quote,
+        backend=wording.backend_name,
         with_code=with_code,
     )
     made.globals.update(
@@ -307,10 +308,10 @@ def headline(model: RunModel) -> list[tuple[str, str, str]]:
         (
             "available",
             wording.share(available.share),
-            f"of windows of {wording.span(available.width_ns)} in which operations waited; {wording.span(down)} of outage",
+            f"of {wording.span(available.width_ns)} windows with requests; {wording.span(down)} of outage",
         ),
         (
-            "faults landed",
+            "faults applied",
             f"{landed} of {len(model.faults)}",
             "took effect, with evidence" if model.faults else "none planned",
         ),
@@ -328,13 +329,13 @@ def _outcome_counts(model: RunModel) -> dict[str, int]:
 
 
 def reproduce(model: RunModel) -> dict[str, str]:
-    """The command, and what it stands on."""
+    """The command that reproduces the run, and the versions behind it."""
     faults = model.plan.get("faults")
     return {
         "command": model.results.reproduce if model.results else f"torture check {model.directory}",
         "version": wording.shown(model.environment.get("version", "not recorded"), 60),
         "commit": wording.shown(model.environment["commit"], 60) if model.environment.get("commit") else "",
         "strategy": wording.shown(model.plan.get("strategy") or "not recorded", 60),
-        "faults": wording.count(len(faults), "fault") if isinstance(faults, list) else "no plan on record",
+        "faults": wording.count(len(faults), "fault") if isinstance(faults, list) else "no plan was recorded",
         "mutant": wording.shown(model.results.mutant, 80) if model.results and model.results.mutant else "",
     }

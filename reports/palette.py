@@ -1,4 +1,4 @@
-"""Colours and shapes. Told apart with every common colour vision, and never the only cue: a shape, hatch or word helps.
+"""Colours and shapes. They are distinguishable with common colour-vision deficiencies, and colour is never the only cue.
 
 Never red against green. Hues after Okabe and Ito, "Color Universal Design" (2008), darkened where they carry text.
 """
@@ -28,7 +28,7 @@ VERDICT_WORDS = {
     "FAIL": "Violation found",
     "INCONCLUSIVE": "Inconclusive",
     "ERROR": "The harness broke",
-    "NONE": "Not judged",
+    "NONE": "Not checked",
 }
 QUANTILE_COLOURS = {0.5: "#0072b2", 0.95: "#e08a00", 0.99: "#a23b84"}
 INK = "#1f2937"

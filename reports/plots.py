@@ -4,7 +4,7 @@ Rules
 -----
 * matplotlib's object interface only, no global figure. Same run, same bytes: no date, no version inside.
 * The title tells verdict, name and seed; axes have units; legends have counts; windows scale with the run.
-* Text from outside is ASCII with escapes: the bundled font has few letters.
+* Untrusted text is ASCII with escapes: the bundled font has few letters.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ from reports.statistics import (
     windowed_counts,
     windowed_quantiles,
 )
-from reports.wording import ascii_shown, count, share, span
+from reports.wording import ascii_shown, backend_name, count, share, span
 
 DPI = 110
 COLOURS = 256
@@ -122,7 +122,7 @@ def figure_with_header(
 ) -> tuple[Figure, list[Axes]]:
     """A figure with its header, and the panels below each other; heights in inches, ``below`` is left free at the bottom."""
     sentence = model.results.sentence if model.results else "No verdict: results.json is missing."
-    lines = textwrap.wrap(ascii_shown(sentence, 330), 118)
+    lines = textwrap.wrap(ascii_shown(sentence.replace("`", ""), 440), 118)
     header = 0.92 + 0.2 * len(lines)
     gaps = 0.22 if shared else 0.62
     total = header + sum(heights) + gaps * (len(heights) - 1) + below
@@ -134,7 +134,9 @@ def figure_with_header(
                 color=VERDICT_COLOURS[verdict], va="center")  # fmt: skip
     about = f"{ascii_shown(model.name, 40)}  |  seed {model.seed if model.seed is not None else 'unknown'}"
     if model.results:
-        about += f"  |  {ascii_shown(model.results.world, 20)}, {ascii_shown(model.results.deployment, 20)}"
+        about += (
+            f"  |  {ascii_shown(backend_name(model.results.world), 20)}, {ascii_shown(model.results.deployment, 20)}"
+        )
         about += f"  |  bug planted: {ascii_shown(model.results.mutant, 30)}" if model.results.mutant else ""
     figure.text(0.985, 1 - 0.3 / total, about, color=QUIET, va="center", ha="right")
     figure.text(left, 1 - 0.52 / total, "\n".join(lines), color=INK, va="top", linespacing=1.35)
@@ -214,7 +216,7 @@ def _draw_lanes(panel: Axes, lanes: list[Lane], events: list[Lane]) -> None:
     handles = [Patch(color=DEVICE_COLOURS[name], label=f"{name} faults") for name in devices]
     missed = sum(not bar.landed for lane in lanes for bar in lane.bars)
     if missed:
-        handles.append(Patch(facecolor="white", edgecolor=QUIET, hatch="////", label=f"did not land ({missed})"))
+        handles.append(Patch(facecolor="white", edgecolor=QUIET, hatch="////", label=f"no effect ({missed})"))
     total = sum(bar.fault >= 0 for lane in lanes for bar in lane.bars)
     _legend(panel, handles, f"{count(total, 'fault')}")
 
@@ -223,7 +225,7 @@ def _draw_scatter(panel: Axes, model: RunModel) -> None:
     table = model.operations
     panel.set_ylabel("latency (ms)")
     if table.empty:
-        _empty(panel, "no operations on record")
+        _empty(panel, "no operations recorded")
         return
     panel.set_yscale("log")
     _label_decades(panel.yaxis, _plain_number)
@@ -250,7 +252,7 @@ def _draw_throughput(panel: Axes, model: RunModel) -> None:
     width = window_width_ns(model.duration_ns)
     panel.set_ylabel("operations\nended per s")
     if table.empty:
-        _empty(panel, "no operations on record")
+        _empty(panel, "no operations recorded")
         return
     base: Any = None
     for outcome in OUTCOMES:
@@ -362,7 +364,7 @@ def _draw_success_share(panel: Axes, model: RunModel) -> None:
     panel.set_ylabel("operations that\nsucceeded (%)")
     panel.set_ylim(0, 105)
     if table.empty:
-        _empty(panel, "no operations on record")
+        _empty(panel, "no operations recorded")
         return
     found = model.availability
     width = found.width_ns
@@ -429,12 +431,12 @@ def _draw_recovery(panel: Axes, model: RunModel) -> None:
 
 
 def _lane_names(kinds: list[str]) -> list[str]:
-    """A kind is named at its first lane; those below it, for faults that overlap, bear no name."""
+    """A kind is named at its first lane; further lanes, for overlapping faults, have no label."""
     return [ascii_shown(kind, 14) if place == 0 or kinds[place - 1] != kind else "" for place, kind in enumerate(kinds)]
 
 
 def _fault_name(fault: FaultResult) -> str:
-    who = " ".join(fault.targets) if len(fault.targets) < 3 else f"{len(fault.targets)} agents"
+    who = " ".join(fault.targets) if len(fault.targets) < 3 else f"{len(fault.targets)} nodes"
     return textwrap.shorten(ascii_shown(f"{fault.kind} {who}", 40), 20, placeholder=" ..")
 
 
@@ -464,7 +466,7 @@ def _empty(panel: Axes, words: str) -> None:
 
 
 def _label_decades(axis: Axis, label: Callable[[float, object], str]) -> None:
-    """Ticks of an axis of logarithms: powers of ten; in fewer than two decades also 2 and 5, in half a decade all between."""
+    """Ticks of a logarithmic axis: powers of ten; in fewer than two decades also 2 and 5, in half a decade all between."""
 
     def between(value: float, place: object) -> str:
         low, high = sorted(axis.get_view_interval())

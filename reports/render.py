@@ -1,4 +1,4 @@
-"""Everything that is written for readers, from a run directory into it: pictures, JUnit, summary, annotations, page."""
+"""Writes all reports into a run directory: pictures, JUnit XML, a summary, annotations and the HTML page."""
 
 from __future__ import annotations
 

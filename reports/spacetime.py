@@ -1,16 +1,15 @@
-"""The counterexample as a space-time diagram: one lane for each process, time downwards, a row for each step that
-matters.
+"""The counterexample of the built-in Paxos as a space-time diagram: a lane per process, a row per step, time running downwards.
+
+``wire.py`` builds the same diagram for black-box systems.
 
 Rules
 -----
-* Rows are evenly spaced, not to scale: what matters is the order. The left edge says when; long pauses are marked.
-* Values are letters (A, B, …), so that two values for one slot can be told apart without colour.
-* Messages are drawn only if the network recorded them: trace rows of kind ``message``.
-* Beside a lane is written what must be on its disk: a promise or vote is sent only when it is durable, so sending it
-  shows that.
-* The last step that is drawn shows the violation. If no step breaks a rule by itself, a step is added that says it.
-* There are at most ``STEPS_AT_MOST`` steps and ``MESSAGES_AT_MOST`` messages; the diagram says how many steps there
-  were.
+* Rows are evenly spaced, because the order matters more than the scale. The left edge shows the time, and marks long pauses.
+* Values are letters (A, B, …), so that two values for one slot can be distinguished without colour.
+* Messages are drawn only if the network recorded them (trace rows of kind ``message``).
+* A promise or vote is sent only once it is durable, so each such message adds a "disk" note beside the sender's lane.
+* The last step shows the violation. If no step breaks a rule by itself, a step is added that states it.
+* At most ``STEPS_AT_MOST`` steps and ``MESSAGES_AT_MOST`` messages are drawn; the diagram says how many steps there were.
 """
 
 from __future__ import annotations

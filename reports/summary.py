@@ -1,6 +1,6 @@
 """The verdict in Markdown, for pull requests and step summaries, and as GitHub annotations.
 
-Foreign text cannot mark anything up: sentences are escaped, values stand in code spans, mentions are cut.
+Untrusted text cannot inject markup: sentences are escaped, values go into code spans, and mentions are defused.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _BACKTICKS = re.compile(r"`+")
 
 
 def markdown(model: RunModel) -> str:
-    """The summary, at most ``BYTES_AT_MOST`` bytes; what does not fit is left out and said."""
+    """The summary, at most ``BYTES_AT_MOST`` bytes; what does not fit is left out, with a note."""
     kept: list[str] = []
     used = 0
     for block in _blocks(model):
@@ -43,7 +43,7 @@ def github_annotations(model: RunModel) -> str:
     """GitHub workflow commands: an error for each violation, a warning for missing evidence; empty for a pass."""
     results = model.results
     if results is None:
-        return _command("error", "not judged", "results.json is missing or damaged: the run was not judged")
+        return _command("error", "not checked", "results.json is missing or damaged: the run was not checked")
     lines = []
     for check in results.checks:
         if check.verdict is Verdict.FAIL:
@@ -72,9 +72,9 @@ def _blocks(model: RunModel) -> Iterator[str]:
     results = model.results
     verdict = str(model.verdict or "NONE")
     yield f"## {VERDICT_SIGNS[verdict]} {VERDICT_WORDS[verdict]}: {text(model.name, 60)}, seed {model.seed}"
-    yield text(results.sentence if results else "results.json is missing or damaged: the run was not judged.", 600)
+    yield text(results.sentence if results else "results.json is missing or damaged: the run was not checked.", 600)
     if results and results.interrupted:
-        yield "**Interrupted:** the run did not end by itself."
+        yield "**Interrupted:** the run stopped before its planned end."
     if results and results.mutant:
         yield f"Planted bug {code(results.mutant, 60)}: a violation is expected."
     facts = reproduce(model)
@@ -84,7 +84,7 @@ def _blocks(model: RunModel) -> Iterator[str]:
         for check in results.checks:
             yield from _check(model, check)
     if model.faults:
-        yield f"### Faults ({sum(fault.landed for fault in model.faults)} of {len(model.faults)} landed)"
+        yield f"### Faults ({sum(fault.landed for fault in model.faults)} of {len(model.faults)} took effect)"
         rows = [
             (
                 str(fault.index),
@@ -97,7 +97,7 @@ def _blocks(model: RunModel) -> Iterator[str]:
             )
             for fault in model.faults[:FAULTS_AT_MOST]
         ]
-        yield table(("#", "kind", "targets", "begin", "landed", "recovery", "evidence"), rows)
+        yield table(("#", "kind", "targets", "begin", "took effect", "recovery", "evidence"), rows)
         if len(model.faults) > FAULTS_AT_MOST:
             yield f"{FAULTS_AT_MOST} of {count(len(model.faults), 'fault')}."
     if model.warnings:
@@ -119,12 +119,12 @@ def _check(model: RunModel, check: CheckResult) -> Iterator[str]:
 
 
 def text(value: object, limit: int) -> str:
-    """Foreign text as plain words in Markdown."""
+    """Untrusted text as plain words in Markdown."""
     return _SPECIAL.sub(r"\\\1", shown(value, limit)).replace("@", "@<!-- -->")
 
 
 def code(value: object, limit: int) -> str:
-    """Foreign text as a code span, also inside a table."""
+    """Untrusted text as a code span, also inside a table."""
     words = shown(value, limit).replace("|", "\\|") or " "
     fence = "`" * (max((len(run) for run in _BACKTICKS.findall(words)), default=0) + 1)
     pad = " " if words[0] in "` " or words[-1] in "` " else ""

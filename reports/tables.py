@@ -18,29 +18,29 @@ FAULTS_AT_MOST = 200
 FILES_AT_MOST = 200
 KEYS_AT_MOST = 60
 PURPOSES = {
-    "plan.json": "what this run does, as data: it reproduces the run",
+    "plan.json": "the plan, which reproduces the run",
     "env.json": "the machine and the versions",
     "results.json": "verdict, checks, faults and figures; every report is made from it",
     "report.html": "this page",
     "timeline.png": "faults, latency, throughput and availability over time",
     "latency.png": "latency quantiles over time, and the distribution",
-    "spacetime.png": "the steps that led to the violation, one lane a process",
+    "spacetime.png": "the steps that led to the violation, one lane per process",
     "availability.png": "successes, outages and recovery after each fault",
     "messages.html": "all messages between nodes, to step through",
     "junit.xml": "the checks as test cases, for build servers",
     "summary.md": "the verdict in Markdown, for pull requests",
-    "shrink.json": "from which plan this one was shrunk, and how",
-    "shrunk.json": "the smallest plan that still breaks the rule",
+    "shrink.json": "the plan that this one was shrunk from, and how",
+    "shrunk.json": "the smallest plan that still fails",
     "test_shrunk.py": "a pytest test that fails as long as the bug is there",
     "annotations.txt": "violations as annotations, for build servers",
 }
 FOLDERS = {
-    "history": "what clients asked and were answered",
+    "history": "the clients' requests and responses",
     "faults": "when each fault began and ended, with evidence",
-    "decided": "what each learner learned and applied: complete",
-    "trace": "the other steps of each agent: bounded",
+    "decided": "what each learner learned and applied",
+    "trace": "each node's other steps or its messages (size-limited)",
     "logs": "what each process printed",
-    "data": "the write-ahead logs of the agents",
+    "data": "the nodes' disks at the end of the run",
     "shrunk": "the shrunk plan, run and recorded, with a report of its own",
 }
 
@@ -56,7 +56,7 @@ class FaultRow:
 
 
 def fault_rows(model: RunModel) -> list[FaultRow]:
-    """One row a fault, in the order of the plan; at most ``FAULTS_AT_MOST``, those that did not land or recover first."""
+    """One row per fault, in plan order. Beyond ``FAULTS_AT_MOST``, faults without effect or recovery are kept first."""
     faults = sorted(
         model.faults, key=lambda fault: (fault.landed and fault.first_ok_after_heal_ns is not None, fault.index)
     )
@@ -78,7 +78,7 @@ def fault_rows(model: RunModel) -> list[FaultRow]:
 
 
 def evidence_text(evidence: dict[str, Any], limit: int = 400) -> str:
-    """``dropped 412, restarted p0``; nested evidence stands in brackets."""
+    """``dropped 412, restarted p0``; nested evidence is put in brackets."""
     parts = []
     for name, value in evidence.items():
         if isinstance(value, dict):
@@ -205,7 +205,7 @@ _COUNT_WORDS = {
     "no_ops": "no-ops chosen",
     "executed": "commands executed",
     "leaders": "leaderships won",
-    "torn_files": "torn files of the record",
+    "torn_files": "truncated record files",
     "shed": "operations shed",
 }
 

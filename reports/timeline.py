@@ -4,7 +4,7 @@ Rules
 -----
 * Every operation that did not succeed is kept, and every slow one; the rest is thinned evenly in time. The page says
   "N of M". Only if those alone exceed ``POINTS_AT_MOST`` are they thinned too.
-* Columns travel as base64 of little-endian numbers: a third of the size of JSON, and no parsing of foreign text.
+* Columns travel as base64 of little-endian numbers: a third of the size of JSON, and no parsing of untrusted text.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Writing a report so that whoever looks sees the old one or the new one, never a part."""
+"""Writes a report atomically: a reader sees the old file or the new one, never a part."""
 
 from __future__ import annotations
 

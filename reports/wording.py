@@ -1,4 +1,4 @@
-"""How a report writes times, counts and values that came from outside.
+"""Formats times, counts and untrusted values for reports.
 
 Keys, values and error texts are whatever a client or a faulty system wrote: markup, control characters, text that runs
 from right to left, megabytes. ``shown`` makes any of them one harmless line; escaping for HTML, XML or Markdown comes
@@ -15,7 +15,7 @@ from typing import Any
 from harness.record.rows import Command, client_name
 
 VALUE_LIMIT = 80
-"""Characters of a foreign value that a report shows; beyond, it says how long the value is."""
+"""Characters of an untrusted value that a report shows; beyond, it says how long the value is."""
 
 _HIDDEN = frozenset({"Cc", "Cf", "Cs", "Co", "Cn", "Zl", "Zp"})
 """Unicode categories that change what is around them or have no shape: written as escapes."""
@@ -103,6 +103,11 @@ def joined(names: Sequence[str], last: str = "and") -> str:
     if len(names) < 2:
         return "".join(names)
     return f"{', '.join(names[:-1])} {last} {names[-1]}"
+
+
+def backend_name(world: str) -> str:
+    """The backend's current name for the ``world`` that results.json has."""
+    return {"boxed": "boxes", "free": "processes", "simulated": "simulator"}.get(world, world)
 
 
 def ballot_name(ballot: Sequence[int] | None) -> str:

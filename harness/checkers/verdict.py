@@ -1,7 +1,6 @@
-"""From a recorded run to its results: checks, evidence of faults, counts, metrics, one verdict and one sentence.
+"""Turns a run directory into its results: checks, fault evidence, counts, metrics, a verdict and a summary sentence.
 
-Works on the run directory alone. The verdict is the worst of the checks (FAIL, ERROR, INCONCLUSIVE, PASS); a run that
-was interrupted is at best INCONCLUSIVE, since what was planned was not done.
+The verdict is the worst of the checks (FAIL, ERROR, INCONCLUSIVE, PASS). An interrupted run is at best INCONCLUSIVE.
 """
 
 from __future__ import annotations
@@ -40,14 +39,14 @@ QUANTILES = (0.5, 0.9, 0.99, 0.999, 1.0)
 FILES = {
     "plan.json": "the plan: replays this run",
     "env.json": "machine, versions, command line",
-    "results.json": "this verdict, with everything reports show",
-    "history": "every operation of every client, as it was invoked and as it ended",
+    "results.json": "the verdict and all data that reports show",
+    "history": "the invocation and completion of every client operation",
     "faults": "begin and end of every fault, with evidence",
     "decided": "what every learner learned and applied, by incarnation",
-    "trace": "protocol steps of every agent, by incarnation",
+    "trace": "protocol steps of every node, by incarnation",
     "logs": "what the processes printed",
     "assertions": "the assertions that the nodes evaluated, by incarnation",
-    "data": "the write-ahead logs of the agents",
+    "data": "the nodes' disks at the end of the run",
     "report.html": "the report",
     "history.edn": "the history for Jepsen's tools",
 }
@@ -62,7 +61,7 @@ def assemble(
     reproduce: str,
     environment: Mapping[str, Any],
 ) -> Results:
-    """Judge the run in ``directory``. ``world``: simulated, lockstep or free; ``reproduce``: the command to run it again."""
+    """Check the run in ``directory``. ``world``: its backend's released name; ``reproduce``: the command to run it again."""
     case = Case(RecordedRun(directory), plan)
     checks = list(judge_case(case))
     faults: tuple[FaultResult, ...] = ()
@@ -115,7 +114,7 @@ def assemble(
 
 
 def _since(started_ns: int, time_ns: int | None) -> int | None:
-    """Results tell times since the run began."""
+    """Results use the run's clock."""
     return None if time_ns is None else time_ns - started_ns
 
 
@@ -137,7 +136,7 @@ def sentence(
     *,
     interrupted: bool,
 ) -> str:
-    """The verdict in one sentence, the weightiest reason first."""
+    """The verdict's most important reason."""
     worst_checks = [check for check in checks if check.verdict is verdict]
     if verdict is Verdict.PASS:
         ok = sum(call.type == "ok" for call in calls)
@@ -179,7 +178,7 @@ def counts(case: Case) -> dict[str, Any]:
 def metrics(
     calls: Sequence[Call], faults: Sequence[FaultResult], begin_ns: int, end_ns: int, available: Availability
 ) -> dict[str, Any]:
-    """Numbers over the time of load and faults, ``[begin_ns, end_ns)``. Latency counts from when it was intended."""
+    """Numbers over the time of load and faults, ``[begin_ns, end_ns)``. Latency counts from the scheduled start."""
     latency: dict[str, list[int]] = {}
     done = 0
     for call in calls:

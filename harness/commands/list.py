@@ -200,10 +200,13 @@ def _in_a_line(one: FaultParameter) -> str:
 
 def _checks() -> list[dict[str, Any]]:
     from harness.checkers.recorded import evidence
+    from harness.checkers.registry import OUTSIDE
     from harness.paxos.checkers.registry import CHECKERS
 
-    checks = [(name, about) for name, about, *_ in CHECKERS]
-    return [{"check": name, "about": about} for name, about in [*checks, (evidence.NAME, evidence.ABOUT)]]
+    paxos, others = ([(name, about) for name, about, _ in checkers] for checkers in (CHECKERS, OUTSIDE))
+    systems = dict.fromkeys(paxos, "multi-paxos") | {one: "all" if one in paxos else "others" for one in others}
+    systems[evidence.NAME, evidence.ABOUT] = "all"
+    return [{"check": name, "systems": which, "about": about} for (name, about), which in systems.items()]
 
 
 def _situations() -> list[dict[str, Any]]:

@@ -22,9 +22,9 @@ _INTRO = """# Rules
 
 Written by `make docs` from the docstrings of `harness/checkers/`; do not edit.
 
-A broken rule is reported by its name, with a sentence that says who broke it, where and when. Campaigns, shrinking and the kill
-matrix group failures by these names. *Online* rules are checked only while a run in the simulator or in lockstep goes on, since
-they need the exact order of the steps; a violation is then written to the record.
+Each violation is reported with one of these rule ids. Campaigns, the shrinker and the mutation matrix group failures by them.
+The rules in `blackbox/` and `linearizable.py` apply to your system, the others to the built-in Paxos. *Online* rules need
+the exact order of the steps, so they are checked only during a run in the simulator or in lockstep.
 """
 _SECTION = re.compile(r"\n\nRules?\b[^\n]*\n-+\n(.*?)(?=\n\n|\Z)", re.DOTALL)
 _BULLET = re.compile(r"^\* (?P<names>[^:]+): (?P<text>.*?)(?=^\* |\Z)", re.DOTALL | re.MULTILINE)
@@ -74,7 +74,7 @@ def document() -> str:
     """The text of docs/reference/rules.md."""
     lines = [_INTRO]
     for name, about, rules in judges():
-        lines += [f"## `{name}.py`", "", about, "", "| rule | what must be |", "|---|---|"]
+        lines += [f"## `{name}.py`", "", about, "", "| rule | what must hold |", "|---|---|"]
         for rule in rules:
             names = "<br>".join(f"`{one}`" for one in rule.names)
             lines.append(f"| {names} | {rule.text.replace('|', chr(92) + '|')} |")

@@ -17,6 +17,7 @@ import msgspec
 
 from harness.checkers.linearizability.models import MODELS
 from harness.checkers.recorded import evidence
+from harness.checkers.registry import OUTSIDE
 from harness.commands.list import parameters
 from harness.documents.commands import EXIT_CODES
 from harness.histories.registry import FORMATS
@@ -66,6 +67,11 @@ def fault_parameters() -> str:
 
 def targets() -> str:
     return markdown(("target", "whom it hits"), ((f"`{name}`", about) for name, about in TARGETS.items()))
+
+
+def black_box_checks() -> str:
+    names = [(name, about) for name, about, _ in OUTSIDE]
+    return markdown(("check", "asks"), [*names, (evidence.NAME, evidence.ABOUT)])
 
 
 def checks() -> str:
@@ -146,6 +152,7 @@ TABLES: dict[str, Callable[[], str]] = {
     "parameters": fault_parameters,
     "targets": targets,
     "checks": checks,
+    "black box checks": black_box_checks,
     "fields": fields,
     "formats": formats,
     "models": models,

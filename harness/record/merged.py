@@ -30,7 +30,7 @@ Say = Callable[[Any], str]
 
 
 def merged(run: RecordedRun, say_value: Say, say_chosen: Say) -> list[Event]:
-    """All events in the order of time. The functions tell in a few words what a client asked or got, and a slot's value."""
+    """All events in the order of time. The two functions format a client's value and a slot's value."""
     events = [*_of_clients(run, say_value), *_of_faults(run), *_of_nodes(run, say_chosen), *_of_logs(run)]
     return sorted(events, key=lambda event: event.time_ns)
 
@@ -40,11 +40,11 @@ def _of_clients(run: RecordedRun, say_value: Say) -> Iterator[Event]:
         asked = f"{row.f} {row.key}".strip()
         value = "" if row.value is None and row.f != "read" else f" {say_value(row.value)}"
         if row.type == "invoke":
-            what = f"asks: {asked}{'' if row.value is None else value}"
+            what = f"invokes: {asked}{'' if row.value is None else value}"
         elif row.type == "ok":
-            what = f"is answered: {asked}{value}{'' if row.applied is None else f', applied: {row.applied}'}"
+            what = f"ok: {asked}{value}{'' if row.applied is None else f', applied: {row.applied}'}"
         else:
-            outcome = "failed, definitely did not happen" if row.type == "fail" else "unknown, may have happened"
+            outcome = "failed, did not happen" if row.type == "fail" else "unknown, may have happened"
             what = f"{outcome}: {asked}{f' ({row.error})' if row.error else ''}"
         yield Event(row.time_ns, f"client {client_name(row.process)}", what, row)
 

@@ -15,6 +15,7 @@ from harness.backends.output import FIRST_BYTES
 from harness.backends.set_up import SetUp
 from harness.moved import keep_old_names
 from harness.record.rows import NOT_TESTED
+from harness.runs.digests import note_digests
 from harness.runs.run import Run
 from harness.runs.scheduling import must_know_targets, unavailable_kinds
 from harness.systems import declared
@@ -147,6 +148,9 @@ class BlackBoxProcedure:
             run.record("end", -1, self._final_fault, run.names, evidence | self._final_reads())
         elif not run.plan.final_power_cut:
             run.note("last_reads", run.names, self._final_reads())
+        else:
+            return  # the system serves nobody
+        note_digests(run)
 
     def _final_reads(self) -> Evidence:
         """Ask every node for all that the workload wants to know, again and again while the system may still be gossiping."""

@@ -22,12 +22,12 @@ class _RunsHelpers(BlackBoxBackend, Protocol):
     def run_in_clients_box(self, function: Callable[..., object], *arguments: object) -> Helper: ...
 
 
-def note_digests(run: Run) -> bool:
-    """Record the digests once they agree or the time to recover is over. Returns False if they differ."""
+def note_digests(run: Run) -> None:
+    """Record the digests once they agree or the time to recover is over."""
     backend = cast(_RunsHelpers, run.backend)
     system = backend.system
     if not declared_by(system).digest:
-        return True
+        return
     helper = backend.run_in_clients_box(report_digests, encode_plan(run.plan), backend.cluster)
     longest_s = system.recovery_s + system.quiet_s + ANSWER_S + HELPER_START_S
     run.until(lambda: not helper.alive(), int(longest_s * SECOND))
@@ -36,4 +36,3 @@ def note_digests(run: Run) -> bool:
     except (queue.Empty, EOFError):
         raise BackendError(f"the process that calls digest() gave no answer; see {run.directory / 'logs'}") from None
     run.note("digests", run.names, evidence)
-    return len(set(evidence["digests"].values())) <= 1

@@ -6,6 +6,7 @@ import base64
 import http.client
 import json
 import random
+import zlib
 from contextlib import closing
 from typing import Any, ClassVar
 
@@ -22,6 +23,8 @@ class Etcd(System):
     missing = "apt install etcd-server"
     recovery_s = 12.0
     log_events: ClassVar[dict[str, str]] = {"elected": r"became leader at term"}
+    agreement: ClassVar[dict[str, str]] = {"leader of term": r"elected leader (?P<value>\w+) at term (?P<key>\d+)"}
+    never_decreases_until_restart: ClassVar[dict[str, str]] = {"term": r"became \w+ at term (?P<value>\d+)"}
     version_command = ("etcd", "--version")
     actions = ("defragment", "compact", "transfer_leadership")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {"reads": ("linearizable", "serializable")}
@@ -73,6 +76,13 @@ class Etcd(System):
             member = _ask(line, "maintenance/status", {})["header"]["member_id"]
         with closing(_connected(leader.address)) as line:
             _ask(line, "maintenance/transfer-leadership", {"targetID": member})
+
+    def digest(self, node: Node, cluster: Cluster) -> object:
+        """The member's own revision and all of its keys, each with its revisions."""
+        everything = {"key": _coded("\0"), "range_end": _coded("\0"), "serializable": True}
+        found = _ask(_connected(node.address), "kv/range", everything)
+        keys = json.dumps(found.get("kvs", []), sort_keys=True).encode()
+        return f"revision {found['header']['revision']}, keys {zlib.crc32(keys):08x}"
 
     def leader(self, cluster: Cluster) -> str | None:
         for node in cluster.nodes:

@@ -34,6 +34,9 @@ class ZooKeeper(System):
     start_timeout_s = 60.0
     recovery_s = 30.0
     log_events: ClassVar[dict[str, str]] = {"elected": r"LEADING - LEADER ELECTION TOOK"}
+    agreement: ClassVar[dict[str, str]] = {
+        "leader of epoch": r"Have quorum of supporters.* zxid: 0x(?P<key>\w+)\w{8}\n"
+    }
     version_command = ("java", "-cp", JARS, "org.apache.zookeeper.version.VersionInfoMain")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {"sync": ("yes", "no"), "snapshot": ("needed", "spared")}
     """``sync``: before each read, which keeps it current. ``snapshot=spared``: a server starts without one too, as it

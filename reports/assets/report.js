@@ -1,5 +1,5 @@
 "use strict";
-/* Makes the page live: copy button, stepping through the diagram, linked timeline. Without it the page reads as well. */
+/* The interactive parts: copy button, diagram stepper, log filter and timeline. The page is readable without them. */
 
 (() => {
   const find = (selector, from = document) => from.querySelector(selector);
@@ -29,7 +29,7 @@
     });
   }
 
-  /* One step at a time: what comes later is faint, the current step is said in a sentence. */
+  /* One step at a time: later steps are faint, and the current one is described in a sentence. */
   function stepper(figure) {
     const steps = all("g.step", figure);
     const told = all(".told li", figure);
@@ -88,7 +88,7 @@
     apply();
   }
 
-  /* Nobody can open what is folded up on paper. */
+  /* Expand collapsed sections for printing. */
   function toldOnPaper() {
     let opened = [];
     addEventListener("beforeprint", () => {
@@ -400,7 +400,7 @@
       if (marks.length) parts.push(["events", [...new Set(marks.map((bar) => `${bar.kind} ${bar.targets}`))].slice(0, 6).join(", ")]);
       parts.push(["p50 · p95 · p99", `${["p50", "p95", "p99"].map((name) => number(data.quantiles[name][at])).join(" · ")} ms`]);
       parts.push(["per second", ["ok", "fail", "info"].map((name) => `${number(data.throughput[name][at])} ${words[name]}`).join(" · ")]);
-      parts.push(["", ["outage", "available"][data.available[at]] || "nothing was asked"]);
+      parts.push(["", ["outage", "available"][data.available[at]] || "no requests"]);
       if (near >= 0) {
         parts.push(["operation", `${points.functions[pointFunction[near]]} ${points.keys[pointKey[near]]}, ${number(pointLatency[near])} ms, `
           + `${words[points.outcomes[pointOutcome[near]]]} (client ${points.clients[pointClient[near]]}, operation ${pointSeq[near]})`]);

@@ -24,7 +24,7 @@ def test_every_run_is_listed_newest_first_and_links_are_passed_over(make_run: Ma
     assert found[3].link == f"torture/{runs[1].name}/report.html"
     html = write_index(store).read_text(encoding="utf-8")
     assert html.count("<tr data-verdict=") == 4
-    assert "not judged" in html and "planted bug A01" in html
+    assert "not checked" in html and "planted bug A01" in html
     assert "<script>document.title" not in html
     assert write_index(store).read_text(encoding="utf-8") == html
 
@@ -38,6 +38,6 @@ def test_the_index_is_bounded_and_says_so(make_run: MakeRun, monkeypatch: pytest
 
 
 def test_an_empty_store_and_no_store(tmp_path: Path) -> None:
-    assert "No runs here yet" in write_index(tmp_path).read_text(encoding="utf-8")
-    with pytest.raises(NotADirectoryError, match="no directory of runs"):
+    assert "No runs yet" in write_index(tmp_path).read_text(encoding="utf-8")
+    with pytest.raises(NotADirectoryError, match="not a directory of runs"):
         write_index(tmp_path / "absent")

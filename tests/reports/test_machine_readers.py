@@ -61,7 +61,7 @@ def test_the_summary_says_verdict_sentence_and_how_to_reproduce(make_run: MakeRu
     assert words.startswith("## ✕ Violation found: torture, seed 7")
     assert "torture run --plan" in words
     assert "slot 17" in words
-    assert "6 of 6 landed" in words
+    assert "6 of 6 took effect" in words
 
 
 def test_foreign_text_cannot_mark_up_the_summary(make_run: MakeRun) -> None:

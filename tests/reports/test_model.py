@@ -121,7 +121,7 @@ def test_an_empty_directory_is_a_run_with_nothing_on_record(tmp_path: Path) -> N
 
 
 def test_no_directory_is_the_callers_mistake(tmp_path: Path) -> None:
-    with pytest.raises(NotADirectoryError, match="no run directory"):
+    with pytest.raises(NotADirectoryError, match="not a run directory"):
         load(tmp_path / "absent")
 
 

@@ -97,14 +97,14 @@ def test_faults_that_missed_or_never_recovered_are_marked(make_run: MakeRun) -> 
     text = Outline(_page(make_run("inconclusive", operations=400))).text
     assert "✕ no" in text and "this machine cannot stop processes" in text
     assert "✕ never" in text
-    assert "4 of 5 planned faults landed" in text
+    assert "4 of 5 planned faults took effect" in text
 
 
 def test_what_was_not_covered_is_named(make_run: MakeRun) -> None:
     text = Outline(_page(make_run("pass", operations=200))).text
     assert "kill never hit p1, a0, a1, a2, l0 or l1" in text
     assert "did not use: " in text and "disk_full" in text
-    assert "came up, as far as the record shows: late leader, catch-up." in text
+    assert "reached, as far as the record shows: late leader, catch-up." in text
 
 
 def test_the_policy_lets_in_only_the_pages_own_script_and_style(make_run: MakeRun) -> None:
@@ -157,7 +157,7 @@ def test_a_directory_with_nothing_in_it_still_makes_a_page(tmp_path: Path) -> No
     rendered = render_run(tmp_path)
     assert any("results.json is missing" in warning for warning in rendered.warnings)
     text = Outline((tmp_path / "report.html").read_text(encoding="utf-8")).text
-    assert "Not judged" in text and "There are no operations on record" in text
+    assert "Not checked" in text and "No operations were recorded" in text
 
 
 def test_everything_is_written_and_a_second_time_is_the_same(make_run: MakeRun) -> None:

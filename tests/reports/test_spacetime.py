@@ -75,7 +75,7 @@ def test_a_command_executed_in_two_slots_is_the_conflict_unless_it_is_skipped() 
         again = reader.remark(ProtocolEvent(1, "r0", 1, AgentEvent(1, "applied", None, 5, A, [12, skipped])))
         assert again.conflict is conflict
     other = reader.remark(ProtocolEvent(2, "r1", 1, AgentEvent(2, "applied", None, 4, A, [99, []])))
-    assert other.conflict and "another outcome than r0" in other.sentence
+    assert other.conflict and "different outcome than r0" in other.sentence
 
 
 def test_a_violation_that_no_rule_of_the_trace_explains_is_a_step_of_its_own(make_run: MakeRun) -> None:
@@ -83,7 +83,7 @@ def test_a_violation_that_no_rule_of_the_trace_explains_is_a_step_of_its_own(mak
     found = diagram(model, Violation("x/y", "It is seen here.", time_ns=model.duration_ns, slot=3, agents=("a1",)))
     assert found is not None
     assert [(step.lane, step.mark, step.conflict) for step in found.steps][-1] == ("a1", "burst", True)
-    assert found.steps[-1].sentence == "Here it shows: It is seen here."
+    assert found.steps[-1].sentence.endswith(": It is seen here.")
 
 
 def test_the_sending_of_a_vote_shows_that_it_is_on_disk(make_run: MakeRun) -> None:

@@ -64,7 +64,7 @@ def around(
         text = "; ".join(_lasted(one) for one in chosen)
         return chosen, f"{_capital(text)}."
     recent = [one for one in begun if one.end_ns >= since_ns - RECENT_NS]
-    last = max(recent, key=weight) if recent else max(begun, key=lambda one: one.end_ns)
+    last = max(recent or begun, key=weight)
     return (
         [last] if recent else [],
         f"No fault was active; earlier, {_lasted(last)}.",

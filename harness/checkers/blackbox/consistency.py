@@ -1,4 +1,4 @@
-"""Linearizability of whatever the workload asked for, by the model that the workload names."""
+"""Checks the history against the model that its workload names."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ LATE_COUNTER = "stale-counter"
 def check(case: Case) -> CheckResult:
     workload = note(case, "workload")
     if not workload:
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, "the record does not tell what clients asked for", about=ABOUT)
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, "the record does not name the workload", about=ABOUT)
     history = history_of(case.operations)
     asked = notes(case, "last_questions")
     if workload["model"] == LATE_COUNTER and asked:
         for op in history.ops:
             if op.f == "read" and op.call < asked[-1].time_ns:
-                op.result = UNKNOWN  # it was free to be late
+                op.result = UNKNOWN  # only the final reads must be current
     return judge_history(case, history, make_model(workload["model"], workload["init"], workload.get("level")))

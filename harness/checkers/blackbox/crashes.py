@@ -33,6 +33,8 @@ START_NS = 10_000_000_000
 """A process that exits this soon after its start, and has served no operation, failed to start."""
 _DELIBERATE = (0, -signal.SIGTERM, -signal.SIGKILL, 128 + signal.SIGTERM, 128 + signal.SIGKILL)
 """A clean shutdown, or the work of somebody else, such as the kernel when memory runs out."""
+_REASON_NS = 1_000_000_000
+_REASONS = (re.compile(r"\w(Exception|Error): "), re.compile(r"(?i)\b(fatal|panic|error)\b"), re.compile(r"\S"))
 _MEMORY_ERRORS = (-signal.SIGSEGV, 128 + signal.SIGSEGV)
 
 
@@ -112,7 +114,7 @@ def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation 
     ]
     cause = [fault for fault in cause if fault.start_ns <= first.time_ns][-1:]
     times = "" if len(failed) == 1 else f" ({len(failed)} attempts)"
-    text = f"{first.node} {_how(first)} while starting at {seconds(first.time_ns)}{times}{_last_words(first)}"
+    text = f"{first.node} {_how(first)} while starting at {seconds(first.time_ns)}{times}{_reason(case, first)}"
     return run.violation(text, *cause, first, rule="crash/cannot-restart", anomaly="Failed restart")
 
 
@@ -123,7 +125,7 @@ def _crash(case: Case, run: Recording, exits: list[Exit], reported: list[Violati
             continue
         signalled = one.code is not None and (one.code < 0 or one.code in _MEMORY_ERRORS)
         if one.code not in _DELIBERATE and (signalled or not _at_start(case, run, one)):
-            text = f"{one.node} {_how(one)} at {seconds(one.time_ns)}{_last_words(one)}"
+            text = f"{one.node} {_how(one)} at {seconds(one.time_ns)}{_reason(case, one)}"
             return run.violation(text, one, rule="crash/unprovoked", anomaly="Crash")
     return None
 
@@ -134,6 +136,12 @@ def _how(one: Exit) -> str:
     return f"exited with code {one.code}"
 
 
-def _last_words(one: Exit) -> str:
-    lines = one.output.strip().splitlines()
-    return f"; its last line was `{shortened(lines[-1].strip(), 200)}`" if lines else ""
+def _reason(case: Case, one: Exit) -> str:
+    """The last exception that the process printed, or else its last error, or else its last line."""
+    recent = [
+        line.text
+        for line in case.logs.lines
+        if line.source == one.node and -_REASON_NS <= line.time_ns - one.time_ns <= 1_000_000
+    ] or one.output.strip().splitlines()
+    reason = next((text for pattern in _REASONS for text in reversed(recent) if pattern.search(text)), "")
+    return f" after printing `{shortened(reason.strip(), 200)}`" if reason else ""

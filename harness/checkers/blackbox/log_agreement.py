@@ -73,13 +73,13 @@ def check(case: Case) -> CheckResult | None:
     if not matched and not wanted.digest:
         return None
     violations.sort(key=lambda one: one.time_ns)
-    parts = [f"{name}: {count:,} lines" if count else f"{name}: no line matched" for name, count in matched.items()]
+    parts = [f"{name}: {count:,} matched" for name, count in matched.items()]
     if wanted.digest:
         differences, gap, summary = _digests(case)
         violations += differences
         gaps += [gap] if gap else []
         parts.append(summary)
-    elif not any(matched.values()):
+    elif not any(matched.values()) and len(run.nodes) > 1:  # a single node often holds no elections
         gaps.append(f"no log line matched {listed([repr(name) for name in matched])}; compare the patterns with logs/")
     stats: dict[str, Any] = {"matched_lines": matched}
     if gaps and not violations:

@@ -1,7 +1,7 @@
-"""What a queue has lost: a value that was acknowledged, and never came out although the queue was emptied at the end.
+"""Finds values that a queue acknowledged but never delivered, although it was drained at the end.
 
-A dequeue without an answer may have taken a value with it. So the queue has lost something only if more values are missing than
-there were such dequeues.
+A dequeue that got no answer may have removed a value. So values count as lost only if more are missing than there were such
+dequeues.
 """
 
 from __future__ import annotations
@@ -13,23 +13,23 @@ from harness.record.results import CheckResult, Verdict, Violation
 
 
 def check(case: Case, since_ns: int, name: str, about: str) -> CheckResult:
-    """``since_ns``: what was taken out after this belongs to the emptying. The check's ``name`` and what it is ``about``."""
+    """``since_ns``: when the final drain began. ``name`` and ``about`` are those of the check."""
     queues = sorted({call.key for call in case.calls if call.f == "enqueue"})
     emptied = {
         queue: last for queue in queues if (last := _last_dequeue(case, queue, since_ns)) and last.result is None
     }
     if not emptied:
-        return CheckResult(name, Verdict.INCONCLUSIVE, "no queue was found empty at the end", (), {}, about)
+        return CheckResult(name, Verdict.INCONCLUSIVE, "no queue was drained at the end", (), {}, about)
     violations = [found for queue, last in emptied.items() for found in _lost(case, queue, last)]
     violations.sort(key=lambda one: -one.time_ns)
     acknowledged = sum(call.f == "enqueue" and call.type == "ok" for call in case.calls)
     stats = {"acknowledged_changes": acknowledged, "lost": len(violations)}
-    summary = f"the queue was emptied at the end, and no value was missing ({acknowledged:,} went in)"
+    summary = f"the final drain returned every remaining value ({acknowledged:,} enqueued)"
     return conclude(name, about, case, ("history", "end"), violations, summary, stats)
 
 
 def _last_dequeue(case: Case, queue: str, since_ns: int) -> Call | None:
-    """The last one that was answered at the end."""
+    """The last successful dequeue of the final drain."""
     answered = (
         call
         for call in case.calls
@@ -52,8 +52,8 @@ def _lost(case: Case, queue: str, last: Call) -> Iterable[Violation]:
     for call in missing:
         yield Violation(
             "durability/lost-write",
-            f"{call.value!r} was acknowledged and never came out, and the queue was emptied at the end; {len(missing)} values "
-            f"are missing, and at most {unanswered} can have left with dequeues that had no answer",
+            f"{call.value!r} was acknowledged but never dequeued, although the queue was drained; {len(missing)} values "
+            f"are missing, and at most {unanswered} can have been taken by dequeues that got no answer",
             call.ret_ns or call.call_ns,
             key=queue,
             operations=(call.as_dict(), last.as_dict()),

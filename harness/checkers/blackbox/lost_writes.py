@@ -1,13 +1,12 @@
-"""Durability from outside: what was acknowledged is there when every node is asked at the end, after the last power cut.
+"""Durability: every acknowledged write is still there when all nodes are read after the final power loss.
 
-Linearizability says the same of the whole history; this says it in the words of who lost something: which change, acknowledged
-when, was gone at which node. Every value is written once, so a value that is read names its write. A change is *lost* if a last
-read returns a value whose write had ended before that change was asked for. What may be judged otherwise is left to
-linearizability: values of unknown outcome, and keys that are deleted. Queues are emptied at the end: ``lost_from_queues.py``.
+Linearizability implies this, but this check lists each lost write. Every value is written once, so a value that is read
+identifies its write. A write is lost if a final read returns a value whose write had ended before it began. Writes with an
+unknown outcome and deleted keys are left to the linearizability check. For queues see ``lost_from_queues.py``.
 
 Rules
 -----
-* durability/lost-write: an acknowledged write, compare-and-set, append or addition is there at the end.
+* durability/lost-write: the final reads reflect every acknowledged write, compare-and-set, append and add.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ from harness.checkers.case import Call, Case, conclude
 from harness.record.results import CheckResult, Verdict, Violation
 
 NAME = "durability"
-ABOUT = "Every acknowledged change is there when all nodes are asked after the last power cut."
+ABOUT = "Every acknowledged write is still there when all nodes are read after the final power loss."
 FROM_THE_BEGINNING = 0
 """Offset of a poll that shows a whole log."""
 SHOWN = 5
@@ -37,7 +36,7 @@ def check(case: Case) -> CheckResult:
     asked = notes(case, "last_questions")
     since_ns = blow[0].time_ns if blow is not None else asked[-1].time_ns if asked else case.healed_ns
     if since_ns is None or not last_reads(case):
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, "the run ended before the last reads", about=ABOUT)
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, "the run ended before the final reads", about=ABOUT)
     if any(call.f == "enqueue" for call in case.calls):
         return lost_from_queues.check(case, since_ns, NAME, ABOUT)
     by_key: dict[str, list[Call]] = {}
@@ -58,14 +57,16 @@ def check(case: Case) -> CheckResult:
         stats["lost_share"] = len(lost) / acknowledged
     if not reads:
         if not any(changed_to(call) for call in case.calls):
-            return CheckResult(NAME, Verdict.PASS, "the workload changes nothing that could be read", (), stats, ABOUT)
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, "none of the last reads was answered", (), stats, ABOUT)
-    summary = f"{len(reads)} last reads found every key as it was acknowledged ({acknowledged:,} changes)"
+            return CheckResult(
+                NAME, Verdict.PASS, "the workload writes nothing that can be read back", (), stats, ABOUT
+            )
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, "no final read was answered", (), stats, ABOUT)
+    summary = f"{len(reads)} final reads reflect all {acknowledged:,} acknowledged writes"
     return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats)
 
 
 def as_read(call: Call) -> Iterator[Call]:
-    """The call with what it found as its result, if it tells that. A compare-and-set found what it expected, or says what."""
+    """The call as a read of the value that it observed, if any. A compare-and-set observes one too."""
     if call.f == "read" or (call.f == "poll" and call.value == FROM_THE_BEGINNING):
         yield call
     elif call.f == "cas" and call.applied and isinstance(call.value, (list, tuple)):
@@ -84,7 +85,7 @@ def changed_to(call: Call) -> Any:
 
 
 def missing(calls: Sequence[Call], read: Call) -> Iterable[Call]:
-    """Acknowledged changes of one key that a last read surely should show, or be newer than."""
+    """The acknowledged writes to one key that a final read should reflect and does not."""
     done = [call for call in calls if call.type == "ok" and changed_to(call) is not None and call.ret_ns is not None]
     before = [call for call in done if call.ret_ns is not None and call.ret_ns < read.call_ns]
     if read.f == "poll":
@@ -94,7 +95,7 @@ def missing(calls: Sequence[Call], read: Call) -> Iterable[Call]:
     if any(call.f in GROWS for call in before):
         if all(call.f in ("read", *GROWS) for call in calls):
             if not isinstance(read.result, list | tuple | None):
-                return  # a counter: its model judges the sum
+                return  # a counter: its model checks the sum
             held = set(map(str, read.result or ()))
             yield from (call for call in before if str(call.value) not in held)
         return
@@ -112,7 +113,7 @@ def _violation(case: Case, change: Call, read: Call, since_ns: int, cut: bool) -
     assert change.ret_ns is not None
     names = case.roster.names
     node = f" at {names[read.node]}" if 0 <= read.node < len(names) else ""
-    when = f"{(since_ns - change.ret_ns) / 1e9:.3f} s before the last power cut" if cut else "before the end"
+    when = f"{(since_ns - change.ret_ns) / 1e9:.3f} s before the final power loss" if cut else "before the end"
     if since_ns < change.ret_ns:
         when = "at the end"
     found = "nothing" if read.result is None else f"{read.result!r}"
@@ -120,7 +121,7 @@ def _violation(case: Case, change: Call, read: Call, since_ns: int, cut: bool) -
         found = f"{len(read.result)} others"
     return Violation(
         "durability/lost-write",
-        f"{change.f} {change.key} {changed_to(change)!r} was acknowledged {when} and is gone: a last read{node} found {found}",
+        f"{change.f} {change.key} {changed_to(change)!r} was acknowledged {when} and is gone: a final read{node} found {found}",
         change.ret_ns,
         key=change.key,
         agents=(names[read.node],) if 0 <= read.node < len(names) else (),

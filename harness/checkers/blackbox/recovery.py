@@ -1,10 +1,10 @@
-"""Recovery: after the last fault every client is served again, and after the last power cut every node comes back.
+"""Recovery: every client is served again after the last fault, and every node comes back after the final power loss.
 
 Rules
 -----
-* recovery/no-progress: within the stated time after the heal every client gets an answer.
-* recovery/node-ended: no node's program ends by itself after the last fault, nor at any time with its system's ``bug_line``.
-* recovery/node-lost: within the stated time after the last power cut every node answers, or refuses while others answer.
+* recovery/no-progress: every client gets an answer within `recovery_s` after the faults are healed.
+* recovery/node-ended: no node exits after the faults are healed, or at any time after printing its system's `bug_line`.
+* recovery/node-lost: every node answers the final reads within `recovery_s`, or refuses them while other nodes answer.
 """
 
 from __future__ import annotations
@@ -17,14 +17,16 @@ from harness.checkers.case import Case, conclude
 from harness.record.results import CheckResult, Verdict, Violation
 
 NAME = "recovery"
-ABOUT = "Within the stated time after the last fault every client is served, and every node is back."
+ABOUT = "After the last fault, every client is served and every node is back within the system's recovery time."
 LOSES_ITS_DISK = LOSES_DATA
 """Faults after which a node may refuse to start."""
 
 
 def check(case: Case) -> CheckResult:
     if case.healed_ns is None:
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, "the record does not tell when all was healed", about=ABOUT)
+        return CheckResult(
+            NAME, Verdict.INCONCLUSIVE, "the record does not show when the faults were healed", about=ABOUT
+        )
     if not any(call.type == "ok" for call in case.calls) and not any(_ended(case)):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, "no operation ever succeeded", about=ABOUT)
     bound_s = case.plan.settle_ns / 1e9
@@ -43,8 +45,7 @@ def check(case: Case) -> CheckResult:
 
 
 def _ended(case: Case) -> Iterable[Violation]:
-    """Programs that admitted a bug and ended, or ended when all was healed: most likely these cannot start with what is on
-    their disk."""
+    """Nodes that exited after printing the system's ``bug_line``, or after the heal."""
     assert case.healed_ns is not None
     expected = declared(case).expected_errors
     seen: set[str] = set()
@@ -57,11 +58,11 @@ def _ended(case: Case) -> Iterable[Violation]:
         if (bug or row.time_ns > case.healed_ns) and name not in seen and not deliberate:
             seen.add(name)
             said = str(row.evidence.get("said") or "").strip().splitlines()
-            last = f"; it said last: {said[-1]}" if said else ""
-            how = f"and admitted a bug: {bug}" if bug else f"after the last fault{last}"
+            last = f"; its last line was `{said[-1]}`" if said else ""
+            how = f"after printing `{bug}`" if bug else f"after the last fault{last}"
             yield Violation(
                 "recovery/node-ended",
-                f"{name} ended by itself with code {row.evidence.get('code')} {how}",
+                f"{name} exited with code {row.evidence.get('code')} {how}",
                 row.time_ns,
                 agents=(name,),
                 details={"said": said},
@@ -78,7 +79,7 @@ def _no_progress(case: Case, bound_s: float) -> Iterable[Violation]:
         if row.evidence.get("every_client_progressed") is False:
             yield Violation(
                 "recovery/no-progress",
-                f"{bound_s:g} s after the last fault was over not every client had been served",
+                f"some clients had not been served {bound_s:g} s after the last fault ended",
                 row.time_ns,
             )
 
@@ -88,7 +89,7 @@ def _lost_nodes(case: Case, bound_s: float) -> Iterable[Violation]:
     if reads.get("read_back") is not False:
         return
     excused = _may_refuse(case)
-    after = "the last power cut" if last_blow(case) else "the end of the load"
+    after = "the final power loss" if last_blow(case) else "the end of the load"
     states = reads.get("last_reads", {})
     back = ("answered", "answers")
     silent = {name: state for name, state in states.items() if state not in back and name not in excused}
@@ -98,7 +99,7 @@ def _lost_nodes(case: Case, bound_s: float) -> Iterable[Violation]:
         why = "no answer" if state == "asked" else state
         yield Violation(
             "recovery/node-lost",
-            f"{name} did not answer the last reads within {bound_s:g} s of {after}: {why}",
+            f"{name} did not answer the final reads within {bound_s:g} s of {after}: {why}",
             case.ended_ns,
             agents=(name,),
         )

@@ -1,8 +1,8 @@
-"""Whether the system's file describes the program as it is: what keeps a run from telling anything, and what surprises.
+"""Set-up: whether the system file describes the program well enough for the run to mean something.
 
-A run in which nothing ever succeeded, or no write, says nothing of the program: most likely its clients ask wrongly. Nor do
-power cuts say anything if the program keeps its files where they do not reach. What merely surprises is told, and changes no
-verdict.
+If no operation of some kind ever succeeded, the client is probably wrong. If the program keeps its files outside
+``node.folder``, power loss does not reach them. Both make the run inconclusive. Other oddities are reported and do not
+change the verdict.
 """
 
 from __future__ import annotations
@@ -10,22 +10,23 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
-from harness.checkers.blackbox.facts import note, notes
+from harness.checkers.blackbox.facts import declared, note, notes
 from harness.checkers.case import Call, Case
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import TIMED_OUT
 
 NAME = "set-up"
-ABOUT = "Clients are served, and the program keeps its files where power cuts reach them."
+ABOUT = "Clients are served, and the program keeps its files where power loss reaches them."
 SURELY = 10
-"""So many operations of one function do not fail by chance."""
+"""If this many operations of one function all fail, that is not chance."""
 NO_ANSWER = "the client did not come back in time"
 REACH_DISKS = ("power", "corrupt", "wipe", "disk_full", "sync_error", "slow_sync")
 
 
 def check(case: Case) -> CheckResult:
     remarks = list(_remarks(case))
-    stats = {"remarks": remarks}
+    seen = {f"log event {name}": len(case.logs.search(pattern)) for name, pattern in declared(case).log_events.items()}
+    stats = {"remarks": remarks, "reached": seen}
     if failed := next(_never_served(case), None):
         text, errors = failed
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats | {"errors": errors}, ABOUT)
@@ -34,13 +35,13 @@ def check(case: Case) -> CheckResult:
     }
     if elsewhere and any(row.kind in REACH_DISKS and row.edge == "begin" for row in case.faults):
         name, files = next(iter(elsewhere.items()))
-        text = f"{name} writes to {files[0]} and nothing to its folder: lost power does not reach that; let it use node.folder"
+        text = f"{name} writes to {files[0]} and nothing to its folder, so power loss cannot affect it; use node.folder"
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats, ABOUT)
     return CheckResult(NAME, Verdict.PASS, "; ".join(remarks) or "clients are served", (), stats, ABOUT)
 
 
 def _never_served(case: Case) -> Iterator[tuple[str, dict[str, int]]]:
-    """All operations, or those of one function, if none ever succeeded: a sentence, and the most frequent errors."""
+    """A sentence and the most frequent errors, if all operations, or all of one function, failed."""
     by_function: dict[str, list[Call]] = {"": list(case.calls)}
     for call in case.calls:
         by_function.setdefault(call.f, []).append(call)
@@ -56,13 +57,13 @@ def _never_served(case: Case) -> Iterator[tuple[str, dict[str, int]]]:
 def _remarks(case: Case) -> Iterable[str]:
     background = {name for row in notes(case, "background") for name in row.targets}
     if background:
-        yield f"{', '.join(sorted(background))} went into the background; a program is better started in the foreground"
+        yield f"{', '.join(sorted(background))} went into the background; start the program in the foreground"
     ended = {row.targets[0] for row in notes(case, "exit") if row.time_ns <= (case.healed_ns or 0)}
     if ended:
-        yield f"{', '.join(sorted(ended))} ended without being killed while faults went on; logs/ has what was printed"
+        yield f"{', '.join(sorted(ended))} exited while faults were active; see logs/"
     for row in notes(case, "flood"):
         kept = row.evidence["first_bytes"] >> 20
-        yield f"{', '.join(row.targets)} printed more than {kept} MB: of its output the first and the newest lines are kept"
+        yield f"{', '.join(row.targets)} printed more than {kept} MB: only the first and the last lines are kept"
     disks = note(case, "disks")
     if disks and not any(disk["writes"] or disk["writes_elsewhere"] for disk in disks.values()):
-        yield "no node has written to its folder: what it holds is in memory only"
+        yield "no node has written to its folder: the data is in memory only"

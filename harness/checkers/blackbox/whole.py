@@ -1,4 +1,4 @@
-"""The record itself: is it whole, so that the other checkers may judge by it?"""
+"""Checks that the record is complete, so that the other checkers can rely on it."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from harness.checkers.case import Case
 from harness.record.results import CheckResult, Verdict
 
 NAME = "record"
-ABOUT = "The record is whole: files undamaged, histories pair up."
+ABOUT = "The record is complete: no file is damaged, and invocations match completions."
 
 
 def check(case: Case) -> CheckResult:
@@ -19,6 +19,6 @@ def check(case: Case) -> CheckResult:
         more = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""
         return CheckResult(NAME, Verdict.INCONCLUSIVE, f"{problems[0]}{more}", (), counts, ABOUT)
     if not case.calls:
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, "the history holds no operation", (), counts, ABOUT)
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, "the history is empty", (), counts, ABOUT)
     summary = f"{len(case.calls):,} operations, {types['ok']:,} succeeded"
     return CheckResult(NAME, Verdict.PASS, summary, (), counts, ABOUT)

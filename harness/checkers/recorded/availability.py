@@ -1,5 +1,4 @@
-"""Availability: how well clients were served, in numbers. It never fails a run; the verdict comes from the liveness
-check."""
+"""Availability: how well clients were served. It reports numbers and never fails a run."""
 
 from __future__ import annotations
 
@@ -13,7 +12,7 @@ NOT_SIMULATED = "it gives numbers and no verdict"
 
 
 def availability_of(case: Case) -> Availability:
-    """Of the whole run, up to the final heal. An operation that never ended counts as waiting until the end."""
+    """Measured up to the final heal. An operation that never ended counts as waiting until the end."""
     began, ended, healed = case.started_ns, case.ended_ns, case.healed_ns
     return availability(
         (
@@ -29,10 +28,10 @@ def availability_of(case: Case) -> Availability:
 def check(case: Case) -> CheckResult:
     found = availability_of(case)
     if found.share is None:
-        summary = "no operation was requested"
+        summary = "no operation was attempted"
     else:
         summary = (
-            f"an operation succeeded in {found.share:.1%} of the windows of {found.width_ns / 1e6:.0f} ms in which one waited, "
+            f"available in {found.share:.1%} of {found.width_ns / 1e6:.0f} ms windows; "
             f"longest outage {found.longest_outage_ns / 1e6:.0f} ms"
         )
     stats = {

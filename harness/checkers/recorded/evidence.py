@@ -1,12 +1,12 @@
-"""Evidence: did each planned fault take effect, and did clients work through it?
+"""Evidence: did each planned fault take effect, and did operations succeed while faults were active?
 
-A pass is worth something only if the faults took effect. A planned fault that did not begin, that this machine does not
-support, that failed, or that touched nobody: INCONCLUSIVE; so is a run in which no operation succeeded inside any fault's
-window. A plan without faults owes nothing. A link fault landed if its end counts at least one message that it touched; a
-process, disk or clock fault if it began on somebody who was there. A fault whose targets were all down or stopped by other
-faults, as long as it lasted, had nothing left to touch, and so had a link fault if others took every message before it: it
-did not land, which changes no verdict. Nor does one that waits for an agent that would forget (``triggers.FORESEEN``):
-without a bug it never begins.
+A pass means something only if they did. The run is INCONCLUSIVE if a planned fault did not begin, is unsupported, failed or
+affected nothing, or if no operation succeeded during any fault. A link fault took effect if it touched a message; any other
+fault, if its target was running.
+
+Three cases do not change the verdict: other faults had already taken down all its targets or dropped all its messages; it
+belongs to a generated scenario, which tries more than can hit; or its trigger can fire only if there is a bug
+(``triggers.FORESEEN``).
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ def _result(
     begin_ns = None if begin is None else begin.time_ns
     end_ns = None if end is None else end.time_ns
     if not events:
-        evidence["not_begun"] = "the record holds no event of this fault"
+        evidence["not_begun"] = "the record has no event of this fault"
     window = (0, 0) if begin_ns is None else (begin_ns, max(end_ns or case.ended_ns, begin_ns + LEAST_WINDOW_NS))
     return FaultResult(
         index=index,
@@ -113,7 +113,7 @@ def _first_after(times: list[int], at: int | None) -> int | None:
 def _why_not(fault: FaultResult) -> str:
     known = next((f"{key}: {fault.evidence[key]}" for key in NOT_LANDED if key in fault.evidence), "")
     if not known and KINDS[fault.kind].device == "link":
-        return str(fault.evidence.get("untouched", "the record does not say what it did"))
+        return str(fault.evidence.get("untouched", "the record does not show its effect"))
     if "given_up" in fault.evidence:
         return "; ".join(f"{change}: {why}" for change, why in fault.evidence["given_up"].items())
     return known or "touched nothing"
@@ -137,7 +137,7 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     waits = [fault for fault in faults if fault.begin_ns is None and _foresees(case.plan.faults[fault.index])]
     faults = tuple(fault for fault in faults if fault not in waits)
     if not faults:
-        text = "the plan's only faults wait for a node to rely on unsynced data" if waits else "the plan has no faults"
+        text = "the plan's only faults wait for a trigger that needs a bug" if waits else "the plan has no faults"
         return CheckResult(NAME, Verdict.PASS, text, (), stats, ABOUT)
     missing = [fault for fault in faults if not fault.landed and "overshadowed_by" not in fault.evidence]
     if stats["landed"]:
@@ -145,16 +145,18 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     if missing:
         first = missing[0]
         why = _why_not(first)
-        text = f"{len(missing)} of {len(faults)} planned faults did not take effect; fault {first.index} ({first.kind}): {why}"
+        text = (
+            f"{len(missing)} of {len(faults)} planned faults had no effect; fault {first.index} ({first.kind}): {why}"
+        )
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats, ABOUT)
-    if not stats["ok_inside"] and len(case.roster.names) > 1:  # of one agent alone nobody can ask for that
+    if not stats["ok_inside"] and len(case.roster.names) > 1:  # a single node cannot serve while it is down
         return CheckResult(
             NAME, Verdict.INCONCLUSIVE, "no operation succeeded while a fault was active", (), stats, ABOUT
         )
     shadowed = len(faults) - stats["landed"]
-    text = f"all {len(faults)} faults landed" if len(faults) > 1 else "the one fault took effect"
+    text = f"all {len(faults)} faults took effect" if len(faults) > 1 else "the fault took effect"
     if shadowed:
-        text = f"{stats['landed']} of {len(faults)} faults took effect, {shadowed} had no target left"
+        text = f"{stats['landed']} of {len(faults)} faults took effect; {shadowed} found nothing to affect"
         text += " or waited for an event that did not come" * any(fault.begin_ns is None for fault in faults)
-    summary = f"{text}, {stats['ok_inside']} operations succeeded during them (counted per fault)"
+    summary = f"{text}; {stats['ok_inside']} successes while they were active (summed per fault)"
     return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)

@@ -1,14 +1,14 @@
-"""Linearizability of the client history alone, without help from the agents' logs.
+"""Linearizability of the client history alone, without the nodes' logs.
 
-A violation here proves that a user could have noticed, while other checkers look inside. Registers whose values are
-unique are checked quickly whatever the length of the history; see ``linearizability/``. Operations that clients
-reported as failed count as not done. If the verdict depends on that, the explanation says so.
+A violation here is one that a user could have noticed. Registers with unique values are checked quickly however long the
+history is. Operations that clients reported as failed count as not done; if the verdict depends on that, the explanation
+says so.
 
 Rules
 -----
-* linearizability/no-state-left and those below: one order of the operations, within real time, explains all answers. If
-  there is none, the explanation names the operations that prove it and why each comes before the next
-  (docs/histories.md). The rule is the first of these that fits.
+* linearizability/no-state-left and those below: one order of the operations, consistent with real time, explains all
+  results. If there is none, the explanation lists the operations that prove it and why each precedes the next
+  (docs/histories.md). The first rule below that applies is reported.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ def _without_misled(case: Case) -> list[Call]:
 
 
 def histories_of(calls: Iterable[Call]) -> list[tuple[History, Model]]:
-    """What clients asked for, each kind with its model: single keys, and what concerns several at once."""
+    """The history split by model: operations on single keys, and each kind of multi-key operation."""
     calls = list(calls)
     single = to_history(call for call in calls if call.f != "multi")
     found: list[tuple[History, Model]] = [(single, KeyValue())]
@@ -79,7 +79,7 @@ def judge_history(case: Case, history: History, model: Model) -> CheckResult:
     """Whether the model explains the history. If not, the violation also says what happened in the cluster at that
     time."""
     began_ns = case.started_ns
-    for op in (*history.ops, *history.failed):  # explanations tell times of the run
+    for op in (*history.ops, *history.failed):  # explanations use the run's clock
         op.call -= began_ns
         if not op.pending:
             op.ret -= began_ns
@@ -144,7 +144,7 @@ def _window(ops: tuple[Op, ...]) -> tuple[int, int] | None:
 
 
 def around(case: Case, begin_ns: int, end_ns: int) -> dict[str, Any]:
-    """What happened in that time: faults that were on, leaders that were elected, slots that were chosen."""
+    """The active faults, elected leaders and chosen slots in that time."""
     on: dict[int, dict[str, Any]] = {}
     for event in case.faults:
         if event.time_ns > end_ns:

@@ -264,3 +264,28 @@ def test_a_client_without_any_known_method_is_told_what_is_needed(tmp_path: Path
     told = mistake(tmp_path, file=file)
     assert "ask, fetch, store" in told
     assert "torture list workloads" in told
+
+
+INSPECTED = """
+    def digest(self, node, cluster):
+        return Client(node.address).read("missing") or "empty"
+    never_decreases = {"epoch": r"epoch (?P<value>\\d+)"}
+    checkers = [lambda run: [run.violation("early", line) for line in run.logs if line.time_ns < 0]]
+
+class Client:"""
+ASSERTS = """
+import os
+print("epoch 1")
+with open(os.environ["ANTITHESIS_SDK_LOCAL_OUTPUT"], "w") as file:
+    file.write('{"antithesis_assert": {"assert_type": "sometimes", "condition": true, "message": "starts"}}')
+"""
+
+
+@pytest.mark.slow
+def test_logs_digests_assertions_and_own_checkers_are_part_of_a_run(tmp_path: Path) -> None:
+    file = FILE.replace("\nclass Client:", INSPECTED).replace("= 2.0", "= 30.0")
+    checks = {check.name: check for check in run(tmp_path, ASSERTS + FINE, file).checks}
+    assert checks["agreement"].verdict is Verdict.PASS
+    assert checks["agreement"].stats["matched_lines"]["epoch"] >= 1
+    assert checks["assertions"].stats["reached"]["sometimes: starts"] >= 1
+    assert [event["text"] for event in checks["lambda"].violations[0].events] == ["epoch 1"]

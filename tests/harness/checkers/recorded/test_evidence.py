@@ -63,7 +63,7 @@ def test_a_fault_that_did_not_land(builder: Any, fault: Fault, begin: dict[str, 
     begin_and_end(builder, fault.kind, begin, end)
     result = weigh(builder.case())
     assert result.verdict is Verdict.INCONCLUSIVE
-    assert fault.kind in result.summary
+    assert "had no effect" in result.summary
 
 
 def test_the_summary_says_why_a_link_fault_touched_nothing(builder: Any) -> None:
@@ -77,7 +77,7 @@ def test_a_link_fault_without_an_end_in_the_record_shows_nothing(builder: Any) -
     builder.with_faults(DROP)
     builder.faults.append(FaultEvent(builder.tick(), "begin", 0, "drop", ("r1",), {"links": 4}))
     builder.operate(1, "write", "k", "inside")
-    assert "the record" in weigh(builder.case()).summary
+    assert "does not show its effect" in weigh(builder.case()).summary
 
 
 @pytest.mark.parametrize("met", [0, 3])
@@ -152,7 +152,7 @@ def test_a_link_of_an_agent_that_was_down_all_the_while_has_nothing_to_touch(
     result = evidence.check(builder.case(), (drop, kill))
     assert result.verdict is verdict
     if verdict is Verdict.PASS:
-        assert (result.stats["landed"], result.summary[:6]) == (1, "1 of 2")
+        assert (result.stats["landed"], result.stats["planned"]) == (1, 2)
 
 
 def test_a_link_fault_that_found_no_link_has_not_landed(builder: Any) -> None:
@@ -184,6 +184,6 @@ def test_a_fault_that_waits_for_a_bug_owes_nothing(builder: Any) -> None:
     builder.operate(1, "write", "k", "v")
     alone = weigh(builder.case())
     assert alone.verdict is Verdict.PASS
-    assert "unsynced" in alone.summary
+    assert "needs a bug" in alone.summary
     builder.with_faults(Fault("power", target="it", trigger="first leader"))
     assert weigh(builder.case()).verdict is Verdict.INCONCLUSIVE
