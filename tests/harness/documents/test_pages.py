@@ -79,7 +79,7 @@ def test_pages_that_the_program_names_exist() -> None:
 def test_the_architecture_has_every_folder_of_the_harness() -> None:
     text = (DOCS / "architecture.md").read_text(encoding="utf-8")
     folders = {path.parent.name for path in (DOCS.parent / "harness").glob("*/__init__.py")}
-    assert {name for name in folders if f"`{name}/`" not in text} == set()
+    assert {name for name in folders if f"`harness/{name}/`" not in text} == set()
 
 
 def test_a_table_is_written_anew_in_its_place() -> None:
