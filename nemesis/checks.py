@@ -8,16 +8,13 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING
 
 from nemesis.aliases import bound, in_order
 from nemesis.faults import ALL_CLIENTS, KINDS, TARGETS, Fault, Parameter, ParameterSpec
 from nemesis.faults.processes import KINDS_ON_PROCESS
+from nemesis.plan_data import Plan
 from nemesis.suggest import did_you_mean
 from nemesis.triggers import FAILOVER, ROLES, SAID, SEEN_FROM_OUTSIDE, SERVED, WATCHABLE, TriggerError, parse_trigger
-
-if TYPE_CHECKING:
-    from nemesis.plan import Plan
 
 HIGHEST_NODES = 25
 LONGEST_NS = 7 * 24 * 3600 * 1_000_000_000
@@ -105,15 +102,15 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
     for name, share in (("bound", plan.workload.bound), ("malformed", plan.workload.malformed)):
         if not 0 <= share <= 1:
             yield f"workload.{name}: must be between 0 and 1, not {share}"
-    if plan.workload.malformed and plan.system is not None:
+    if plan.workload.malformed and not plan.built_in:
         yield "workload.malformed: only clients of our Paxos send such requests; leave it out"
     yield from _costs(plan)
     yield from _mix(plan.workload.mix, list(functions))
     if plan.mutant is not None and not plan.mutant.id:
         yield "mutant.id: names no planted bug"
-    if (plan.system is None) != (plan.cluster.deployment not in ("system", "maelstrom")):
+    if plan.built_in != (plan.cluster.deployment not in ("system", "maelstrom")):
         yield 'system: goes together with cluster.deployment "system" or "maelstrom"; set both, or none for our Paxos'
-    elif plan.system is not None and plan.mutant is not None:
+    elif not plan.built_in and plan.mutant is not None:
         yield "mutant: planted bugs belong to our Paxos, and this plan names another system"
     yield from _names(plan)
     yield from _members(plan)
@@ -123,7 +120,7 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
         yield from _chained(f"faults[{index}]", fault, plan, members)
         own_roles = plan.cluster.deployment == "system"
         yield from _fault(f"faults[{index}]", _without_aliases(fault, members), plan.duration_ns, members, own_roles)
-        yield from _seen_there(f"faults[{index}].trigger", fault.trigger, plan.system is not None)
+        yield from _seen_there(f"faults[{index}].trigger", fault.trigger, not plan.built_in)
         if fault.params.get("peer") == ALL_CLIENTS and not plan.client_links_faulty:
             yield f"faults[{index}].params.peer: no fault touches the links of clients; set client_links_faulty to true"
 
@@ -153,7 +150,7 @@ def _without_aliases(fault: Fault, members: list[tuple[str, str]]) -> Fault:
 
 def _chained(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]]) -> Iterator[str]:
     """The fields of ``chained_conductor``."""
-    if plan.system is None and (fault.until is not None or fault.from_ns is not None):
+    if plan.built_in and (fault.until is not None or fault.from_ns is not None):
         yield f"{where}: until and from_ns need a plan with a system; the built-in Paxos has triggers for each of its steps"
     for name in ("from_ns", "within_ns", "linger_ns"):
         if (getattr(fault, name) or 0) < 0:
@@ -171,7 +168,7 @@ def _chained(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]
     if not fault.duration_ns:
         yield f"{where}.duration_ns: a fault with until needs a limit, or -1 (until the final heal)"
     yield from _trigger(f"{where}.until", _without_aliases(fault, members).until or "", members)
-    yield from _seen_there(f"{where}.until", fault.until, plan.system is not None)
+    yield from _seen_there(f"{where}.until", fault.until, not plan.built_in)
 
 
 def _names(plan: Plan) -> Iterator[str]:

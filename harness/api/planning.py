@@ -22,7 +22,7 @@ from harness.search.tasks import Task
 from harness.search.time_limit import loading
 from harness.systems.find import OURS
 from harness.systems.in_plan import stored
-from harness.systems.resolve import is_built_in
+from harness.systems.resolve import is_built_in, system_words
 from harness.systems.system import System
 from nemesis.plan import Plan, SystemUsed
 
@@ -144,4 +144,4 @@ def _refuse(given: dict[str, Any], names: Any, why: str) -> None:
 
 def system_label(plan: Plan) -> str:
     """The system as the user would name it."""
-    return OURS if plan.system is None else " ".join((plan.system.name, *plan.system.arguments))
+    return OURS if plan.built_in else system_words(plan)

@@ -7,8 +7,7 @@ from typing import Any
 
 import click
 
-from harness.commands.progress import counted, pace
-from harness.commands.run import LONGEST_SENTENCE, MARKS
+from harness.commands.progress import LONGEST_SENTENCE, MARKS, counted, pace
 from harness.search.tally import CampaignResult
 from nemesis.strategies.names import descriptive
 from reports.wording import shown

@@ -20,6 +20,9 @@ if TYPE_CHECKING:
 
 PLAIN_EVERY_S = 5.0
 
+MARKS = {"PASS": ("✔", "cyan"), "FAIL": ("✘", "magenta"), "INCONCLUSIVE": ("?", "yellow"), "ERROR": ("!", "yellow")}
+LONGEST_SENTENCE = 4000
+
 
 class Terminal(Listener):
     """Use it in a ``with`` block. ``quiet``: print notes only. ``runs`` and ``seconds``: the limits of a campaign."""
@@ -56,7 +59,9 @@ class Terminal(Listener):
             click.echo(text, err=True)
 
     def run_started(self, plan: Plan) -> None:
-        what = plan.cluster.deployment if plan.system is None else " ".join((plan.system.name, *plan.system.arguments))
+        from harness.systems.resolve import system_words
+
+        what = system_words(plan)
         faults = "faults generated as it runs" if plan.storm else counted(len(plan.faults), "fault")
         bug = f", planted bug {plan.mutant.id}" if plan.mutant else ""
         self.step(f"torture: {what}, {faults}, {plan.duration_ns / 1e9:g} s, seed {plan.seed}{bug}")

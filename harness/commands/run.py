@@ -26,6 +26,8 @@ from harness.commands.options import (
     strategy_option,
     system_option,
 )
+from harness.commands.progress import LONGEST_SENTENCE as LONGEST_SENTENCE
+from harness.commands.progress import MARKS as MARKS
 from harness.commands.progress import PLAIN_EVERY_S as PLAIN_EVERY_S
 from harness.commands.progress import Terminal
 from harness.moved import keep_old_names
@@ -165,10 +167,6 @@ def summary(results: Results, directory: Path) -> dict[str, Any]:
         "reproduce": results.reproduce,
         "report": str(directory / "report.html"),
     }
-
-
-LONGEST_SENTENCE = 4000
-MARKS = {"PASS": ("✔", "cyan"), "FAIL": ("✘", "magenta"), "INCONCLUSIVE": ("?", "yellow"), "ERROR": ("!", "yellow")}
 
 
 def print_verdict(results: Results, directory: Path, warnings: list[str]) -> None:

@@ -14,8 +14,7 @@ from harness.record.results import Verdict
 from harness.record.store import environment, write_environment, write_plan
 from harness.search.recorded_runner import RecordedRunner
 from harness.search.replay import Try, runner
-from harness.search.runner import HANG_S, Attempt, first_of_each_rule
-from harness.search.tactics import Tactics
+from harness.search.runner import HANG_S, Attempt, Tactics, first_of_each_rule
 from harness.search.tasks import Task, run_alone
 from harness.search.time_limit import Hang, time_limit
 from nemesis.plan import MILLISECOND, Plan

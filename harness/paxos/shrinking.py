@@ -18,17 +18,8 @@ from msgspec.structs import replace
 
 from harness.errors import NOT_THE_TESTED_CODE
 from harness.paxos.backends.simulated.world import SimulatedWorld
-from harness.search.runner import HANG_S, Attempt, Begun, Runner, first_of_each_rule
-from harness.search.tactics import (
-    FEW_FAULTS,
-    Best,
-    Move,
-    Moves,
-    in_order,
-    simpler_faults,
-    with_fault,
-    without_one_fault,
-)
+from harness.search.runner import HANG_S, Attempt, Begun, Best, Move, Moves, Runner, first_of_each_rule
+from harness.search.tactics import FEW_FAULTS, in_order, simpler_faults, with_fault, without_one_fault
 from harness.search.time_limit import Hang, time_limit
 from nemesis.draws import Draw, below, between, choice, sample
 from nemesis.faults import ALL_CLIENTS, Fault

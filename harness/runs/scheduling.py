@@ -39,7 +39,7 @@ def scheduler_for(
 def must_be_possible(plan: Plan, unsupported: Mapping[str, str]) -> None:
     """Raises UserError if the plan names an unknown action, or asks the storm for kinds of which none can be injected."""
     for index, fault in enumerate(plan.faults):
-        if fault.kind == "action" and plan.system is not None:
+        if fault.kind == "action" and not plan.built_in:
             name, actions = str(fault.params.get("name", "")), system_of(plan).actions
             if name not in actions:
                 known = f"it has {', '.join(actions)}" if actions else "it declares none"

@@ -15,8 +15,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.search.runner import Attempt, Begun, Runner
-from harness.search.tactics import FEW_FAULTS, Best, Move, Moves, in_order, simpler_faults, without_one_fault
+from harness.search.runner import Attempt, Begun, Best, Move, Moves, Runner
+from harness.search.tactics import FEW_FAULTS, in_order, simpler_faults, without_one_fault
 from nemesis.draws import Draw, below, between, sample
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan

@@ -15,8 +15,7 @@ from harness.record.results import Results, Violation, times_ns
 from harness.runs.execute import execute
 from harness.runs.judgement import judge_run
 from harness.search.blackbox_tactics import BlackBoxTactics
-from harness.search.runner import HANG_S, Attempt, Begun, Wanted, first_of_each_rule
-from harness.search.tactics import Tactics
+from harness.search.runner import HANG_S, Attempt, Begun, Tactics, Wanted, first_of_each_rule
 from nemesis.plan import Plan, load_plan
 
 DATA, NO_RECOVERY = "lost or wrong data", "no recovery"

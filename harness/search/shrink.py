@@ -33,11 +33,11 @@ from harness.search.pool import Pool, WorkerDied, local_executor
 from harness.search.runner import HANG_S as HANG_S
 from harness.search.runner import Attempt as Attempt
 from harness.search.runner import Begun as Begun
-from harness.search.runner import Runner, runner_for
+from harness.search.runner import Move as Move
+from harness.search.runner import Moves, Runner, Tactics, runner_for
 from harness.search.tactics import FEW_FAULTS as FEW_FAULTS
 from harness.search.tactics import SHORT_NS as SHORT_NS
-from harness.search.tactics import Move as Move
-from harness.search.tactics import Moves, Tactics, without_one_fault
+from harness.search.tactics import without_one_fault
 from nemesis.describe import describe
 from nemesis.draws import Draw, stream
 from nemesis.plan import Plan, PlanError, encode_plan, validate

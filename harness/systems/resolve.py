@@ -1,4 +1,4 @@
-"""Resolves which system a plan tests. This is the only place that tells the built-in Paxos from other systems."""
+"""Resolves which system a plan tests. The code that differs between the built-in Paxos and other systems is named here."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ BUILT_IN = Profile(
 
 
 def profile_of(plan: Plan) -> Profile:
-    return BUILT_IN if plan.system is None else BLACK_BOX
+    return BUILT_IN if plan.built_in else BLACK_BOX
 
 
 def system_name(plan: Plan) -> str:
@@ -44,8 +44,13 @@ def system_name(plan: Plan) -> str:
     return plan.cluster.deployment if plan.system is None else plan.system.name
 
 
+def system_words(plan: Plan) -> str:
+    """``system_name`` with the arguments of the nodes."""
+    return system_name(plan) if plan.system is None else " ".join((plan.system.name, *plan.system.arguments))
+
+
 def is_built_in(plan: Plan) -> bool:
-    return profile_of(plan) is BUILT_IN
+    return plan.built_in
 
 
 def system_used(plan: Plan) -> SystemUsed:

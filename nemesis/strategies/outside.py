@@ -119,7 +119,7 @@ def blackout(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
 
 def outcast(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
     alone_ns, dead_ns = _ms(draw, 800, 2000), _ms(draw, 1500, 3000)
-    same, since_ns = ("leader", None) if plan.system is None else (f"agent:{LEADER}", at_ns)
+    same, since_ns = ("leader", None) if plan.built_in else (f"agent:{LEADER}", at_ns)
     alone = {"shape": "isolate"}
     return [
         Fault("partition", same, at_ns, duration_ns=alone_ns + 100 * MILLISECOND, params={**alone}, from_ns=since_ns),

@@ -20,7 +20,7 @@ def varied_load(seed: int) -> Workload:
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    if frame.base.system is None:  # the built-in Paxos has a known pace, and its simulator needs all faults in advance
+    if frame.base.built_in:  # the built-in Paxos has a known pace, and its simulator needs all faults in advance
         return replace(outside.generate(seed, frame), strategy="storm")
     plan = outside.without_faults(seed, "storm", frame)
     return replace(plan, storm=Storm(), workload=replace(plan.workload, pinned=plan.workload.clients > 1))

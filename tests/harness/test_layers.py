@@ -1,0 +1,118 @@
+"""The import rules of docs/architecture.md: layers, no cycles, and generic code that knows nothing of the built-in Paxos."""
+
+from __future__ import annotations
+
+import ast
+import functools
+import graphlib
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+import harness
+from harness.backends.boxes.machine import why_no_boxes
+
+ROOT = Path(harness.__file__).parents[1]
+LAYERS = (
+    {"harness.__main__", "harness.pytest_plugin"},
+    {"harness.documents"},
+    {"harness.cli"},
+    {"harness.commands"},
+    {"harness.paxos"},
+    {"harness.known_bugs"},
+    {"harness.api"},
+    {"harness.regression"},
+    {"harness.search"},
+    {"harness.runs"},
+    {"reports"},
+    {"harness.backends"},
+    {"harness.clients"},
+    {"harness.histories"},
+    {"harness.checkers"},
+    {"harness.record"},
+    {"harness.examples"},
+    {"harness.workloads", "harness.systems"},
+    {"harness.maelstrom"},
+    {"harness.own_files"},
+    {"harness.errors"},
+    {"nemesis", "paxos_impl"},
+    {"harness.ipc", "harness.moved"},
+)
+"""From the top down. Packages in one layer do not import each other."""
+LAYER_OF = {package: layer for layer, packages in enumerate(LAYERS) for package in packages}
+PAXOS = ("harness.paxos", "paxos_impl")
+
+
+def package_of(module: str) -> str:
+    """``harness.checkers.case`` is in ``harness.checkers``, ``reports.page`` in ``reports``."""
+    names = module.split(".")
+    return ".".join(names[: 2 if names[0] == "harness" else 1])
+
+
+@functools.cache
+def imports() -> dict[str, set[str]]:
+    """Module -> the project's modules that it imports, also inside functions and for types only. The public API in
+    ``harness/__init__.py`` is left out: it imports everything, on first use."""
+    paths = {
+        ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__"): path
+        for package in ("harness", "reports", "nemesis", "paxos_impl")
+        for path in (ROOT / package).rglob("*.py")
+    }
+    found: dict[str, set[str]] = {}
+    for module, path in paths.items():
+        named = set()
+        for node in ast.walk(ast.parse(path.read_text())):
+            if isinstance(node, ast.Import):
+                named |= {alias.name for alias in node.names}
+            elif isinstance(node, ast.ImportFrom):
+                members = (f"{node.module}.{alias.name}" for alias in node.names)
+                named |= {member if member in paths else str(node.module) for member in members}
+        found[module] = {one for one in named - {module, "harness"} if one.split(".")[0] in paths}
+    del found["harness"]
+    return found
+
+
+def edges() -> list[tuple[str, str]]:
+    return [(module, imported) for module, all_imported in imports().items() for imported in all_imported]
+
+
+def test_every_package_has_its_layer() -> None:
+    assert {package_of(module) for module in imports()} <= set(LAYER_OF), "add the new package to LAYERS"
+
+
+def test_no_module_is_imported_by_its_old_path() -> None:
+    assert [edge for edge in edges() if edge[1] not in imports()] == []
+
+
+def test_nothing_is_imported_from_a_layer_above() -> None:
+    crossing = [(module, imported) for module, imported in edges() if package_of(module) != package_of(imported)]
+    assert [edge for edge in crossing if LAYER_OF[package_of(edge[0])] >= LAYER_OF[package_of(edge[1])]] == []
+
+
+def test_no_files_import_each_other_in_a_cycle() -> None:
+    graphlib.TopologicalSorter(imports()).prepare()
+
+
+def test_generic_code_does_not_import_the_built_in_paxos() -> None:
+    allowed = (*PAXOS, "harness.commands", "harness.documents")
+    assert [edge for edge in edges() if package_of(edge[1]) in PAXOS and package_of(edge[0]) not in allowed] == []
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(bool(why_no_boxes()), reason=why_no_boxes() or "boxes")
+def test_running_a_users_system_loads_nothing_of_the_built_in_paxos(tmp_path: Path) -> None:
+    """In any process of the run: each of them reports its imports, on standard error or in its log."""
+    system = ROOT / "harness" / "examples" / "my_store.py"
+    words = ["run", "--system", str(system), "--faults", "none", "--duration", "1s", "--store", str(tmp_path)]
+    environment = os.environ | {"PYTHONPROFILEIMPORTTIME": "1"}
+    done = subprocess.run(
+        [sys.executable, "-m", "harness", *words], env=environment, capture_output=True, text=True, check=False
+    )
+    assert done.returncode == 0, done.stdout
+    printed = done.stderr + "".join(path.read_text() for path in (tmp_path / "latest" / "logs").glob("*.log"))
+    loaded = {line.rpartition("|")[2].strip() for line in printed.splitlines() if "import time:" in line}
+    assert {"reports.page", "harness.backends.boxes.switch", "harness.clients.last_reads"} <= loaded
+    assert [module for module in loaded if package_of(module) in PAXOS] == []
