@@ -1,28 +1,33 @@
-"""`torture gate`: is this code worse than the baseline? And what the gate itself is worth."""
+"""`torture gate`: compare recovery time and latency in virtual time with a stored baseline."""
 
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 import msgspec
 
 from harness.commands.gate_output import finish
 from harness.commands.options import (
+    Duration,
+    asked_for,
     emit,
     jobs_option,
     json_option,
     mutant_option,
     only_with,
     plant_of,
+    settings_option,
     store_option,
+    system_option,
 )
 from harness.commands.watch import Counter
 from harness.errors import UserError
 
 if TYPE_CHECKING:
     from harness.regression.gate import Measurement
+    from harness.runs.system_plan import Asked
     from nemesis.plan import Plan
 
 HERE = Path(__file__).parent.parent / "regression" / "baseline"
@@ -32,70 +37,110 @@ PATH = click.Path(path_type=Path, dir_okay=False)
 
 
 @click.command()
-@click.option("--plans", type=PATH, help="Plans to run, one a line.  [default: those of the project]")
-@click.option("--baseline", type=PATH, help="What to compare with.  [default: that of the project]")
-@click.option("--write-baseline", is_flag=True, help="Measure this code and make it the baseline.")
-@click.option("--draw-plans", is_flag=True, help="Draw new plans from the strategies as they are now. Runs nothing.")
-@click.option("--calibrate", is_flag=True, help="Measure the gate's own false alarms and power in virtual time.")
+@system_option
+@settings_option
+@click.option("--write-baseline", is_flag=True, help="Measure the system and store the result as the baseline.")
+@click.option("--workload", metavar="NAME|FILE.py", help="With --system: what the clients do.")
+@click.option("--nodes", type=click.IntRange(1, 15), help="With --system: the number of nodes.")
+@click.option(
+    "--duration",
+    type=Duration(),
+    help="With --system, when plans are generated: the length of a run. Its fault lasts half as long.  [default: 8s]",
+)
+@click.option("--plans", type=PATH, help="The plans, one on each line.  [default: baselines/SYSTEM/plans.jsonl]")
+@click.option("--baseline", type=PATH, help="The baseline.  [default: baselines/SYSTEM/metrics.json]")
+@click.option("--draw-plans", is_flag=True, help="Generate new plans, and run nothing.")
+@click.option("--salts", type=click.IntRange(1, 100), help="With --write-baseline: runs of each plan.  [default: 3]")
+@click.option(
+    "--calibrate", is_flag=True, help="Built-in Paxos: measure the gate's false alarms and statistical power."
+)
 @click.option(
     "--comparisons", type=click.IntRange(1), default=1000, show_default=True, help="With --calibrate: how many."
 )
-@click.option("--salts", type=click.IntRange(1, 100), help="With --write-baseline: runs of each plan.  [default: 3]")
 @jobs_option(2)
 @mutant_option
 @store_option
 @json_option
 def command(
-    plans: Path | None,
-    baseline: Path | None,
-    write_baseline: bool,
-    draw_plans: bool,
-    calibrate: bool,
-    comparisons: int,
-    salts: int | None,
-    jobs: int,
-    mutant: str | None,
-    store: Path,
-    as_json: bool,
+    write_baseline: bool, draw_plans: bool, calibrate: bool, jobs: int, store: Path, as_json: bool, **options: Any
 ) -> int:
-    """Run the stored plans in virtual time and compare with the baseline, plan by plan.
+    """Run stored plans in virtual time, and compare recovery time and latency with a baseline.
 
-    Exit code 1: a rule is broken. 4: a metric got worse. 3: the gate cannot tell. Reports are written to STORE/gate.
+    Start with --write-baseline and commit the files that it writes. Without --system, the built-in Paxos is compared with the
+    baseline that comes with it. Exit code 1: a rule was broken. 4: a metric is worse. 3: the gate cannot tell. Reports are
+    written to STORE/gate.
     """
     from harness.record.store import ensure_writable
     from harness.regression import gate
 
+    mutant, salts = options["mutant"], options["salts"] or gate.SALTS
     if sum((write_baseline, draw_plans, calibrate)) > 1:
         raise click.UsageError("--write-baseline, --draw-plans and --calibrate exclude each other")
-    if salts is not None and not write_baseline:
+    if options["salts"] is not None and not write_baseline:
         raise click.UsageError("--salts goes with --write-baseline; the gate takes those of the baseline")
     only_with("--calibrate", calibrate, "comparisons")
     if mutant is not None and (draw_plans or calibrate):
         raise click.UsageError("--mutant goes with the gate and with --write-baseline: nothing else runs it")
-    plans_path, baseline_path = plans or PLANS, baseline or BASELINE
+    asked, plans_path, baseline_path = _subject(options)
+    if asked is not None:
+        _prepare_plans(asked, plans_path, options["duration"], draw=draw_plans, write_baseline=write_baseline)
     if draw_plans:
-        return _draw(plans_path, as_json)
-    progress = None if as_json else Counter("schedules").show
+        return _draw(plans_path, asked, as_json)
     if calibrate:
-        return _calibrate(plans_path, comparisons, jobs, as_json)
+        return _calibrate(plans_path, options["comparisons"], jobs, as_json)
+    progress = None if as_json else Counter("runs").show
     if write_baseline:
-        chosen = gate.planted(gate.read_plans(plans_path), plant_of(mutant))
-        measured = gate.measure_all(chosen, range(salts or gate.SALTS), jobs=jobs, progress=progress)
-        return _write(chosen, measured, plans_path, baseline_path, salts or gate.SALTS, store, as_json)
+        chosen = gate.planted(gate.read_plans(plans_path, asked), plant_of(mutant))
+        measured = gate.measure_all(chosen, range(salts), jobs=jobs, progress=progress)
+        return _write(chosen, measured, plans_path, baseline_path, salts, store, as_json)
     ensure_writable(store / "gate")
-    result = gate.gate(plans_path, baseline_path, jobs=jobs, store=store, mutant=plant_of(mutant), progress=progress)
+    result = gate.gate(
+        plans_path, baseline_path, jobs=jobs, store=store, mutant=plant_of(mutant), progress=progress, asked=asked
+    )
     return finish(result, store / "gate", as_json)
 
 
-def _draw(path: Path, as_json: bool) -> int:
+def _subject(options: dict[str, Any]) -> tuple[Asked | None, Path, Path]:
+    """The user's system, if there is one, and the files of plans and baseline."""
+    from harness.regression.system_plans import default_files
+    from harness.runs.system_plan import Asked, system_used
+    from harness.systems.find import OURS
+
+    own = options["system"] not in (None, OURS)
+    only_with("--system", own, "settings", "workload", "nodes", "duration")
+    if not own:
+        return None, options["plans"] or PLANS, options["baseline"] or BASELINE
+    if refused := asked_for("mutant", "calibrate"):
+        raise click.UsageError(f"{', '.join(refused)}: only for the built-in Paxos, not with --system")
+    used = system_used(Asked(options["system"], options["settings"]))
+    plans, baseline = default_files(used.name)
+    asked = Asked(used, workload=options["workload"], nodes=options["nodes"])
+    return asked, options["plans"] or plans, options["baseline"] or baseline
+
+
+def _prepare_plans(asked: Asked, path: Path, duration_ns: int | None, *, draw: bool, write_baseline: bool) -> None:
+    """A system's first baseline generates its plans."""
+    from harness.regression.system_plans import DURATION_NS, write_system_plans
+    from harness.runs.system_plan import base_plan
+
+    if draw or (write_baseline and not path.exists()):
+        write_system_plans(path, base_plan(asked).cluster.nodes, duration_ns or DURATION_NS)
+    elif not path.exists():
+        raise UserError(f"{path} does not exist; create plans and a baseline by adding --write-baseline")
+    elif duration_ns is not None:
+        raise UserError(f"--duration: the plans in {path} decide that; generate new ones with --draw-plans")
+
+
+def _draw(path: Path, asked: Asked | None, as_json: bool) -> int:
     from harness.regression import gate
 
-    drawn = gate.draw_plans()
-    gate.write_plans(drawn, path)
+    if asked is None:
+        gate.write_plans(gate.draw_plans(), path)
+    drawn = gate.read_plans(path, asked)
     if as_json:
         emit({"verdict": "PASS", "exit_code": 0, "run_directory": None, "plans": len(drawn), "path": str(path)})
     else:
-        click.echo(f"{len(drawn)} plans written to {path}; `make baseline` measures them")
+        click.echo(f"{len(drawn)} plans written to {path}; --write-baseline measures them")
     return 0
 
 
@@ -128,7 +173,7 @@ def _write(
     else:
         for one in broken:
             click.secho(f"✘ {one.what}: {one.rule}: {one.sentence} {one.run_directory}", fg="magenta")
-        click.echo("no baseline written: it must come from a whole measurement in which no rule is broken")
+        click.echo("no baseline written: it needs a complete measurement in which no rule is broken")
     return exit_code
 
 

@@ -198,8 +198,11 @@ def compare_virtual(
     if len(base) != len(head):
         raise ValueError(f"{len(base)} plans of base but {len(head)} of head; they are compared plan by plan")
     confidence = 1.0 - ALPHA_VIRTUAL
+    # Only a simulator that knows the protocol counts messages and decisions.
+    counts_messages = any(one.messages for one in (*base, *head))
+    metrics = [metric for metric in VIRTUAL if metric.name != MESSAGES or counts_messages]
     drafts = [
-        *(_ratio_of_plans(metric, base, head, confidence, resamples) for metric in VIRTUAL),
+        *(_ratio_of_plans(metric, base, head, confidence, resamples) for metric in metrics),
         _lost(base, head, confidence, resamples),
         _never(base, head),
     ]

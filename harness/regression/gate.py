@@ -1,14 +1,11 @@
-"""The regression gate: its plans, its baseline, and the simulated runs that it compares. ``decision`` decides.
+"""The regression gate for any system with a deterministic backend: its plans, its baseline and its runs.
 
-Rules
-* Plans are stored (``baseline/plans.jsonl``), one in each line. They were drawn once and stay the same when strategies
-  change. What a line leaves out (above all the timing) is the default of the code that runs it, so a changed default
-  shows.
-* A plan is run with several *salts*: other random numbers, the same faults. Any change of order changes all random
-  numbers after it, so runs of the same code with other salts show what "no change" looks like.
-* The baseline (``baseline/metrics.json``) has the figures of each plan for the first ``SALTS`` salts, and the hash of
-  the plans. The gate runs the same salts again: code that behaves the same gives the same figures.
-* Every run is checked by all rules. A violation is final: nothing is tried again.
+* Plans are stored, one on each line, so they stay the same when strategies change. What a line leaves out, above all the
+  timeouts, comes from the current code, so a changed default shows.
+* Each plan runs with several *salts*: the same faults, other random numbers. Any change to the code reshuffles the random
+  numbers, so runs of the same code with other salts show what "no change" looks like.
+* The baseline holds each plan's figures and the hash of the plans. Code that behaves the same gives the same figures.
+* Every run is checked. A violation is final; nothing is retried.
 """
 
 from __future__ import annotations
@@ -22,14 +19,18 @@ from typing import Any
 import msgspec
 
 from harness.errors import HarnessFault, UserError
-from harness.paxos.simulated_run import write_simulated_run
 from harness.record.figures import Figures, pooled
 from harness.record.store import new_run_directory, write_plan
 from harness.regression.decision import Broken, Comparison, GateResult, compare_virtual
 from harness.regression.measure import Measured, measure
-from harness.search.campaign import LITTLE_MEMORY
-from harness.search.pool import Pool, WorkerDied, local_executor
-from nemesis.plan import Plan, Plant, decode_plan
+from harness.runs.execute import execute
+from harness.runs.plan_file import complete_plan
+from harness.runs.system_plan import Asked
+from harness.search.backend_choice import deterministic_backend
+from harness.search.pool import WORKER_BYTES, Pool, WorkerDied, local_executor
+from harness.search.tasks import LITTLE_MEMORY
+from harness.systems.resolve import is_built_in
+from nemesis.plan import Plan, Plant
 from nemesis.strategies import generate
 
 SCHEMA_VERSION = 1
@@ -98,15 +99,15 @@ def _beyond(default: dict[str, Any], given: dict[str, Any]) -> dict[str, Any]:
     return kept
 
 
-def read_plans(path: Path) -> list[Plan]:
-    """Raises UserError if there is no such file, PlanError if a line is no plan."""
+def read_plans(path: Path, asked: Asked | None = None) -> list[Plan]:
+    """``asked`` names the system that runs them. Raises UserError or PlanError."""
     try:
         lines = path.read_bytes().splitlines()
     except OSError as error:
         raise UserError(f"{path} cannot be read ({error.strerror}); `torture gate --draw-plans` makes it") from error
     if not lines:
         raise UserError(f"{path} holds no plan; `torture gate --draw-plans` makes it")
-    return [decode_plan(line, f"{path}, line {number}") for number, line in enumerate(lines, 1)]
+    return [complete_plan(line, f"{path}, line {number}", asked) for number, line in enumerate(lines, 1)]
 
 
 def hash_of_plans(path: Path) -> str:
@@ -133,11 +134,11 @@ def read_baseline(path: Path) -> Baseline:
     try:
         found = msgspec.json.decode(path.read_bytes(), type=Baseline)
     except OSError as error:
-        raise UserError(f"{path} cannot be read ({error.strerror}); `make baseline` writes it") from error
+        raise UserError(f"{path} cannot be read ({error.strerror}); --write-baseline writes it") from error
     except msgspec.DecodeError as error:
-        raise UserError(f"{path} is no baseline ({error}); write it again with `make baseline`") from error
+        raise UserError(f"{path} is no baseline ({error}); write it again with --write-baseline") from error
     if found.schema_version != SCHEMA_VERSION:
-        raise UserError(f"{path} is a baseline of version {found.schema_version}; write it again with `make baseline`")
+        raise UserError(f"{path} is a baseline of version {found.schema_version}; write it again with --write-baseline")
     return found
 
 
@@ -166,7 +167,8 @@ def measure_all(
             for place, plan in enumerate(plans):
                 finish(place, run_plan(plan, tuple(salts)))
         else:
-            with Pool[int](partial(local_executor, jobs)) as pool:
+            limit = WORKER_BYTES if all(map(is_built_in, plans)) else None
+            with Pool[int](partial(local_executor, jobs, limit)) as pool:
                 run = partial(run_plan, salts=tuple(salts))
                 for place, result in pool.run(((place, run, plan) for place, plan in enumerate(plans)), jobs):
                     finish(place, result())
@@ -202,7 +204,7 @@ def _keep(plan: Plan, one: Measured, store: Path) -> Path:
     if one.rule.startswith("harness/"):
         write_plan(directory, plan)
     else:
-        write_simulated_run(plan, directory)
+        execute(plan, store, backend=deterministic_backend(plan), directory=directory, report=False)
     return directory
 
 
@@ -219,9 +221,10 @@ def gate(
     store: Path | None = None,
     mutant: Plant | None = None,
     progress: Progress | None = None,
+    asked: Asked | None = None,
 ) -> GateResult:
     """Run the stored plans with this code and compare with the baseline. Safety first: a violation outranks all."""
-    plans = planted(read_plans(plans_path), mutant)
+    plans = planted(read_plans(plans_path, asked), mutant)
     baseline = read_baseline(baseline_path)
     measured = measure_all(plans, range(baseline.salts), jobs=jobs, progress=progress)
     schedules = sum(len(many) for many in measured.runs)
@@ -233,7 +236,7 @@ def gate(
         return GateResult(*names, schedules, broken, (), (), True)
     if baseline.plans_hash != hash_of_plans(plans_path) or len(baseline.figures) != len(plans):
         unknown = (
-            f"{baseline_path} was measured with other plans than those in {plans_path}; renew it with `make baseline`",
+            f"{baseline_path} was measured with other plans than those in {plans_path}; renew it with --write-baseline",
         )
     else:
         comparisons = (compare_virtual(baseline.figures, measured.figures),)

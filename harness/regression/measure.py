@@ -1,32 +1,30 @@
-"""Measures one simulated run for the regression gate, in virtual time.
+"""Measures one run on a deterministic backend, for the regression gate. No figure depends on the machine.
 
-Rules
-* Every figure depends only on plan and code, not on the machine.
-* *Recovery*: for each fault, the longest time without a success from its begin to the first success after its end. If
-  nothing succeeds after a fault while the load goes on, the fault is counted as never recovered. Faults that last for
-  the whole run are left out.
-* *Latency* is that of operations that succeeded and were due before the final heal, from when they were due.
-* *Messages* are those between agents before the final heal (the load is lighter afterwards); a *decision* is a slot
-  that some learner learned by then.
+* *Recovery*: for each fault, the longest time without a success between its start and the first success after its end. If
+  nothing succeeds after a fault, it counts as never recovered. Faults that last for the whole run are left out.
+* *Latency*: of the operations that were due before the final heal and succeeded, counted from when they were due.
 """
 
 from __future__ import annotations
 
+import tempfile
 from bisect import bisect_right
 from collections.abc import Sequence
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any
+from pathlib import Path
+from pkgutil import resolve_name
 
 import msgspec
+from msgspec.structs import replace
 
-from harness.record.figures import NOTHING, Figures
-from harness.record.rows import FaultEvent, Operation
-from harness.search.time_limit import Hang, time_limit
+from harness.errors import HarnessFault
+from harness.record.figures import Figures
+from harness.record.results import Verdict
+from harness.record.rows import FaultEvent, Operation, RecordedRun
+from harness.runs.execute import execute
+from harness.search.backend_choice import deterministic_backend
+from harness.systems.resolve import profile_of
 from nemesis.plan import Plan
-from paxos_impl.messages import FIRST_CLIENT_ADDRESS
-
-if TYPE_CHECKING:
-    from harness.paxos.backends.simulated.world import SimulatedWorld
 
 HANG_S = 60.0
 
@@ -40,49 +38,45 @@ class Measured(msgspec.Struct, frozen=True):
 
 
 def measure(plan: Plan) -> Measured:
-    """Simulate ``plan`` with all oracles."""
-    from harness.paxos.backends.simulated.world import SimulatedWorld
+    """Run and check ``plan``. Raises HarnessFault if the run ends in ERROR."""
+    if own := profile_of(plan).measure:
+        measured: Measured = resolve_name(own)(plan)
+        return measured
+    with tempfile.TemporaryDirectory(prefix="torture-gate-") as store:
+        done = execute(plan, Path(store), backend=deterministic_backend(plan), report=False)
+        record, results = RecordedRun(done.directory), done.results
+        zero_ns = results.started_ns
+        history = [
+            replace(row, time_ns=row.time_ns - zero_ns, intended_ns=(row.intended_ns or row.time_ns) - zero_ns)
+            for row in record.history()
+        ]
+        faults = [replace(row, time_ns=row.time_ns - zero_ns) for row in record.faults()]
+    if results.interrupted:
+        raise KeyboardInterrupt
+    if results.verdict is Verdict.ERROR:
+        raise HarnessFault(f"seed {plan.seed}: {results.sentence}")
+    figures = figures_of(plan, history, faults, results.healed_ns or plan.duration_ns)
+    first = next((one for check in results.checks for one in check.violations), None)
+    return Measured(figures, first.rule if first else "", first.sentence if first else "")
 
-    world = SimulatedWorld(plan)
-    messages = _count_messages(world)
-    try:
-        with time_limit(HANG_S):
-            run = world.run()
-    except Hang:
-        return Measured(NOTHING, "harness/hang", f"the schedule did not end within {HANG_S:g} s of real time")
-    first = run.violations[0] if run.violations else None
-    wanted, latencies = _latencies(world.history, plan.duration_ns)
-    recovery, never = recoveries(
-        episodes(run.faults, run.healed_ns),
-        [row.time_ns for row in world.history if row.type == "ok"],
-        run.healed_ns + plan.settle_ns,
-    )
-    figures = Figures(
+
+def figures_of(plan: Plan, history: Sequence[Operation], faults: Sequence[FaultEvent], healed_ns: int) -> Figures:
+    """All times count from the start of the load."""
+    wanted, latencies = _latencies(history, plan.duration_ns)
+    successes = [row.time_ns for row in history if row.type == "ok"]
+    recovery, never = recoveries(episodes(faults, healed_ns), successes, healed_ns + plan.settle_ns)
+    return Figures(
         runs=1,
         recovery_ns=sum(recovery),
         recovered=len(recovery),
         never_recovered=int(never > 0),
         p99_ns=latencies[(99 * len(latencies) - 1) // 100] if latencies else 0,
         with_latency=int(bool(latencies)),
-        messages=messages[0],
-        decisions=sum(chosen.time_ns <= run.healed_ns for chosen in world.ledger.log.values()),
-        wanted=wanted + world.clients.shed,
+        messages=0,
+        decisions=0,
+        wanted=wanted,
         succeeded=len(latencies),
     )
-    return Measured(figures, first.rule if first else "", first.sentence if first else "")
-
-
-def _count_messages(world: SimulatedWorld) -> list[int]:
-    """One number that counts on while the world runs: messages from agent to agent before the final heal."""
-    counted = [0]
-    until_ns = world.plan.duration_ns
-
-    def count(source: int, target: int, message: Any, arrivals: Any) -> None:
-        if source < FIRST_CLIENT_ADDRESS and target < FIRST_CLIENT_ADDRESS and world.loop.now_ns <= until_ns:
-            counted[0] += 1
-
-    world.network.on_message = count
-    return counted
 
 
 def _latencies(history: Sequence[Operation], until_ns: int) -> tuple[int, list[int]]:

@@ -16,7 +16,7 @@ BROKEN_AT_MOST = 20
 
 def lines(result: GateResult) -> Iterator[str]:
     """For a terminal, below the verdict."""
-    yield f"  {count(result.schedules, 'schedule')} judged by all oracles, {len(result.broken)} broke a rule"
+    yield f"  {count(result.schedules, 'run')} checked, {len(result.broken)} broke a rule"
     for broken in result.broken[:BROKEN_AT_MOST]:
         yield f"  {DECISION_SIGNS['worse']} {broken.what}: {broken.rule}: {shown(broken.sentence, 300)}"
         if broken.run_directory:
@@ -46,7 +46,7 @@ def markdown(result: GateResult) -> str:
 def _blocks(result: GateResult) -> Iterator[str]:
     yield f"## {VERDICT_SIGNS[result.verdict]} {text(result.head, 60)} against {text(result.base, 60)}"
     yield text(result.sentence, 600)
-    yield f"{count(result.schedules, 'simulated schedule')} judged by all oracles, {len(result.broken)} broke a rule."
+    yield f"{count(result.schedules, 'simulated run')} checked, {len(result.broken)} broke a rule."
     for broken in result.broken[:BROKEN_AT_MOST]:
         again = f", again: {code(f'torture replay {broken.run_directory}', 300)}" if broken.run_directory else ""
         yield f"- {code(broken.rule, 80)} {text(broken.what, 80)}: {text(broken.sentence, 400)}{again}"

@@ -21,6 +21,8 @@ class Profile(msgspec.Struct, frozen=True):
     """A function from a ``Case`` to further counts for results.json."""
     excused: str = ""
     """A function from a ``Case`` to the indexes of the calls whose wrong answers a fault explains."""
+    measure: str = ""
+    """A function from a ``Plan`` to the regression gate's ``Measured``, instead of measuring a record."""
 
 
 BLACK_BOX = Profile(
@@ -32,6 +34,7 @@ BUILT_IN = Profile(
     checks="harness.paxos.checkers.registry:check_all",
     counts="harness.paxos.checkers.registry:counts",
     excused="harness.paxos.checkers.misled:misled",
+    measure="harness.paxos.measure:measure_simulated",
 )
 
 

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from harness.api import running
 from harness.paxos.simulated_run import write_simulated_run
 from harness.pytest_plugin import QUIET
 from harness.runs.result import RunResult
@@ -41,7 +42,7 @@ def runs(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> Runs:
         folder.mkdir(parents=True)
         write_simulated_run(Plan(duration_ns=plan.duration_ns, settle_ns=plan.settle_ns, mutant=mutant), folder)
     made = Runs(*folders)
-    monkeypatch.setattr("harness.api.running.run", made.run)
+    monkeypatch.setattr(running, "run", made.run)
     pytester.makepyfile(TEST)
     pytester.path.joinpath("my_store.py").touch()
     return made

@@ -101,7 +101,7 @@ def test_a_baseline_of_other_plans_ends_with_3(torture: Torture, tmp_path: Path)
     write_plans([kills(seed) for seed in range(50, 57)], tmp_path / "plans.jsonl")
     assert torture(*GATE, "--json") == 3
     assert torture.json["verdict"] == "INCONCLUSIVE"
-    assert "make baseline" in torture.json["sentence"]
+    assert "--write-baseline" in torture.json["sentence"]
 
 
 def test_plans_can_be_drawn_anew(torture: Torture, tmp_path: Path) -> None:

@@ -79,7 +79,7 @@ def test_the_stored_plans_can_be_run_and_are_enough() -> None:
 
 def test_the_baseline_is_of_the_stored_plans() -> None:
     baseline = read_baseline(BASELINE)
-    assert baseline.plans_hash == hash_of_plans(PLANS), "renew it: make baseline"
+    assert baseline.plans_hash == hash_of_plans(PLANS), "renew it: --write-baseline"
     assert (len(baseline.figures), baseline.salts) == (len(read_plans(PLANS)), SALTS)
     assert BASELINE.stat().st_size < 40_000
 
@@ -116,7 +116,7 @@ def test_a_bad_file_of_plans_says_where(tmp_path: Path, text: str, words: str) -
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        (None, "make baseline"),
+        (None, "--write-baseline"),
         ("{}", "is no baseline"),
         ('{"schema_version":9,"plans_hash":"","salts":1,"figures":[]}', "of version 9"),
     ],
@@ -170,7 +170,7 @@ def test_a_baseline_of_other_plans_cannot_tell(stored: tuple[Path, Path], plans:
     write_plans([replace(plan, seed=plan.seed + 100) for plan in plans], stored[0])
     result = gate(*stored)
     assert result.exit_code == 3
-    assert "renew it with `make baseline`" in result.sentence
+    assert "renew it with --write-baseline" in result.sentence
 
 
 def test_a_hang_is_kept_as_a_plan_alone(plans: list[Plan], tmp_path: Path) -> None:

@@ -33,7 +33,7 @@ def broken() -> GateResult:
 
 def test_the_terminal_tells_every_metric_and_how_it_was_decided(worse: GateResult) -> None:
     text = "\n".join(lines(worse))
-    assert "600 schedules judged by all oracles, 0 broke a rule" in text
+    assert "600 runs checked, 0 broke a rule" in text
     assert "✕ recovery time" in text and "worse: +4" in text
     assert "wall clock, advisory" in text and "✕ time per operation" in text
 

@@ -1,0 +1,52 @@
+"""The gate's plans for a user's system.
+
+Each plan has one fault, followed by time to recover. Times are fixed, because a plan that adapted to the system would hide a
+slowdown. The file names neither the system nor its timeouts, so the gate always measures the current system file.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from harness.runs.system_plan import run_name
+from nemesis.draws import between, stream
+from nemesis.plan import MILLISECOND, SECOND
+
+PLANS = 40
+DURATION_NS = 8 * SECOND
+KINDS = ("kill", "partition", "pause", "power")
+RATE = 100.0
+
+
+def default_files(system: str) -> tuple[Path, Path]:
+    """Where a system's plans and baseline are kept, below the working directory."""
+    folder = Path("baselines", run_name(system))
+    return folder / "plans.jsonl", folder / "metrics.json"
+
+
+def write_system_plans(path: Path, nodes: int, duration_ns: int = DURATION_NS) -> int:
+    """Returns their number."""
+    kinds = [kind for kind in KINDS if nodes > 1 or kind != "partition"]
+    lines = [msgspec.json.encode(_plan(seed, kinds[seed % len(kinds)], duration_ns)) for seed in range(PLANS)]
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_bytes(b"\n".join(lines) + b"\n")
+    return len(lines)
+
+
+def _plan(seed: int, kind: str, duration_ns: int) -> dict[str, Any]:
+    """The leader, or a random node if the system names none, is out for half of the run."""
+    duration_ms = duration_ns // MILLISECOND
+    at_ms = between(stream(f"{seed}/gate"), duration_ms // 8, duration_ms // 4)
+    fault: dict[str, Any] = {"kind": kind, "target": "leader", "at": f"{at_ms}ms", "duration": f"{duration_ms // 2}ms"}
+    if kind == "partition":
+        fault["params"] = {"shape": "isolate"}
+    return {
+        "seed": seed,
+        "duration": f"{duration_ms}ms",
+        "final_power_cut": False,
+        "workload": {"rate": RATE},
+        "faults": [fault],
+    }
