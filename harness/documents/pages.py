@@ -31,5 +31,6 @@ PAGES: dict[str, Callable[[str], str]] = {
     "schemas/plan.schema.json": lambda _: plan_schema.document(),
     "verdicts.md": fill,
     "histories.md": fill,
+    "workloads.md": fill,
 }
 """Name -> its text, given the text of now."""

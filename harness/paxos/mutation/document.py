@@ -33,7 +33,7 @@ def document(recorded: Recorded) -> str:
         "",
         "It is a score on known bugs, no forecast: strategies were widened with those that survived in view (the rule behind",
         "them, not the row), and few trials say little of a single row. Bugs without a row have no recorded figure. A forecast",
-        "for bugs that nobody had in view: [measured](../measured.md#bugs-that-nobody-had-in-mind).",
+        "for bugs that nobody had in view: [measured](../measured.md#blind-planted-bugs).",
         *_measured_with(recorded),
         "",
         "| id | bug | family | trials | killed | schedules: median | p95 | events: median | p95 | fired first | clients |",

@@ -30,7 +30,7 @@ def pattern(shown: str) -> str:
 
 
 def run_python(arguments: Sequence[str], where: Path, code: Path) -> str:
-    """Standard output of Python with the packages in ``code``."""
+    """What Python prints with the packages in ``code``: standard output, or the message of a refusal."""
     done = subprocess.run(
         [sys.executable, *arguments],
         cwd=where,
@@ -39,8 +39,8 @@ def run_python(arguments: Sequence[str], where: Path, code: Path) -> str:
         text=True,
         check=False,
     )
-    assert done.returncode in (0, 1), done.stderr
-    return done.stdout
+    assert done.returncode in (0, 1, 2), done.stderr
+    return done.stderr if done.returncode == 2 else done.stdout
 
 
 def check_examples(text: str, where: Path, code: Path) -> None:

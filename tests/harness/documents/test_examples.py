@@ -11,7 +11,7 @@ from harness.documents.pages import DOCS
 from tests.harness.documents.examples import check_examples, pattern
 
 ELSEWHERE = {"extending.md"}
-SLOW = {"tutorial.md"}
+SLOW = {"tutorial.md", "paxos.md"}
 PAGES = [path for path in sorted(DOCS.rglob("*.md")) if "<!-- tested -->" in path.read_text(encoding="utf-8")]
 
 

@@ -44,7 +44,6 @@ def verdict(path: Path, **options: Any) -> Verdict:
 
 
 def test_a_history_is_read_and_judged_in_python(tmp_path: Path) -> None:
-    """As docs/histories.md shows it."""
     assert check(read_history(put(tmp_path / "history.edn", EDN)), Register()).legal
 
 
