@@ -34,6 +34,7 @@ from nemesis.port import Evidence, NotSupported
 CONFIRM_S = 2.0
 """Longest wait for an effect, for all processes of one call together."""
 _POLL_S = 0.0005
+_LISTS_CHILDREN = Path("/proc/thread-self/children").exists()
 _STOPPED = (psutil.STATUS_STOPPED, psutil.STATUS_TRACING_STOP)  # a traced process stops as the latter
 _DEAD = (psutil.STATUS_ZOMBIE, psutil.STATUS_DEAD)
 GONE = "gone"
@@ -86,10 +87,10 @@ class Tree(Victim):
     """
 
     def members(self) -> list[psutil.Process]:
-        try:
-            return self.process.children(recursive=True)
-        except psutil.NoSuchProcess:
-            return []
+        found = _children(self.process)
+        for process in found:  # grows meanwhile
+            found += _children(process)
+        return found
 
     def state(self) -> str:
         """``gone`` if all are; stopped if all are; otherwise the state of one that is not stopped."""
@@ -109,9 +110,22 @@ class Tree(Victim):
 
     def signal_children(self, send: Callable[[psutil.Process], None]) -> None:
         """Only to the processes directly below ``pid``: the program itself, and what it has sent into the background."""
-        with suppress(psutil.NoSuchProcess):
-            for process in self.process.children():
-                self._send(process, send)
+        for process in _children(self.process):
+            self._send(process, send)
+
+
+def _children(process: psutil.Process) -> list[psutil.Process]:
+    """psutil reads all processes of the machine for this. On a busy one that held up the scheduler for seconds."""
+    found = []
+    with suppress(psutil.NoSuchProcess, FileNotFoundError, ProcessLookupError):
+        if not _LISTS_CHILDREN:
+            return process.children()
+        for listing in Path(f"/proc/{process.pid}/task").glob("*/children") if process.is_running() else ():
+            with suppress(FileNotFoundError, ProcessLookupError):  # the thread has ended
+                for pid in listing.read_text().split():
+                    with suppress(psutil.NoSuchProcess):
+                        found.append(psutil.Process(int(pid)))
+    return list(dict.fromkeys(found))
 
 
 def _state(process: psutil.Process) -> str:

@@ -19,6 +19,7 @@ from typing import Any
 from harness.backends.contract import BlackBoxBackend
 from harness.backends.output import FIRST_BYTES
 from harness.errors import UserError
+from harness.record import assertions
 from harness.record.log_lines import last_lines
 from harness.systems.hooks import SETUP_IS_WRONG, near_misses
 from harness.systems.system import System
@@ -174,6 +175,7 @@ class SetUp:
             if counts is None:
                 continue
             elsewhere = [] if counts["writes"] else written_elsewhere(self.world.processes(node.name), node.folder)
+            elsewhere = [file for file in elsewhere if Path(file).parent.name != assertions.FOLDER]
             found[node.name] = {"writes": counts["writes"], "syncs": counts["syncs"], "writes_elsewhere": elsewhere}
             if expired := counts.get("holds_expired"):
                 found[node.name]["holds_expired"] = expired

@@ -201,8 +201,8 @@ def _etcd() -> str:
 def _boxes() -> str:
     found = abilities()
     if found.boxes:
-        raise Missing(f"programs of others cannot be tortured in boxes: {found.boxes}")
-    return "namespaces: programs of others run in boxes of their own"
+        raise Missing(f"no system can run in boxes: {found.boxes}")
+    return "namespaces: each node runs in a box of its own"
 
 
 def _box_files() -> str:
@@ -226,17 +226,25 @@ def _box_sync_calls() -> str:
     return "seccomp: sync and syncfs reach a node's disk"
 
 
+def _virtual() -> str:
+    from harness.backends.virtual.support import why_not
+
+    if reason := why_not():
+        raise Missing(f"no system can run in virtual time: {reason}")
+    return "ptrace and seccomp: torture simulate --system works"
+
+
 def _box_networks() -> str:
     found = abilities()
     if found.boxes or found.network:
-        raise Missing(f"no link faults on programs of others: {found.network or 'no boxes'}")
+        raise Missing(f"no link faults in boxes: {found.network or 'no boxes'}")
     return "TUN: packets between boxes can be lost, delayed, doubled, held back"
 
 
 def _box_disks() -> str:
     found = abilities()
     if found.boxes or found.disks:
-        raise Missing(f"no power cuts and disk faults on programs of others: {found.disks or 'no boxes'}")
+        raise Missing(f"no power cuts or disk faults in boxes: {found.disks or 'no boxes'}")
     return "FUSE: their disks can lose unsynced bytes, fill, slow down, fail"
 
 
@@ -258,6 +266,7 @@ _PROBES: tuple[tuple[str, bool, Callable[[], str]], ...] = (
     ("networks of boxes", False, _box_networks),
     ("disks of boxes", False, _box_disks),
     ("syncfs in boxes", False, _box_sync_calls),
+    ("virtual time", False, _virtual),
     ("drawing", False, _drawing),
     ("browser", False, _browser),
     ("etcd", False, _etcd),
