@@ -19,6 +19,7 @@ from harness.backends.boxes.disk.volume import EXPIRE_NS, Inode, Volume, written
 from harness.backends.virtual.descriptors import Description, Result
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.tracee import Spans, Thread, Waiting
+from harness.backends.virtual.waiting import end_naps
 from nemesis.draws import stream
 from nemesis.port import Evidence
 
@@ -102,6 +103,7 @@ class Disk:
     def sync(self, thread: Thread, file: DiskFile | None, data_only: bool = False) -> Waiting:
         """Of one file, or of the whole disk. Returns 0 or an error."""
         machine, began_ns = self.machine, self.machine.scheduler.now
+        end_naps(thread.process)
         self.counts["syncs_slowed"] += bool(self.slow_sync_ns)
         yield from machine.scheduler.delay(
             thread, int(self._sync_ns * (0.5 + 1.5 * machine.draw())) + self.slow_sync_ns

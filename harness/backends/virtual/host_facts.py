@@ -11,6 +11,7 @@ from collections.abc import Callable
 from functools import cache
 from pathlib import Path
 
+from harness.backends.boxes.private_files import BOOT_ID, boot_id
 from harness.backends.virtual.clock import EPOCH_NS
 from harness.backends.virtual.messages import BOOT_NS
 from harness.backends.virtual.tracee import Thread
@@ -116,6 +117,9 @@ _COMPUTED: dict[str, Callable[[Thread], str]] = {
     "/etc/hosts": _hosts,
     "/etc/hostname": lambda thread: f"{thread.machine.name}\n",
     "/proc/cpuinfo": lambda thread: _processor(),
+    str(BOOT_ID): lambda thread: (
+        boot_id(thread.machine.scheduler.seed, thread.machine.name, thread.machine.boots) + "\n"
+    ),
     "/proc/uptime": lambda thread: f"{thread.machine.monotonic() / 1e9:.2f} 0.00\n",
     "/proc/sys/kernel/random/uuid": lambda thread: (
         f"{uuid.UUID(bytes=thread.machine.entropy.randbytes(16), version=4)}\n"

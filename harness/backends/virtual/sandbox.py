@@ -5,13 +5,13 @@ from __future__ import annotations
 import os
 import shutil
 import socket
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from harness.backends.boxes.namespaces import Mount, Space, enter, mount, unmount, unshare
+from harness.backends.boxes.namespaces import Mount, Space, enter, mount, unshare
 from harness.backends.boxes.network import make_shared_network
-from harness.backends.boxes.private_files import make_private, mount_scratch
+from harness.backends.boxes.private_files import VOLATILE, make_private, mount_scratch
 from harness.backends.virtual import host_facts
 from harness.backends.virtual.messages import FOLDERS
 from harness.record import assertions
@@ -27,6 +27,8 @@ def prepare(directory: Path) -> None:
     mount("proc", Path("/proc"), "proc", Mount.NO_SUID | Mount.NO_DEVICES | Mount.NO_EXEC)
     socket.sethostname("clients")
     _replace_run(directory)
+    if not directory.is_relative_to("/dev/shm"):
+        mount("virtual", Path("/dev/shm"), "tmpfs")
     if Path("/sys").is_dir():
         mount("virtual", Path("/sys"), "tmpfs", options="mode=755")
         for name, text in host_facts.SYS.items():
@@ -59,38 +61,61 @@ def _replace_run(directory: Path) -> None:
 
 def make_disk(name: str) -> Path:
     """A file system in memory whose directory ``files`` appears as the node's folder."""
-    home = _SCRATCH / f"{name}.disk"
+    home = _home(name)
     home.mkdir()
     mount("disk", home, "tmpfs", options="mode=755")
     (home / "files").mkdir()
     (FOLDERS / name).mkdir()
-    mount(str(home / "files"), FOLDERS / name, flags=Mount.BIND)
     return home
+
+
+def show_disk(name: str) -> None:
+    """To the tracer and the clients, at the same place as the node sees it."""
+    mount(str(_home(name) / "files"), FOLDERS / name, flags=Mount.BIND)
+
+
+def _home(name: str) -> Path:
+    return _SCRATCH / f"{name}.disk"
 
 
 class Box:
     """The namespaces of one node. Its network has no link to anything; it only shows the node's address."""
 
     def __init__(self, name: str, address: str) -> None:
+        """Call it after ``make_disk``, and before ``show_disk`` for any node."""
         self.name = name
         self._namespaces = {"net": make_shared_network([address])}
         with _returning():
             enter(self._namespaces["net"], Space.NETWORK)
             self.interfaces = socket.socket(socket.AF_INET, socket.SOCK_DGRAM).detach()
-
-    def boot(self, boot_id: str, others: list[str]) -> None:
-        """A new view of the files. What the node wrote to /run and /dev/shm before is gone."""
-        with _returning():
             unshare(Space.MOUNTS | Space.HOST_NAME | Space.IPC)
-            socket.sethostname(self.name)
-            for name in ("uts", "ipc", "mnt"):
-                if name in self._namespaces:
-                    os.close(self._namespaces[name])
-                self._namespaces[name] = os.open(f"/proc/self/ns/{name}", os.O_RDONLY)
-            for other in others:
-                unmount(FOLDERS / other)
-            make_private(_SCRATCH / self.name, [FOLDERS / self.name, CLOCK.parent, ASSERTIONS], boot_id, isolated=True)
+            socket.sethostname(name)
+            self._namespaces |= {kind: os.open(f"/proc/self/ns/{kind}", os.O_RDONLY) for kind in ("uts", "ipc", "mnt")}
+            mount(str(_home(name) / "files"), FOLDERS / name, flags=Mount.BIND)
+            make_private(_SCRATCH / name, [FOLDERS / name, CLOCK.parent, ASSERTIONS], "", isolated=True)
             _hide_leftovers()
+            self._root = os.open("/", os.O_PATH)
+        self._at_boot = set(self._volatile_files())
+
+    def _volatile_files(self) -> Iterator[str]:
+        """Those in a directory come before it."""
+        waiting = [f"/proc/self/fd/{self._root}{place}" for place in VOLATILE]
+        found = []
+        while waiting:
+            with suppress(OSError), os.scandir(waiting.pop()) as entries:
+                for entry in (one for one in entries if not one.path.endswith(str(FOLDERS))):
+                    found.append(entry.path)
+                    waiting += [entry.path] if entry.is_dir(follow_symlinks=False) else []
+        return reversed(found)
+
+    def reboot(self) -> None:
+        """What the node has created in /run and /dev/shm is gone, and so is its System V memory."""
+        for path in map(Path, (one for one in self._volatile_files() if one not in self._at_boot)):
+            path.rmdir() if path.is_dir() and not path.is_symlink() else path.unlink()
+        with _returning(("ipc",)):
+            unshare(Space.IPC)
+            os.close(self._namespaces["ipc"])
+            self._namespaces["ipc"] = os.open("/proc/self/ns/ipc", os.O_RDONLY)
 
     def enter(self) -> None:
         for name, space in _NAMESPACES.items():
@@ -106,9 +131,9 @@ def _hide_leftovers() -> None:
 
 
 @contextmanager
-def _returning() -> Iterator[None]:
+def _returning(kinds: Iterable[str] = _NAMESPACES) -> Iterator[None]:
     """Afterwards this process is in its present namespaces and directory again."""
-    here = {space: os.open(f"/proc/self/ns/{name}", os.O_RDONLY) for name, space in _NAMESPACES.items()}
+    here = {_NAMESPACES[kind]: os.open(f"/proc/self/ns/{kind}", os.O_RDONLY) for kind in kinds}
     directory = os.open(".", os.O_PATH)
     try:
         yield

@@ -94,14 +94,13 @@ def last_error() -> OSError:
     return OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
-def _ioctl_without_retry(fd: int, request: int, argument: bytes) -> bytes:
-    buffer = ctypes.create_string_buffer(argument, len(argument))
-    if libc.ioctl(fd, ctypes.c_ulong(request), buffer) < 0:
+def _ioctl_without_retry(fd: int, request: int, buffer: bytearray) -> int:
+    if libc.ioctl(fd, ctypes.c_ulong(request), (ctypes.c_char * len(buffer)).from_buffer(buffer)) < 0:
         raise last_error()
-    return buffer.raw
+    return 0
 
 
-interruptible_ioctl: Callable[[int, int, bytes], bytes] = (
+interruptible_ioctl: Callable[[int, int, bytearray], int] = (
     fcntl.ioctl if sys.version_info < (3, 14) else _ioctl_without_retry
 )
 """Raises InterruptedError when a signal arrives. Since Python 3.14, ``fcntl.ioctl`` would try again instead."""

@@ -17,7 +17,6 @@ from typing import Any
 
 from harness.backends.boxes.namespaces import become_user, drop_host_capabilities
 from harness.backends.boxes.network import CLIENTS_ADDRESS
-from harness.backends.boxes.private_files import boot_id
 from harness.backends.output import OutputLog
 from harness.backends.virtual import faults, sandbox
 from harness.backends.virtual.call_log import CallLog
@@ -60,8 +59,8 @@ class Simulation:
         """Processes whose end the harness has not seen yet."""
         self.clients = self._add_machine(CLIENTS, "clients", CLIENTS_ADDRESS)
         self.nodes = [self._add_machine(number, *node) for number, node in enumerate(setup.nodes)]
+        homes = [sandbox.make_disk(machine.name) for machine in self.nodes]
         self._boxes = [sandbox.Box(*node) for node in setup.nodes]
-        self._booted: dict[Machine, int] = {}
         self._logs: dict[tuple[Machine, str], tuple[OutputLog, int, int]] = {}
         """Of each running program: its log, our end of its pipe, and its first process."""
         self._closed_logs: list[OutputLog] = []
@@ -69,8 +68,9 @@ class Simulation:
         self._undo: dict[int, list[faults.Undo]] = {}
         self._paused: set[Machine] = set()
         calls_per_turn = self.scheduler.stream("preemption").choice(CALLS_PER_TURN)
-        for machine, box in zip(self.nodes, self._boxes, strict=True):
-            machine.disk = Disk(machine, sandbox.make_disk(machine.name), FOLDERS / machine.name)
+        for machine, box, home in zip(self.nodes, self._boxes, homes, strict=True):
+            sandbox.show_disk(machine.name)
+            machine.disk = Disk(machine, home, FOLDERS / machine.name)
             machine.interfaces, machine.calls_per_turn = box.interfaces, calls_per_turn
         if setup.trace:
             self.supervisor.tracer = CallPrinter(setup.trace, lambda: self._started_ns)
@@ -106,10 +106,6 @@ class Simulation:
         """Returns the process id, or 0 if it has ended at once."""
         machine, box = self.nodes[node], self._boxes[node]
         machine.powered = True
-        if self._booted.get(machine) != machine.boots:
-            self._booted[machine] = machine.boots
-            others = [other.name for other in self.nodes if other is not machine]
-            box.boot(boot_id(self.setup.seed, machine.name, machine.boots), others)
 
         def prepare() -> None:
             box.enter()
@@ -226,11 +222,16 @@ class Simulation:
         machine = self.nodes[node]
         self.network.cut_power(machine)
         self.kill(node)
-        machine.boots += 1
+        self._reboot(node)
         return self.disk(node).treat(lambda volume: volume.cut_power(unsynced, stream(seed)))
 
+    def _reboot(self, node: int) -> None:
+        self.nodes[node].boots += 1
+        self._boxes[node].reboot()
+
     def change_disk(self, node: int, operation: str, *arguments: Any) -> Any:
-        self.nodes[node].boots += operation == "wipe"
+        if operation == "wipe":
+            self._reboot(node)
         return getattr(self.disk(node), operation)(*arguments)
 
     def inject(

@@ -53,6 +53,7 @@ class Supervisor:
         self.on_end: Callable[[Process, int], None] = lambda process, code: None
         self.tracer: Callable[[Thread, tuple[int, ...], Any], None] | None = None
         self._clock_of: Machine | None = None
+        self._response, self._received = bytearray(RESPONSE.size), bytearray(NOTIFICATION.size)
         self._breakpoint = native_function(x86_64.BREAKPOINT_FUNCTION)
 
     # -- starting and ending processes
@@ -221,7 +222,8 @@ class Supervisor:
         """The hot path: everything that it needs is in local variables."""
         machine, scheduler, watchdog, listener = thread.machine, self.scheduler, self.watchdog, thread.process.listener
         words, events, log, clock = self.pages.words, scheduler.events, self.log.rows.append, machine.clock
-        pack_row, pack_response, unpack, ioctl = call_log.ROW.pack, RESPONSE.pack, NOTIFICATION.unpack, fcntl.ioctl
+        pack_row, pack_response, unpack, ioctl = call_log.ROW.pack, RESPONSE.pack_into, NOTIFICATION.unpack, fcntl.ioctl
+        response, received = self._response, self._received
         result: Any = None
         seen = unseen = 0
         preempt_at = self._next_preemption(machine, seen)
@@ -235,25 +237,30 @@ class Supervisor:
                 ptrace(CONT, thread.tid, None, thread.signal)
                 thread.signal = 0
             elif result is None:
-                ioctl(listener, SEND, pack_response(thread.notification, 0, 0, CONTINUE))
+                pack_response(response, 0, thread.notification, 0, 0, CONTINUE)
+                ioctl(listener, SEND, response)
             else:
-                ioctl(listener, SEND, pack_response(thread.notification, result, 0, 0))
+                pack_response(response, 0, thread.notification, result, 0, 0)
+                ioctl(listener, SEND, response)
+            received[:] = EMPTY
             try:
-                stop = self._wait(thread) if watchdog.child_changed else interruptible_ioctl(listener, RECEIVE, EMPTY)
+                stop = (
+                    self._wait(thread) if watchdog.child_changed else interruptible_ioctl(listener, RECEIVE, received)
+                )
             except OSError:
                 stop = self._wait(thread)
             watchdog.running = None
             scheduler.now = words[NOW]
             if self._clock_of is None:
                 clock.floor_ns = words[NOW] + words[MONOTONIC_OFFSET]
-            if isinstance(stop, int):
+            if stop:
                 thread.notification = None
                 yield from self._on_stop(thread, stop)
                 if not thread.alive:
                     return
                 continue
 
-            thread.notification, number, a, b, c, d, e, f = unpack(stop)
+            thread.notification, number, a, b, c, d, e, f = unpack(received)
             thread.number = number
             if seen >= preempt_at or unseen >= UNSEEN_BEFORE_YIELD:
                 yield from self._preempt(thread, seen >= CALLS_BEFORE_YIELD or unseen >= UNSEEN_BEFORE_YIELD)
@@ -308,8 +315,8 @@ class Supervisor:
         words[WALL_OFFSET] = machine.clock.wall_offset_ns
         self._clock_of = machine if machine.clock.rate == 1.0 else None
 
-    def _wait(self, thread: Thread) -> bytes | int:
-        """For the thread's next notification, or the status of its next ptrace stop."""
+    def _wait(self, thread: Thread) -> int:
+        """Returns the status of the thread's next ptrace stop, or 0 with its next notification in ``_received``."""
         watchdog = self.watchdog
         while True:
             watchdog.child_changed = False
@@ -321,14 +328,15 @@ class Supervisor:
             watchdog.check(thread)
             try:
                 if not watchdog.child_changed:
-                    return interruptible_ioctl(thread.process.listener, RECEIVE, EMPTY)
+                    self._received[:] = EMPTY
+                    return interruptible_ioctl(thread.process.listener, RECEIVE, self._received)
             except OSError as error:
                 if error.errno not in (errno.EINTR, errno.ENOENT):
                     raise
 
     def _until_stop(self, thread: Thread) -> int:
-        while isinstance(stop := self._wait(thread), bytes):
-            thread.notification = NOTIFICATION.unpack(stop)[0]
+        while not (stop := self._wait(thread)):
+            thread.notification = NOTIFICATION.unpack(self._received)[0]
             thread.respond(None)
         return stop
 

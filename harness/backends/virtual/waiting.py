@@ -10,9 +10,11 @@ from collections.abc import Mapping
 from contextlib import suppress
 
 from harness.backends.virtual.tracee import RESTART_UNLESS_HANDLED, WOULD_BLOCK, Process, Thread, Waiting, bit
+from harness.backends.virtual.x86_64 import NUMBERS
 
 READY, TIMED_OUT, SIGNALLED = range(3)
 IGNORED_BY_DEFAULT = bit(signal.SIGCHLD) | bit(signal.SIGCONT) | bit(signal.SIGURG) | bit(signal.SIGWINCH)
+_SLEEPS = (NUMBERS["nanosleep"], NUMBERS["clock_nanosleep"])
 RETRY_NS = 5_000_000
 """How often a call is tried again when only the kernel knows what it waits for, such as a file lock."""
 
@@ -41,6 +43,15 @@ def takes_signal(thread: Thread, mask: int | None = None) -> bool:
     if thread.notification is not None:
         thread.interrupt()
     return True
+
+
+def end_naps(process: Process) -> None:
+    """One of its threads is about to wait for the disk. A thread that polls with short sleeps may be watching for just that, as
+    Go's monitor does to let other goroutines run."""
+    for thread in process.threads:
+        if thread.naps and thread.number in _SLEEPS:
+            process.machine.scheduler.wake(thread)
+        thread.naps = 0
 
 
 def sleep_until(thread: Thread, deadline: int | None, wall: bool = False, mask: int | None = None) -> Waiting:

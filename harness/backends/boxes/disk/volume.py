@@ -312,11 +312,12 @@ class Volume:
         if size <= inode.size:
             inode.reserved = [(start, min(end, size)) for start, end in inode.reserved if start < size]
         fd, now = self._open_bytes(inode), self.now_ns()
-        if inode.size - size > OLD_BYTES_MAX:
+        data_end = max((end for _, end in written_ranges(fd, inode.size)), default=0) if size < inode.size else 0
+        if data_end - size > OLD_BYTES_MAX:
             self._forget_changes(inode)
             self.written_back += 1
         else:
-            self._remember(inode, Change(size, 0, os.pread(fd, max(0, inode.size - size), size), inode.size, now))
+            self._remember(inode, Change(size, 0, os.pread(fd, max(0, data_end - size), size), inode.size, now))
         os.ftruncate(fd, size)
         inode.size = size
         inode.mtime_ns = inode.ctime_ns = now

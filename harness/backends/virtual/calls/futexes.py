@@ -87,7 +87,7 @@ def _wait(thread: Thread, address: int, private: int, deadline: int | None, wall
     queues, key = (thread.process.futexes, address) if private else (machine.shared_futexes, address & 0xFFF)
     queue = queues.setdefault(key, [])
     queue.append(thread)
-    thread.streak = thread.naps = 0
+    thread.streak = 0
     try:
         while True:
             if thread.signalled and takes_signal(thread):

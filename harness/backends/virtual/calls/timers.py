@@ -16,7 +16,7 @@ from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.tracee import Spans, Thread, Waiting, signed
 from harness.backends.virtual.waiting import TIMED_OUT, sleep_until
 
-SLACK_NS, LONGEST_SLACK_NS = 50_000, 4_000_000
+SLACK_NS, LONGEST_SLACK_NS = 50_000, 10_000_000
 """A sleep lasts longer than asked for: by Linux's timer slack, and by more for a thread that polls with short sleeps."""
 NAP_NS = 1_000_000
 SHORTEST_INTERVAL_NS = 50_000
@@ -63,12 +63,13 @@ def set_clock(thread: Thread, *_: int) -> Result:
 
 @handles("nanosleep")
 def sleep(thread: Thread, duration: int, remaining: int, *_: int) -> Waiting:
-    duration_ns = thread.read_ns(duration)
+    machine, duration_ns = thread.machine, thread.read_ns(duration)
     thread.naps = thread.naps + 1 if duration_ns < NAP_NS else 0
-    deadline = thread.machine.monotonic() + duration_ns
-    if (
-        yield from sleep_until(thread, deadline + min(SLACK_NS << 2 * min(thread.naps, 9), LONGEST_SLACK_NS))
-    ) == TIMED_OUT:
+    deadline = machine.monotonic() + duration_ns
+    if thread.naps > 2 and not thread.signalled:  # ends early for a signal, or if ``end_naps`` wakes it
+        machine.scheduler.block(thread, deadline + min(SLACK_NS << min(thread.naps, 10), LONGEST_SLACK_NS))
+        yield
+    if (yield from sleep_until(thread, deadline + SLACK_NS)) == TIMED_OUT:
         return 0
     if remaining:
         thread.write_ns(remaining, deadline - thread.machine.monotonic())
