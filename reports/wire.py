@@ -137,7 +137,7 @@ def _traffic(model: RunModel, near: Callable[[int], bool], mentioned: re.Pattern
                 continue  # a torn last line, or a kind of row from a later version
             if isinstance(row, _Sync):
                 if near(row.end_ns - zero_ns):
-                    text = f"sync of {row.file} done ({span(row.end_ns - row.begin_ns)})"
+                    text = f"sync of {row.file or 'the directory'} done ({span(row.end_ns - row.begin_ns)})"
                     yield _Item(row.end_ns - zero_ns, row.node, "square", text, f"{row.node}: {text}.")
             elif near(row.sent_ns - zero_ns):
                 yield _message(row, zero_ns, bool(mentioned.search(row.preview)))

@@ -172,8 +172,19 @@ class Explainer:
         run, newer, read, seen = self._run, miss.newer.op, miss.read.op, miss.last_seen
         split = self._split(newer, read)
         if seen and self._is_final(seen.op) and self._is_final(read) and seen.op.node != read.node:
-            anomaly, more = DIVERGENCE, f", while {seen.op.node} still had it after all faults were healed"
-        elif seen and seen.op.time_ns >= read.start_ns:
+            if miss.write and miss.write.op.type == "ok":
+                miss, newer = replace(miss, newer=miss.write), miss.write.op
+            write = miss.write.op if miss.write else newer
+            faults, cause = causes.of_lost_write(run, write, write.start_ns, read)
+            more = f", while {seen.op.node} had the newer value after all faults were healed"
+            return Explanation(
+                DIVERGENCE,
+                _told(key, miss) + more,
+                [newer, read, *([seen.op] if seen.op != newer else [])],
+                faults,
+                cause,
+            )
+        if seen and seen.op.time_ns >= read.start_ns:
             anomaly, more = (SPLIT_BRAIN, "; both sides of a partition accepted writes") if split else (STALE, "")
         elif self._is_final(read) or self._could_be_lost(miss):
             miss = next(filter(self._could_be_lost, key.earlier(miss)), miss)
@@ -188,8 +199,7 @@ class Explainer:
         on = [one for one in run.faults if one.start_ns <= read.time_ns and one.end_ns >= read.start_ns]
         preferred = [split] if split else [one for one in on if one.kind in causes.SEPARATES and one.hit(read.node)]
         faults, cause = causes.around(run, [read.node or ""], newer.start_ns, read.time_ns, preferred)
-        ops = [newer, read, *([seen.op] if seen and anomaly == DIVERGENCE else [])]
-        return Explanation(anomaly, _told(key, miss) + more, ops, faults, cause)
+        return Explanation(anomaly, _told(key, miss) + more, [newer, read], faults, cause)
 
     def _is_final(self, op: Op) -> bool:
         asked = notes(self._case, "last_questions")

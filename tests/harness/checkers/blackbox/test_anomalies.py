@@ -37,6 +37,25 @@ def test_a_lost_write_blames_the_power_loss_and_not_a_later_partition(run: Run) 
     assert run.violation().details["proof"]
 
 
+@pytest.mark.parametrize("kind", ["kill", "partition"])
+def test_a_fault_that_later_writes_survived_is_not_blamed(run: Run, kind: str) -> None:
+    run.fault(kind, 4.2, 5, "n2")
+    run.op(6, "n1", "write", "kept", key="other")
+    run.fault("power", 19, 19.5, *NODES)
+    run.op(21.9, "n1", "read", result="kept", key="other")
+    run.op(22, "n1", "read", result="old")
+    assert facts(run.violation("durability")) == ("Lost write", ("n2", "n1"), [0])
+
+
+def test_a_kill_is_not_blamed_if_everything_up_to_a_power_loss_is_gone(run: Run) -> None:
+    run.fault("kill", 4.2, 5, "n2")
+    run.op(6, "n1", "write", "gone", key="other")
+    run.fault("power", 7, 8, *NODES)
+    run.op(21.9, "n1", "read", key="other")
+    run.op(22, "n1", "read", result="old")
+    assert {facts(one)[2][0] for one in run.check("durability").violations} == {1}
+
+
 def test_a_stale_read_before_the_loss_does_not_hide_the_fault(run: Run) -> None:
     run.op(4.1, "n3", "read", result="old")
     run.fault("power", 4.2, 5, *NODES)
