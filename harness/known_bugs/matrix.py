@@ -106,7 +106,7 @@ class _Measurement:
 
     def trials(self, count: int) -> Iterator[Call]:
         """Up to so many of each row, and the smallest plans of what is found by then."""
-        done = {row.id: [trial.seed for trial in self.state.trials[row.id]] for row in self.rows}
+        done = {row.id: [trial.seed for trial in self.state.current(row.id)] for row in self.rows}
         unused = {id_: [seed for seed in range(1, count + 1) if seed not in seeds] for id_, seeds in done.items()}
         for number in range(count):
             for row in self.rows:
@@ -118,7 +118,7 @@ class _Measurement:
     def shrinks(self) -> Iterator[Call]:
         """The smallest plans of what was found and has none."""
         for row in self.rows:
-            seeds = [trial.seed for trial in self.state.trials[row.id] if trial.found_s is not None]
+            seeds = [trial.seed for trial in self.state.current(row.id) if trial.found_s is not None]
             if seeds and row.kind != "control" and row.id not in self._shrunk | set(self.state.smallest):
                 self._shrunk.add(row.id)
                 progress = _silent if self.apart else partial(_tell_of, self.tell, row)
@@ -171,7 +171,11 @@ def gate(rows: Sequence[Row], tell: Tell) -> Outcome:
         if row.id not in versions:
             continue
         control = row.kind == "control"
-        tried = replace(row, duration_s=min(row.duration_s, GATE_CONTROL_S)) if control else row
+        tried = (
+            replace(row, duration_s=min(row.duration_s, GATE_CONTROL_S), search_s=min(row.search_s, GATE_CONTROL_S))
+            if control
+            else row
+        )
         for number in range(1 if control else GATE_TRIES):
             with tempfile.TemporaryDirectory(prefix="torture-real-bugs-") as store:
                 trial, _ = run_trial(tried, number + 1, versions[row.id], Path(store))
@@ -193,6 +197,8 @@ def alarms_of(row: Row, trials: Iterable[Trial]) -> list[Trial]:
 
 def told(row: Row, trial: Trial) -> str:
     """A trial in a line."""
+    if trial.cpu_s is not None:
+        return f"{row.id}: {trial.rule or trial.verdict} after {trial.runs} runs, {trial.cpu_s:g} s of processor time"
     if trial.found_s is not None:
         return f"{row.id}: {trial.rule} after {trial.found_s:g} s"
     return f"{row.id}: {trial.verdict}{f', {trial.sentence}' if trial.sentence else ''}"

@@ -1,4 +1,4 @@
-"""``docs/reference/real-bugs.md``: what is found again of real systems, from the rows and the committed state."""
+"""``docs/reference/real-bugs.md``: generated from the rows and the committed measurements."""
 
 from __future__ import annotations
 
@@ -8,21 +8,40 @@ from statistics import median
 
 from harness.known_bugs.rows import Row
 from harness.known_bugs.state import Smallest, State, Trial
+from harness.runs.system_plan import DEFAULT_STRATEGY
 
 NUMBER = re.compile(r"^#\d+ ")
-"""Of a fault in its plan, which nobody sees here."""
+"""A fault's index in its plan, which this page does not show."""
 MANY = 5
-"""More faults of a plan that may be too large are not told one by one."""
+"""A plan that is not minimal is only counted if it has more faults than this."""
 INTRODUCTION = """\
-# Real bugs, found again
+# Bugs of other programs
 
-What is known of real systems, looked for from outside: each row names a system, its settings and what clients do. Faults and
-their times are left to the default strategy. Most rows are *weak promises*: documented, or plainly so by design, and no bug.
-A *bug* is known in public, or plain from the source. For a *new* one no public report was found.
+Each row names a system, its settings and the load. Faults and their times are left to the
+[default strategy](plans.md#the-default-strategy-for-your-system). `torture matrix --systems` continues this record, and
+`--ids ID` runs one row. This page is generated from `docs/real-bugs.jsonl` and `harness/known_bugs/rows.toml`; do not edit it.
 
-`torture matrix --systems` goes on with this record, `--ids ID` with one row of it. Generated from `docs/real-bugs.jsonl` and
-`harness/known_bugs/rows.toml`; do not edit.
+* *Needs* is read from the smallest plan found: no fault, one fault, or a schedule (several, or one at a particular event).
+* *Found after* is the median over the trials that show it: seconds of load, or processor time of a search in virtual time.
+* † marks figures of the earlier default strategy, `outside`.
 """
+SECTIONS = (
+    (
+        "Real bugs",
+        ("bug", "new"),
+        "Publicly known or evident from the source. For those marked *new*, no public report was found.",
+    ),
+    (
+        "Documented limitations",
+        ("limitation", "weak promise"),
+        "The system is documented or evidently designed to behave so.",
+    ),
+    (
+        "Planted bugs",
+        ("planted",),
+        "Classic mistakes, planted in the example Raft server `harness/examples/raft_kv.py`.",
+    ),
+)
 
 
 def document(rows: Sequence[Row], state: State) -> str:
@@ -33,22 +52,21 @@ def document(rows: Sequence[Row], state: State) -> str:
     tried = [row for row in bugs if row not in found and state.trials[row.id]]
     waiting = [row for row in bugs if not state.trials[row.id]]
     systems = {row.system.split()[0] for row in found}
-    lines = [INTRODUCTION, f"{len(found)} of {len(bugs)} rows are found, in {len(systems)} systems.", ""]
-    lines += [
-        "| row | kind | system | what a client sees | found after | in runs | smallest plan |",
-        "|---|---|---|---|---:|---:|---|",
-    ]
-    lines += [_line(row, state.trials[row.id], state.smallest.get(row.id)) for row in found]
-    lines += ["", "*Found after*: seconds of load until a client had seen it, median of the runs that show it."]
-    lines += [
-        "*Smallest plan*: it has shown the row once, and was then run again; in brackets how often it showed, if not always."
-    ]
+    lines = [INTRODUCTION, f"{len(found)} of {len(bugs)} rows are found, in {len(systems)} systems."]
+    for title, kinds, about in SECTIONS:
+        if listed := [row for row in found if row.kind in kinds]:
+            lines += ["", f"## {title}", "", about, ""]
+            lines += [
+                "| row | system | symptom | needs | found after | in trials | smallest plan |",
+                "|---|---|---|---|---:|---:|---|",
+            ]
+            lines += [_line(row, state.trials[row.id], state.smallest.get(row.id)) for row in listed]
     if tried:
         lines += [
             "",
             "## Not found",
             "",
-            "| row | system | what a client would see | runs | why |",
+            "| row | system | symptom | trials | why |",
             "|---|---|---|---:|---|",
         ]
         lines += [
@@ -62,13 +80,13 @@ def document(rows: Sequence[Row], state: State) -> str:
         "",
         "## Controls",
         "",
-        "They should keep their promises: an alarm is a mistake of the harness or a new bug. Only judged runs count.",
+        "These should pass: an alarm is a mistake of the harness or a new bug. Inconclusive runs do not count.",
         "",
     ]
     lines += ["| control | system | promised | runs | minutes of load | alarms |", "|---|---|---|---:|---:|---:|"]
     lines += [_control(row, state) for row in rows if row.kind == "control" and not row.broken_by]
     if broken := [row for row in rows if row.broken_by]:
-        lines += ["", "These were tried as controls and are none: their alarms are bugs of the systems.", ""]
+        lines += ["", "These were tried as controls, but their alarms turned out to be bugs of the systems.", ""]
         lines += ["| tried | system | promised | runs | minutes of load | alarms |", "|---|---|---|---:|---:|---|"]
         lines += [_control(row, state) for row in broken]
     lines += ["", "## Each row"]
@@ -83,18 +101,21 @@ def _system(row: Row, state: State) -> str:
 
 
 def _line(row: Row, trials: Sequence[Trial], smallest: Smallest | None) -> str:
-    times = [trial.found_s for trial in trials if trial.found_s is not None]
-    version = trials[-1].version
+    times = [trial.cpu_s or trial.found_s for trial in trials if trial.found_s is not None]
     cells = [
-        f"[{row.id}](#{row.id})",
-        row.kind,
-        f"{row.system.split()[0]} {version}".strip(),
+        f"[{row.id}](#{row.id}){' (new)' * (row.kind == 'new')}",
+        f"{row.system.split()[0]} {trials[-1].version}".strip(),
         row.seen,
-        f"{median(times):.0f} s",
-        f"{len(times)} of {len(trials)}",
+        "not shrunk" if smallest is None else ("" if smallest.minimal else "at most ") + smallest.needs,
+        f"{median(times):.0f} s{' of CPU' * bool(row.search_s)}",
+        f"{len(times)} of {len(trials)}{_mark(trials)}",
         _smallest(smallest),
     ]
     return f"| {' | '.join(cells)} |"
+
+
+def _mark(trials: Sequence[Trial]) -> str:
+    return " †" * any(trial.strategy != DEFAULT_STRATEGY for trial in trials)
 
 
 def _smallest(smallest: Smallest | None) -> str:
@@ -107,7 +128,7 @@ def _smallest(smallest: Smallest | None) -> str:
         faults.append("the power cut of all nodes that ends every run")
     text = "; ".join(faults) or "no fault at all"
     share = "" if smallest.shown == smallest.of else f" ({smallest.shown} of {smallest.of} more runs)"
-    share += "" if smallest.minimal else "; less may do"
+    share += "" if smallest.minimal else "; fewer faults may do"
     return (text[0].upper() + text[1:] + share).replace("|", "\\|")
 
 
@@ -116,9 +137,8 @@ def _control(row: Row, state: State) -> str:
     minutes = sum(trial.load_s for trial in trials) / 60
     count = sum(trial.verdict == "FAIL" for trial in trials)
     alarms = f"{count}: [{row.broken_by}](#{row.broken_by})" if row.broken_by else str(count)
-    return (
-        f"| [{row.id}](#{row.id}) | {_system(row, state)} | {row.promised} | {len(trials)} | {minutes:.0f} | {alarms} |"
-    )
+    runs = f"{sum(trial.runs for trial in trials)}{_mark(trials)}"
+    return f"| [{row.id}](#{row.id}) | {_system(row, state)} | {row.promised} | {runs} | {minutes:.0f} | {alarms} |"
 
 
 def _details(row: Row) -> list[str]:

@@ -1,7 +1,7 @@
-"""What is known of real systems: one row for each bug, weak promise or control, as ``rows.toml`` has them.
+"""The benchmark of other programs: one row of ``rows.toml`` for each bug, documented limitation or control.
 
-A row names the system, its settings, the workload and what clients do. It never names faults or their times: those the default
-strategy must find.
+A row names the system, its settings, the workload and the load. It never names faults or their times: the default strategy must
+find those.
 """
 
 from __future__ import annotations
@@ -16,15 +16,17 @@ from harness.runs.system_plan import Asked
 from nemesis.plan import SECOND
 
 FILE = Path(__file__).with_name("rows.toml")
+SEEDS_PER_TRIAL = 1000
+"""A trial in virtual time is a search through its own range of seeds."""
 
 
 class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     id: str
-    kind: Literal["weak promise", "bug", "new", "control"]
-    """``weak promise``: documented, or plainly so by design; no bug. ``new``: found here, and no public source is known.
-    ``control``: keeps its promises, so no alarm may come."""
+    kind: Literal["limitation", "weak promise", "bug", "new", "planted", "control"]
+    """``limitation`` (formerly ``weak promise``): documented, or evidently by design. ``bug``: publicly known. ``new``: found
+    here, with no known public report. ``planted``: in the example Raft server. ``control``: must raise no alarm."""
     system: str
-    """As behind ``--system``."""
+    """As ``--system`` takes it."""
     settings: dict[str, str] = {}
     nodes: int | None = None
     workload: str
@@ -32,27 +34,32 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     """Operations a second."""
     clients: int | None = None
     duration_s: int = 15
+    """Of one run; 0: the default."""
+    search_s: int = 0
+    """If not 0, a trial is a search in virtual time, limited to this many seconds of processor time."""
+    versions: str = ""
+    """A regular expression for the affected versions. With another one installed, the row is skipped."""
     promised: str
-    """What one would expect, or is told."""
+    """What a user expects, or is told."""
     seen: str = ""
-    """What a client sees instead."""
+    """What happens instead."""
     shows: tuple[str, ...] = ("durability", "linearizability")
-    """Checks, or single rules, that find what this row is about. Others may fail for other reasons."""
+    """The checks or rules that detect this row's failure. Others may fail for other reasons."""
     sentence: str = ""
-    """Where two bugs break the same rule: a regular expression that the sentence of this one's violation holds."""
+    """If two bugs break the same rule: a regular expression that matches the violation of this one."""
     logged: str = ""
-    """Likewise: one that the output of a node holds."""
+    """Likewise, one that matches the output of a node."""
     cause: str = ""
-    """How it comes about, by the system's own source or manual."""
+    """According to the system's source or manual."""
     broken_by: str = ""
-    """Of what was tried as a control and is none: the row of the bug that raised its alarms. It is not run any more."""
+    """For a control that turned out to have a bug: that bug's row. Such a control is no longer run."""
     source: str = ""
-    """Where it can be read in public."""
+    """Where it is described in public."""
     link: str = ""
     quick: bool = False
-    """One of the few that CI repeats."""
+    """One of the few rows that CI repeats."""
     why_not: str = ""
-    """Why it is not found, or why a run that seems to show it is not believed: the row does not count as found."""
+    """Why it is not found, or why a run that seems to show it is doubted. The row then does not count as found."""
 
     def asked(self, seed: int) -> Asked:
         return Asked(
@@ -61,23 +68,25 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
             self.workload,
             seed=seed,
             nodes=self.nodes,
-            duration_ns=self.duration_s * SECOND,
+            duration_ns=self.duration_s * SECOND or None,
             clients=self.clients,
             rate=self.rate,
             name=self.id,
+            virtual=bool(self.search_s),
         )
 
     @property
     def command(self) -> str:
-        """What a user types for the same."""
-        words = ["torture", "run", "--system", self.system]
+        """The command line that does the same."""
+        words = ["torture", "simulate" if self.search_s else "run", "--system", self.system]
         for name, value in self.settings.items():
             words += ["--set", f"{name}={value}"]
         words += [] if self.nodes is None else ["--nodes", str(self.nodes)]
         words += ["--workload", self.workload]
         words += [] if self.clients is None else ["--clients", str(self.clients)]
         words += [] if self.rate is None else ["--rate", f"{self.rate:g}"]
-        return shlex.join([*words, "--duration", f"{self.duration_s}s"])
+        words += ["--duration", f"{self.duration_s}s"] if self.duration_s else []
+        return shlex.join([*words, *(["--jobs", "1", "--for", f"{self.search_s}s"] if self.search_s else [])])
 
 
 class _File(msgspec.Struct, forbid_unknown_fields=True):

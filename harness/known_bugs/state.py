@@ -5,6 +5,7 @@ A line counts as long as its row is run with the same command. So a row that is 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -12,6 +13,7 @@ import msgspec
 
 from harness.errors import UserError
 from harness.known_bugs.rows import Row
+from harness.runs.system_plan import DEFAULT_STRATEGY
 
 
 class Trial(msgspec.Struct, frozen=True, tag="trial", omit_defaults=True):
@@ -28,6 +30,11 @@ class Trial(msgspec.Struct, frozen=True, tag="trial", omit_defaults=True):
     """When a client had first seen what the row is about, since the load began; None: it was not found."""
     rule: str = ""
     sentence: str = ""
+    strategy: str = "outside"
+    """The default strategy of the day."""
+    runs: int = 1
+    cpu_s: float | None = None
+    """Of a search in virtual time: the processor time of all its runs, checks included."""
 
 
 class Smallest(msgspec.Struct, frozen=True, tag="smallest", omit_defaults=True):
@@ -46,6 +53,13 @@ class Smallest(msgspec.Struct, frozen=True, tag="smallest", omit_defaults=True):
     of: int
     minimal: bool
 
+    @property
+    def needs(self) -> str:
+        """no fault, one fault or a schedule. A single fault that must hit a particular moment is a schedule too."""
+        count = len(self.faults) + self.last_cut
+        timed = any(re.match(r"(#\d+ )?(when |.{1,12} after )", fault) for fault in self.faults)
+        return "a schedule" if count > 1 or timed else "one fault" if count else "no fault"
+
 
 class State:
     """Of the rows given, by id."""
@@ -59,10 +73,17 @@ class State:
                 self.add(line)
 
     def add(self, line: Trial | Smallest) -> None:
+        """Trials of the current default strategy replace those of an earlier one."""
         if isinstance(line, Smallest):
             self.smallest[line.row] = line
-        else:
+        elif line.strategy == DEFAULT_STRATEGY:
+            self.trials[line.row] = [*self.current(line.row), line]
+        elif not self.current(line.row):
             self.trials[line.row].append(line)
+
+    def current(self, row: str) -> list[Trial]:
+        """The row's trials with the current default strategy."""
+        return [trial for trial in self.trials[row] if trial.strategy == DEFAULT_STRATEGY]
 
 
 def read_lines(path: Path) -> list[Trial | Smallest]:

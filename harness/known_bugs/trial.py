@@ -1,8 +1,9 @@
-"""One trial of a row: a run with the default strategy, judged like any other; and the search for the smallest plan."""
+"""One trial of a row: runs with the default strategy, checked like any other, and the search for the smallest plan."""
 
 from __future__ import annotations
 
 import importlib.metadata
+import os
 import re
 import shutil
 import subprocess
@@ -11,13 +12,17 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from harness.errors import UserError
-from harness.known_bugs.rows import Row
+from harness.known_bugs.rows import SEEDS_PER_TRIAL, Row
 from harness.known_bugs.state import Smallest, Trial
-from harness.record.results import Results, Violation, times_ns
+from harness.record.results import Results, Violation, read_results, times_ns
 from harness.runs.execute import execute
-from harness.runs.system_plan import plan_for
-from harness.search.shrink_by_trying import TryingShrinker
+from harness.runs.system_plan import DEFAULT_STRATEGY, plan_for
+from harness.search.blackbox_tactics import BlackBoxTactics
+from harness.search.recorded_runner import RecordedRunner
+from harness.search.shrink import Shrinker
 from harness.systems.find import load, must_have_packages, named
 from nemesis.plan import load_plan
 
@@ -26,12 +31,20 @@ BUDGET = 40
 BUDGET_S = 2400
 """Most load of all these runs: of a row that shows only after minutes there are fewer."""
 TRIES = 3
+USUAL_S = 30
 ASK_S = 120
 """Longest that a program may take to tell its version: on a busy machine `npm list` needs a minute."""
 
 
 def installed_version(row: Row) -> str:
-    """Of the program, or of the Python package if the system is one. Raises UserError if it is not installed."""
+    """Of the program, or of the Python package if the system is one. Raises UserError if no affected one is installed."""
+    version = _version(row)
+    if row.versions and not re.fullmatch(row.versions, version):
+        raise UserError(f"{row.system} {version} is not affected; the row needs a version that matches {row.versions}")
+    return version
+
+
+def _version(row: Row) -> str:
     system = load(named(row.system))
     must_have_packages(system)
     if not system.version_command:
@@ -52,19 +65,45 @@ def _said(command: Sequence[str]) -> str | None:
 
 
 def run_trial(row: Row, seed: int, version: str, store: Path) -> tuple[Trial, Path]:
-    """Also returns the directory of the run, below ``store``."""
-    outcome = execute(plan_for(row.asked(seed)), store, adaptive=True, report=False)
-    results = outcome.results
-    if results.interrupted:
-        raise KeyboardInterrupt
-    load_s = (results.healed_ns or results.duration_ns) / 1e9
-    first = min(found(row, results, outcome.directory), key=lambda one: seen_ns(results, one), default=None)
-    told = {} if first is None else {"rule": first.rule, "sentence": first.sentence}
-    if first is None and results.verdict != "PASS":
-        told = {"sentence": results.sentence}
-    found_s = None if first is None else round(seen_ns(results, first) / 1e9, 1)
-    trial = Trial(row.id, row.command, version, seed, results.verdict, round(load_s, 1), found_s, **told)
-    return trial, outcome.directory
+    """One run, or a search in virtual time until the row shows or its budget is used up. Also returns the directory of the
+    last run, below ``store``. ``seed`` numbers the trial."""
+    began_s, load_s = _cpu_s(), 0.0
+    for runs, run_seed in enumerate(_seeds(row, seed), 1):
+        done = execute(plan_for(row.asked(run_seed)), store, backend=_backend(row), adaptive=True, report=False)
+        results = done.results
+        if results.interrupted:
+            raise KeyboardInterrupt
+        load_s += (results.healed_ns or results.duration_ns) / 1e9
+        first = min(found(row, results, done.directory), key=lambda one: seen_ns(results, one), default=None)
+        alarm = row.kind == "control" and results.verdict == "FAIL"
+        if first or alarm or runs == SEEDS_PER_TRIAL or _cpu_s() - began_s >= row.search_s:
+            break
+        shutil.rmtree(done.directory)
+    trial = Trial(
+        row.id, row.command, version, seed, results.verdict, round(load_s, 1), strategy=DEFAULT_STRATEGY, runs=runs
+    )
+    if row.search_s:
+        trial = replace(trial, cpu_s=round(_cpu_s() - began_s, 1))
+    if first is not None:
+        trial = replace(
+            trial, found_s=round(seen_ns(results, first) / 1e9, 1), rule=first.rule, sentence=first.sentence
+        )
+    elif results.verdict != "PASS":
+        trial = replace(trial, sentence=results.sentence)
+    return trial, done.directory
+
+
+def _seeds(row: Row, trial: int) -> range:
+    return range(trial * SEEDS_PER_TRIAL, (trial + 1) * SEEDS_PER_TRIAL) if row.search_s else range(trial, trial + 1)
+
+
+def _backend(row: Row) -> str:
+    return "virtual" if row.search_s else "boxes"
+
+
+def _cpu_s() -> float:
+    """Of this process and of the children that have ended."""
+    return sum(os.times()[:4])
 
 
 def found(row: Row, results: Results, run: Path) -> list[Violation]:
@@ -89,13 +128,22 @@ def seen_ns(results: Results, violation: Violation) -> int:
 
 
 def find_smallest(row: Row, seed: int, run: Path | None, progress: Callable[[str], None]) -> Smallest | None:
-    """``run``: the directory of a run that shows it; without it the plan of that seed is run again. None: no run shows it."""
+    """``run``: the directory of a run that shows the row; without it, that trial is repeated. None: no run shows it."""
     with tempfile.TemporaryDirectory(prefix="torture-smallest-") as folder:
-        plan = plan_for(row.asked(seed)) if run is None else load_plan(run / "plan.json")
-        budget = max(1, min(BUDGET, BUDGET_S // row.duration_s))
-        shrinker = TryingShrinker(plan, budget, Path(folder) / "run", progress, tries=TRIES, wanted=partial(found, row))
-        result = shrinker.shrink(run)
-    if not result.kind:
+        run = run or run_trial(row, seed, "", Path(folder))[1]
+        runner = RecordedRunner(_backend(row), partial(found, row))
+        recorded = runner.read(read_results(run), run)
+        if not recorded.rule:
+            return None
+        shrinker = Shrinker(
+            load_plan(run / "plan.json"),
+            BUDGET if row.search_s else max(1, min(BUDGET, BUDGET_S // (row.duration_s or USUAL_S))),
+            lambda plan, runs: progress(f"{runs} runs: {len(plan.faults)} faults are enough"),
+            runner=runner,
+            tactics=BlackBoxTactics(deterministic=runner.deterministic, tries=TRIES),
+        )
+        result = shrinker.shrink(recorded)
+    if result.rule is None:
         return None
     return Smallest(
         row.id,

@@ -27,7 +27,9 @@ CONTROL = Row(id="control", kind="control", system="redis", workload="register",
 
 
 def trial(row: Row, seed: int = 1, **fields: Any) -> Trial:
-    return Trial(row.id, row.command, "7.0", seed, **({"verdict": "PASS", "load_s": 60.0} | fields))
+    return Trial(
+        row.id, row.command, "7.0", seed, **({"verdict": "PASS", "load_s": 60.0, "strategy": "storm"} | fields)
+    )
 
 
 @pytest.mark.parametrize("row", read_rows(), ids=lambda row: row.id)
@@ -157,6 +159,26 @@ def test_a_control_that_a_bug_broke_is_told_apart_and_not_run(world: dict[str, l
     state = State(rows, [trial(CONTROL, verdict="FAIL")])
     assert "| 1: [bug](#bug) |" in document(rows, state).partition("tried as controls")[2]
     assert matrix.measure(rows, state, tmp_path / "state.jsonl", 3, lambda text: None).ran == 0
+
+
+def test_trials_of_an_earlier_default_strategy_are_marked_and_replaced() -> None:
+    old, new = trial(BUG, found_s=1.0, strategy="outside"), trial(BUG, found_s=2.0)
+    assert "1 of 1 †" in document([BUG], State([BUG], [old]))
+    assert State([BUG], [old, new]).trials["bug"] == [new]
+
+
+@pytest.mark.parametrize(
+    ("faults", "last_cut", "needs"),
+    [
+        ((), False, "no fault"),
+        ((), True, "one fault"),
+        (("#0 at 1 s: kill n1 until 1 s after failover",), False, "one fault"),
+        (("#0 at 1 s: kill n1",), True, "a schedule"),
+        (("#0 when 3rd synced: kill n1",), False, "a schedule"),
+    ],
+)
+def test_what_a_bug_needs(faults: tuple[str, ...], last_cut: bool, needs: str) -> None:
+    assert Smallest("bug", "", "rule", "lost", faults, last_cut, 3, 3, True).needs == needs
 
 
 def test_no_seed_is_run_twice(world: dict[str, list[Any]], tmp_path: Path) -> None:
