@@ -417,7 +417,7 @@ class Run:
         return Status(
             self.phase,
             self.backend.now_ns(),
-            self.scheduler.plan.duration_ns,
+            self.plan.duration_ns,
             self._totals,
             tuple(self.scheduler.plan.faults[index].kind for index in self.scheduler.active()),
             tuple(view.name for view in views if view.up),
