@@ -35,6 +35,11 @@ WAITING_PER_CLIENT = 10
 LONG_WAIT_NS = 100_000_000
 AFTER_FAILURE_S = 0.02
 """Pause after an operation that did not succeed."""
+RECONNECT_S = 0.06
+"""The same for a pinned client that has lost its connection."""
+ROAMING_BACKOFF_S = 0.3
+REFUSALS_PER_CONNECTION = 8
+"""A pinned client reconnects after so many, in case its connection is to blame."""
 LONGEST_BACKOFF_S = 1.0
 """A pinned client pauses up to this long at a node that keeps failing."""
 BACKOFF = 0.1
@@ -72,6 +77,8 @@ class Client:
         self.began_ns = 0
         """Of the operation in flight; 0: none."""
         self.request: Request | None = None
+        self.refusals = 0
+        """In a row."""
         self.declined = False
         """Its last operation was declined by a node that seems healthy."""
         self.relieved = False
@@ -226,13 +233,21 @@ class ForeignClients:
                     self.paused += 1
                     pause.wait()
             elif not client.relieved:
-                backoff_s = 0.0 if client.role == "roaming" else min(BACKOFF * failing_s, LONGEST_BACKOFF_S)
-                failing_s += AFTER_FAILURE_S + backoff_s
-                time.sleep(AFTER_FAILURE_S + backoff_s)
+                pause_s = self._backoff_s(client, failing_s)
+                failing_s += pause_s
+                time.sleep(pause_s)
         close(client.connection)
         if client.given_up:
             with self._lock:
                 self.lost -= 1
+
+    def _backoff_s(self, client: Client, failing_s: float) -> float:
+        """The pause of a client that has been failing for so long. Where pinned clients notice a recovery, the others need not
+        hurry."""
+        if client.role != "roaming":
+            usual_s = AFTER_FAILURE_S if client.connection is not None else RECONNECT_S
+            return usual_s + min(BACKOFF * failing_s, LONGEST_BACKOFF_S)
+        return min(AFTER_FAILURE_S + 2 * failing_s, ROAMING_BACKOFF_S) if self._answers else AFTER_FAILURE_S
 
     def _wait_until_due(self, client: Client, draw: Draw, *, retry: bool) -> int:
         """Sleeps until the client's next operation is due, and returns that time."""
@@ -281,7 +296,8 @@ class ForeignClients:
             if client.given_up:
                 return "info", TIMED_OUT, None
             self._end(client, type_, error, answer)
-        if type_ != "ok":
+        client.refusals = client.refusals + 1 if type_ == "fail" else 0
+        if type_ != "ok" and (client.role == "roaming" or client.refusals % REFUSALS_PER_CONNECTION == 0):
             close(client.connection)
             client.connection = None
             client.turn += client.role == "roaming"

@@ -100,7 +100,7 @@ def _storm(plan: Plan, asked: Asked) -> Plan:
     """What the user leaves open varies with the seed."""
     if asked.kinds == ():
         return _with_only(replace(plan, storm=None), set(), asked)
-    varied = varied_load(plan.seed)
+    varied = varied_load(plan.seed, asked.virtual)
     load = replace(
         plan.workload, clients=asked.clients or varied.clients, rate=varied.rate if asked.rate is None else asked.rate
     )

@@ -10,13 +10,15 @@ from nemesis.strategies import outside
 from nemesis.strategies.frame import Frame
 
 RATES = (60.0, 100.0, 200.0, 200.0, 400.0)
+VIRTUAL_RATES = (30.0, 50.0, 80.0, 120.0, 250.0)
+"""In virtual time a run costs as much as its operations do. The highest rate reaches snapshots."""
 CLIENTS = (4, 8, 8, 16, 24)
 """Many clients leave many requests unfinished on a node that is cut off."""
 
 
-def varied_load(seed: int) -> Workload:
+def varied_load(seed: int, virtual: bool) -> Workload:
     draw = stream(f"{seed}/storm/load")
-    return Workload(clients=choice(draw, CLIENTS), rate=choice(draw, RATES))
+    return Workload(clients=choice(draw, CLIENTS), rate=choice(draw, VIRTUAL_RATES if virtual else RATES))
 
 
 def generate(seed: int, frame: Frame) -> Plan:
