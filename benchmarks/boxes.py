@@ -26,8 +26,8 @@ from benchmarks.measure import VALUE_BYTES, Report, Table
 from benchmarks.peers import PeerFailed
 from benchmarks.peers.etcd import ANSWER_S, KEY_FIELD, PUT, VALUE_FIELD
 from benchmarks.peers.grpc_calls import CallFailed, Connection, bytes_field
+from harness.backends.boxes.cluster import BoxedCluster
 from harness.backends.boxes.machine import why_no_boxes
-from harness.backends.boxes.world import BoxedWorld
 from harness.systems.etcd import CLIENTS, Etcd
 from harness.systems.system import Cluster, Node
 from nemesis.links import CLIENTS as CLIENTS_END
@@ -162,7 +162,7 @@ def _on_loopback(folder: Path, network: int) -> Iterator[tuple[_Asked, float]]:
 @contextmanager
 def _in_boxes(folder: Path) -> Iterator[tuple[_Asked, float]]:
     plan = Plan(cluster=PlannedCluster(deployment="system", nodes=NODES))
-    world = BoxedWorld(plan, Etcd(), folder, folder / "data", lambda *_: None)
+    world = BoxedCluster(plan, Etcd(), folder, folder / "data", lambda *_: None)
     began = time.monotonic()
     try:
         world.start()
@@ -257,7 +257,7 @@ def _round_trips(count: int, fault: bool) -> dict[str, float]:
 
     with tempfile.TemporaryDirectory() as folder:
         plan = Plan(cluster=PlannedCluster(deployment="system", nodes=1))
-        world = BoxedWorld(plan, Echo(), Path(folder), Path(folder) / "data", lambda *_: None)
+        world = BoxedCluster(plan, Echo(), Path(folder), Path(folder) / "data", lambda *_: None)
         try:
             world.start()
             if fault:

@@ -65,7 +65,7 @@ MOVED = {
     "harness.cli_reference": "harness.documents.commands",
     "harness.cluster_setup": "harness.paxos.system",
     "harness.doctor": "harness.commands.machine",
-    "harness.judgement": "harness.runs.judgement",
+    "harness.judgement": "harness.runs.checking",
     "harness.kill_matrix_page": "harness.paxos.mutation.page",
     "harness.matrix_confirmation": "harness.paxos.mutation.confirmation",
     "harness.matrix_document": "harness.paxos.mutation.document",
@@ -91,6 +91,15 @@ MOVED = {
     "reports.compare_plot": "harness.regression.plot",
     "reports.gate": "harness.regression.decision",
     "reports.gate_text": "harness.regression.text",
+    "harness.runs.judgement": "harness.runs.checking",
+    "harness.clients.foreign_process": "harness.clients.processes",
+    "harness.clients.foreign": "harness.clients.black_box",
+    "nemesis.conductor": "nemesis.scheduler",
+    "nemesis.patient_conductor": "nemesis.adaptive_scheduler",
+    "harness.worlds.boxed.world": "harness.backends.boxes.cluster",
+    "harness.worlds.maelstrom.world": "harness.backends.maelstrom.backend",
+    "harness.worlds.process_world": "harness.backends.real_time",
+    "harness.worlds.served": "harness.backends.boxes.backend",
 }
 """Old path -> where the module is now. A package takes its modules along, except those that have a line of their own."""
 
@@ -193,8 +202,8 @@ RENAMED = {
         "CLIENT_PROCESSES_MAX": "harness.paxos.backends.real.cluster:CLIENT_PROCESSES_MAX",
         "client_processes": "harness.paxos.backends.real.cluster:client_processes",
         "REPORTED_NS": "harness.runs.progress:REPORTED_NS",
-        "STEP_S": "harness.backends.process_world:STEP_S",
-        "STOPPED_NS": "harness.backends.process_world:STOPPED_NS",
+        "STEP_S": "harness.backends.real_time:STEP_S",
+        "STOPPED_NS": "harness.backends.real_time:STOPPED_NS",
     },
     "harness.runs.black_box": {"SystemRun": "harness.runs.run:Run"},
 }

@@ -149,7 +149,7 @@ def _without_aliases(fault: Fault, members: list[tuple[str, str]]) -> Fault:
 
 
 def _chained(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]]) -> Iterator[str]:
-    """The fields of ``chained_conductor``."""
+    """The fields of ``chained_scheduler``."""
     if plan.built_in and (fault.until is not None or fault.from_ns is not None):
         yield f"{where}: until and from_ns need a plan with a system; the built-in Paxos has triggers for each of its steps"
     for name in ("from_ns", "within_ns", "linger_ns"):

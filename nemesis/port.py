@@ -1,6 +1,6 @@
 """The port: the primitives with which faults are injected. Every backend implements it.
 
-The scheduler (``conductor.py``) decides when and to whom, a fault's kind (``faults/``) says which primitives to use, and the
+The scheduler (``scheduler.py``) decides when and to whom, a fault's kind (``faults/``) says which primitives to use, and the
 backend carries them out. Every method returns evidence, a JSON-able dict, or raises ``NotSupported``, which is never a silent
 pass. Healing is idempotent, and never raises for a node that is gone.
 """
@@ -102,7 +102,7 @@ class World(Protocol):
 
     def links_so_far(self, fault: int) -> Evidence:
         """What the rules of that fault have done until now, as ``remove_links`` would tell it. Asked only where the harness may
-        change a plan that it drew (``patient_conductor.py``)."""
+        change a plan that it drew (``adaptive_scheduler.py``)."""
 
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         """``corrupt`` and ``wipe``: the agents were killed before."""

@@ -12,7 +12,7 @@ from harness.histories.source import is_history_folder
 from harness.own_files import errors_of
 from harness.record.results import CheckResult
 from harness.record.store import find_run
-from harness.runs.judgement import judge_run, render
+from harness.runs.checking import check_run, render
 from harness.runs.result import RunResult
 
 
@@ -32,6 +32,6 @@ def check(target: PathLike, **options: Any) -> RunResult | CheckResult:
     if options:
         raise UserError(f"{', '.join(options)}: only for a history file; a run is checked as its plan says")
     directory = find_run(path)
-    result = RunResult(directory, judge_run(directory))
+    result = RunResult(directory, check_run(directory))
     render(directory)
     return result

@@ -19,7 +19,7 @@ from harness.backends.registry import find_backend, recorded_backend
 from harness.errors import HarnessFault, UserError
 from harness.record.results import SHRUNK_RUN, Verdict, read_results
 from harness.record.store import find_run, read_environment
-from harness.runs.judgement import render
+from harness.runs.checking import render
 from harness.search.backend_choice import named_backend, search_backend
 from harness.search.recorded_runner import RecordedRunner
 from harness.search.replay import ReplayResult, replay_plan

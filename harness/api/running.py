@@ -13,8 +13,8 @@ from harness.api.options import Duration, Options, PathLike, SystemLike, must_be
 from harness.api.planning import TaskMaker, system_label, task_maker
 from harness.backends.registry import find_backend
 from harness.errors import UserError
+from harness.runs.checking import index_store, render_campaign
 from harness.runs.execute import execute
-from harness.runs.judgement import index_store, render_campaign
 from harness.runs.result import RunResult
 from harness.runs.run import with_time_to_settle
 from harness.search.backend_choice import deterministic_backend, named_backend

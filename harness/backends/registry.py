@@ -51,7 +51,7 @@ BACKENDS = {
         BackendEntry(
             "boxes",
             "your program in namespaces, in real time",
-            "harness.backends.served:ServedWorld",
+            "harness.backends.boxes.backend:BoxesBackend",
             ("system",),
             old_name=BOXED,
         ),
@@ -65,7 +65,7 @@ BACKENDS = {
         BackendEntry(
             "maelstrom",
             "a program that speaks the Maelstrom protocol, in real time",
-            "harness.backends.maelstrom.world:MaelstromWorld",
+            "harness.backends.maelstrom.backend:MaelstromBackend",
             ("maelstrom",),
             old_name=BOXED,
         ),

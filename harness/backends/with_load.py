@@ -1,6 +1,6 @@
 """The process that carries the load of a program that is not ours, as the harness sees it.
 
-``harness/clients/foreign_process.py`` is that process.
+``harness/clients/processes.py`` is that process.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from harness.backends.process_world import WorldError
+from harness.backends.contract import BackendError
 from harness.ipc.seq_queue import SeqQueue
 
 FINISH_S = 5.0
@@ -64,7 +64,7 @@ class WithLoad:
         try:
             self._load.queue.put(msgspec.msgpack.encode([word, self._orders]), timeout=1.0)
         except (queue.Full, EOFError):
-            raise WorldError(f"the clients' process is gone or stuck; see {self.directory / 'logs'}") from None
+            raise BackendError(f"the clients' process is gone or stuck; see {self.directory / 'logs'}") from None
         if word == "finish":
             load = self._load
             self._wait(lambda: not load.alive(), FINISH_S)
@@ -92,10 +92,10 @@ class WithLoad:
         return self._told.get("order") == self._orders and self._told.get("whole") is True
 
     def hear_load(self) -> None:
-        """Take in its reports. Raises WorldError if it has died."""
+        """Take in its reports. Raises BackendError if it has died."""
         for report in reports_of(self._load):
             self._told, self.silent_probes = report, 0
         if self._load is not None and self._load.exit_code:
             code = self._load.exit_code
             self._load = None
-            raise WorldError(f"the clients' process died with code {code}; see {self.directory / 'logs'}")
+            raise BackendError(f"the clients' process died with code {code}; see {self.directory / 'logs'}")

@@ -59,10 +59,10 @@ OF_MAELSTROM = (protocol.NAME, protocol.ABOUT, protocol.check)
 
 def judge(run: RecordedRun, plan: Plan) -> tuple[CheckResult, ...]:
     """Run every checker on a recorded run. Nothing in the record makes this raise."""
-    return judge_case(Case(run, plan))
+    return check_case(Case(run, plan))
 
 
-def judge_case(case: Case) -> tuple[CheckResult, ...]:
+def check_case(case: Case) -> tuple[CheckResult, ...]:
     return tuple(resolve_name(profile_of(case.plan).checks)(case))
 
 
@@ -87,3 +87,6 @@ def guarded(name: str, about: str, check: Callable[[Case], Result], case: Case) 
 
 
 keep_old_names(__name__)
+
+
+judge_case = check_case  # its released name

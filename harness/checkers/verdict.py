@@ -18,7 +18,7 @@ from harness.checkers.blackbox import failovers
 from harness.checkers.case import Call, Case
 from harness.checkers.recorded import evidence
 from harness.checkers.recorded.availability import availability_of
-from harness.checkers.registry import guarded, judge_case
+from harness.checkers.registry import check_case, guarded
 from harness.record.availability import Availability
 from harness.record.results import (
     EXIT_CODES,
@@ -63,7 +63,7 @@ def assemble(
 ) -> Results:
     """Check the run in ``directory``. ``world``: its backend's released name; ``reproduce``: the command to run it again."""
     case = Case(RecordedRun(directory), plan)
-    checks = list(judge_case(case))
+    checks = list(check_case(case))
     faults: tuple[FaultResult, ...] = ()
 
     def weigh(case: Case) -> CheckResult:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 
-from harness.clients.foreign import told
+from harness.clients.black_box import told
 from harness.systems.awaiting import awaited
 from harness.systems.system import Cluster, Node, System
 from nemesis.faults.clients import DONE, RUNNING

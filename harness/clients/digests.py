@@ -10,8 +10,8 @@ from typing import Any, Protocol
 
 import msgspec
 
-from harness.clients.foreign import plain, told
-from harness.clients.foreign_process import opened
+from harness.clients.black_box import plain, told
+from harness.clients.processes import opened
 from harness.systems.awaiting import awaited
 from harness.systems.system import Cluster, Node, System
 

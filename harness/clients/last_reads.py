@@ -9,7 +9,7 @@ from __future__ import annotations
 import threading
 import time
 
-from harness.clients.foreign import ForeignClients, close
+from harness.clients.black_box import BlackBoxClients, close
 from harness.systems.system import serves_cluster
 from harness.workloads.workload import Request
 
@@ -23,7 +23,7 @@ WHOLE_CLUSTER = "the cluster"
 class LastReads:
     """Starts at once, with a thread for each node."""
 
-    def __init__(self, clients: ForeignClients) -> None:
+    def __init__(self, clients: BlackBoxClients) -> None:
         self.clients = clients
         places = range(clients.plan.workload.clients)
         per_client = [clients.workload.last(place) for place in places]

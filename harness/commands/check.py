@@ -118,7 +118,7 @@ def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> i
         raise UserError(f"no such file: {path}")
     from harness.commands.run import print_verdict, summary
     from harness.record.store import find_run
-    from harness.runs.judgement import judge_run, render
+    from harness.runs.checking import check_run, render
 
     directory = find_run(path)
     unused = [f"--{name.replace('_', '-')}" for name, value in options.items() if value not in _UNASKED]
@@ -127,7 +127,7 @@ def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> i
     if export is not None:
         _export(directory, export)
     warnings: list[str] = []
-    results = judge_run(directory, warnings)
+    results = check_run(directory, warnings)
     warnings += render(directory)
     if as_json:
         emit(summary(results, directory) | {"warnings": warnings})

@@ -234,8 +234,8 @@ def command(ctx: click.Context, /, store: Path, as_json: bool, **options: Any) -
 def _run(plan: Plan, store: Path, as_json: bool, options: dict[str, Any]) -> int:
     """One run; its exit code. The verdict is told before the pictures are drawn."""
     from harness.commands.run import print_verdict, summary
+    from harness.runs.checking import index_store, render
     from harness.runs.execute import execute
-    from harness.runs.judgement import index_store, render
     from harness.runs.like_maelstrom import UNKNOWN, VALID, as_maelstrom
     from harness.runs.maelstrom import figures_of, mistakes_of
 

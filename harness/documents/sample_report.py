@@ -13,7 +13,7 @@ from pathlib import Path
 
 from harness.paxos.simulated_run import write_simulated_run
 from harness.record.store import write_environment
-from harness.runs.judgement import judge_run, render
+from harness.runs.checking import check_run, render
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Cluster, Plan, Plant, Workload
 from paxos_impl.mutants.registry import find, hash_of
@@ -49,7 +49,7 @@ def write_sample(target: Path) -> list[str]:
         run.mkdir(parents=True)
         write_simulated_run(sample_plan(), run)
         write_environment(run, {"world": "simulated"})
-        judge_run(run)
+        check_run(run)
         warnings = render(run)
         target.mkdir(parents=True, exist_ok=True)
         for name in KEPT:

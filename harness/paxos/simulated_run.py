@@ -11,7 +11,7 @@ from harness.paxos.backends.simulated.world import SimulatedRun, simulate
 from harness.record.results import Results, Violation
 from harness.record.rows import FaultEvent
 from harness.record.store import add_faults, environment, write_environment, write_plan, write_rows
-from harness.runs.judgement import judge_run
+from harness.runs.checking import check_run
 from nemesis.plan import Plan
 
 
@@ -44,13 +44,13 @@ def _write(plan: Plan, run: SimulatedRun, directory: Path, backend: dict[str, st
     )
     told = FaultEvent(run.duration_ns, "note", -1, "simulated", (), {"clients": sorted(run.recording.clients.items())})
     write_rows(directory, run.recording.history, [*run.recording.faults, told], run.recording.events)
-    results = judge_run(directory)
+    results = check_run(directory)
     shown = {violation.rule for check in results.checks for violation in check.violations}
     hidden = [violation for violation in run.violations if violation.rule not in shown]
     if not hidden:
         return results
     add_faults(directory, [_note(violation) for violation in hidden])
-    return judge_run(directory)
+    return check_run(directory)
 
 
 def _note(violation: Violation) -> FaultEvent:

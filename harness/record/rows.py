@@ -211,7 +211,7 @@ def _joined(first: dict[str, Any], later: dict[str, Any]) -> dict[str, Any]:
 
 
 def last_tries(events: Iterable[FaultEvent]) -> list[FaultEvent]:
-    """The events without tries that had no effect. For a fault that was begun again (``nemesis/patient_conductor.py``)
+    """The events without tries that had no effect. For a fault that was begun again (``nemesis/adaptive_scheduler.py``)
     these are the ones from the last such note on."""
     events = list(events)
     again = {event.fault: place for place, event in enumerate(events) if BEGUN_AGAIN in event.evidence}

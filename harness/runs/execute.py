@@ -12,7 +12,7 @@ import msgspec
 
 from harness.record.results import Results
 from harness.runs import run
-from harness.runs.judgement import index_store, judge_run, render
+from harness.runs.checking import check_run, index_store, render
 from harness.runs.progress import Progress
 from harness.runs.watchdog import Aborted, deadline_after
 from nemesis.plan import Plan
@@ -51,7 +51,7 @@ def execute(
     warnings: list[str] = []
     results = None
     with suppress(Aborted), deadline_after(outcome.interrupted_s):
-        results = judge_run(outcome.directory, warnings, outcome.errors)
+        results = check_run(outcome.directory, warnings, outcome.errors)
         if results.verdict == "PASS":
             shutil.rmtree(outcome.directory / "data", ignore_errors=True)
         if report:

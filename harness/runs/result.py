@@ -51,7 +51,7 @@ class RunResult:
     @property
     def report(self) -> Path:
         """The HTML report. It is written now if it does not exist yet."""
-        from harness.runs.judgement import render
+        from harness.runs.checking import render
 
         path = self._directory / "report.html"
         if not path.exists():

@@ -35,9 +35,9 @@ from harness.runs.progress import Status as Status
 from harness.runs.scheduling import must_be_possible, scheduler_for
 from harness.runs.watchdog import STALL_S, Aborted, Watchdog
 from harness.systems.resolve import profile_of
-from nemesis.conductor import Edge
 from nemesis.plan import MILLISECOND, SECOND, Plan, scaled, validate
 from nemesis.port import Evidence
+from nemesis.scheduler import Edge
 
 PROGRESS_NS = 100 * MILLISECOND
 PATIENCE_NS = 60 * SECOND

@@ -11,12 +11,12 @@ from harness.errors import UserError
 from harness.systems.incarnation import process_names
 from harness.systems.resolve import system_of
 from harness.systems.system import Cluster, System, asks_leader
-from nemesis.chained_conductor import ChainedConductor
-from nemesis.conductor import Record
+from nemesis.adaptive_scheduler import AdaptiveScheduler
+from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.faults import KINDS
 from nemesis.faults.processes import ProcessHost
-from nemesis.patient_conductor import PatientConductor
 from nemesis.plan import SECOND, Plan
+from nemesis.scheduler import Record
 from nemesis.storm.scene import Offer
 from nemesis.storm.scheduler import ONLY_ON_REQUEST, StormScheduler
 from nemesis.suggest import did_you_mean
@@ -27,13 +27,13 @@ DISK_MOMENTS = ("appended", "synced")
 
 def scheduler_for(
     plan: Plan, backend: Backend, record: Record, adaptive: bool, served: Callable[[], bool]
-) -> ChainedConductor:
+) -> ChainedScheduler:
     """``served``: whether an operation has succeeded during a fault."""
     if plan.storm is not None:
         return StormScheduler(plan, backend, record, _offer(plan, backend))
     if adaptive:
-        return PatientConductor(plan, backend, record, served)
-    return ChainedConductor(plan, backend, record)
+        return AdaptiveScheduler(plan, backend, record, served)
+    return ChainedScheduler(plan, backend, record)
 
 
 def must_be_possible(plan: Plan, unsupported: Mapping[str, str]) -> None:

@@ -12,8 +12,8 @@ from msgspec.structs import replace
 
 from harness.backends.registry import BACKENDS
 from harness.record.results import Results, Violation, times_ns
+from harness.runs.checking import check_run
 from harness.runs.execute import execute
-from harness.runs.judgement import judge_run
 from harness.search.blackbox_tactics import BlackBoxTactics
 from harness.search.runner import HANG_S, Attempt, Begun, Tactics, Wanted, first_of_each_rule
 from nemesis.plan import Plan, load_plan
@@ -84,7 +84,7 @@ class RecordedRunner:
 
     def keep(self, plan: Plan, attempt: Attempt, directory: Path) -> None:
         shutil.move(attempt.directory, directory)
-        judge_run(directory)  # the results name their own directory
+        check_run(directory)  # the results name their own directory
 
     def explain_mismatch(self, plan: Plan) -> str:
         return "the backend cannot say where the runs diverge"

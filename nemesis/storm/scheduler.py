@@ -18,13 +18,13 @@ from collections.abc import Callable, Iterator
 from msgspec.structs import replace
 
 from nemesis.aliases import LEADER
-from nemesis.chained_conductor import GRID_NS, REPORTED_NS, ChainedConductor, successes
-from nemesis.conductor import Record
+from nemesis.chained_scheduler import GRID_NS, REPORTED_NS, ChainedScheduler, successes
 from nemesis.draws import choice, sample, stream, weighted
 from nemesis.evidence import landed
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.port import World
+from nemesis.scheduler import Record
 from nemesis.storm.scenarios import SCENARIOS, process_trouble, single, slow_down
 from nemesis.storm.scene import CRASHES, OUTAGES, Offer, Scene
 from nemesis.triggers import FAILOVER, SERVED
@@ -49,7 +49,7 @@ Steps = Iterator[Callable[[], bool]]
 """Yields the conditions that it waits for."""
 
 
-class StormScheduler(ChainedConductor):
+class StormScheduler(ChainedScheduler):
     def __init__(self, plan: Plan, world: World, record: Record, offer: Offer) -> None:
         assert plan.storm is not None
         super().__init__(replace(plan, storm=None), world, record)

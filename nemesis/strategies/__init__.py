@@ -11,14 +11,11 @@ from pathlib import Path
 
 import msgspec
 
-from harness.moved import keep_old_paths
 from nemesis.plan import Plan, validate
 from nemesis.strategies.frame import Frame, as_can_be_served, room_for
 from nemesis.strategies.names import released
 from nemesis.strategies.ways_of_reads import with_reads
 from nemesis.suggest import did_you_mean
-
-keep_old_paths()
 
 
 class Strategy(msgspec.Struct, frozen=True):

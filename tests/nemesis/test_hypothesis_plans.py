@@ -53,5 +53,5 @@ def test_every_kind_is_drawn_with_times_and_triggers(kind: str) -> None:
 
 
 def test_nobody_else_imports_hypothesis() -> None:
-    code = "import sys, nemesis.conductor, harness.paxos.strategies.portfolio; print('hypothesis' in sys.modules)"
+    code = "import sys, nemesis.scheduler, harness.paxos.strategies.portfolio; print('hypothesis' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout == "False\n"

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from nemesis.chained_conductor import ChainedConductor
+from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, PlanError, Storm, SystemUsed, validate
 from nemesis.port import AgentView, LinkRule
@@ -85,7 +85,7 @@ class Model:
         running = set(range(self.nodes)) - self.down - self.paused
         return node in running and 2 * sum((node, one) not in cut for one in running) > self.nodes
 
-    def run(self, scheduler: ChainedConductor) -> Plan:
+    def run(self, scheduler: ChainedScheduler) -> Plan:
         scheduler.start()
         while self.now < scheduler.plan.duration_ns:
             tick_ns, due_ns = (self.now // TICK_NS + 1) * TICK_NS, scheduler.next_time_ns()
@@ -96,7 +96,7 @@ class Model:
         scheduler.heal_all()
         return scheduler.plan
 
-    def _tick(self, scheduler: ChainedConductor) -> None:
+    def _tick(self, scheduler: ChainedScheduler) -> None:
         if self._healthy(self.leads):
             self.healthy_ns, self.changes = self.now, self.changes + 1
             scheduler.observe(self.leads, "replica", "synced", 0, self.now)
@@ -139,7 +139,7 @@ def test_the_stored_plan_repeats_the_run(nodes: int, names_leader: bool) -> None
         stored = storm(first, seed)
         validate(stored)
         assert stored.storm is None and stored.faults
-        second.run(ChainedConductor(stored, second, second.record))
+        second.run(ChainedScheduler(stored, second, second.record))
         assert second.rows == first.rows
 
 
@@ -181,7 +181,7 @@ def test_later_faults_are_long_enough_for_a_slow_system(names_leader: bool) -> N
 def test_a_fault_lasts_until_another_node_leads() -> None:
     model = Model()
     fault = Fault("pause", "leader", 0, duration_ns=5 * SECOND, until="failover", linger_ns=SECOND)
-    model.run(ChainedConductor(plan_of(faults=(fault,)), model, model.record))
+    model.run(ChainedScheduler(plan_of(faults=(fault,)), model, model.record))
     times = {row[1]: row[0] for row in model.rows}
     assert times["end"] == times["leader"] + SECOND
 
@@ -190,7 +190,7 @@ def test_the_outcast_of_the_strategy_outside_dies_in_isolation() -> None:
     plan = generate("outside", 1, Frame(plan_of(), "system", 3, 60 * SECOND))
     model = Model()
     faults = tuple(fault for fault in plan.faults if fault.from_ns)[:2]
-    model.run(ChainedConductor(plan_of(seconds=60, faults=faults), model, model.record))
+    model.run(ChainedScheduler(plan_of(seconds=60, faults=faults), model, model.record))
     assert model.failovers() == 1
     assert [names for _, names in model.begun()] == [("n1",), ("n1",)]
 

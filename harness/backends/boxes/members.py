@@ -10,7 +10,7 @@ from harness.backends.boxes.disk.control import DiskControl
 from harness.backends.boxes.orders import Program, Revive, Start
 from harness.backends.boxes.private_files import boot_id
 from harness.backends.contract import CannotRun
-from harness.backends.process_world import Member
+from harness.backends.real_time import Member
 from harness.errors import UserError
 from harness.record import assertions
 from harness.systems.incarnation import Incarnation, Process, incarnation, source_name

@@ -34,7 +34,7 @@ import msgspec
 from harness.backends.boxes.namespaces import die_with_parent, name_this_process
 from harness.backends.link_proxy import LinkProxy, answer_frames
 from harness.backends.maelstrom.program import LAST_WORDS, Program
-from harness.clients.foreign_process import carry_load
+from harness.clients.processes import carry_load
 from harness.ipc.frames import CONTROL_ADDRESS, decode_control, encode_frames
 from harness.ipc.seq_queue import SeqQueue
 from harness.maelstrom.messages import (

@@ -27,7 +27,7 @@ from harness.backends.virtual.messages import BOOT_NS, FOLDERS, Setup
 from harness.backends.virtual.nodes import VirtualNode
 from harness.backends.virtual.support import why_not
 from harness.backends.with_load import Helper, WithLoad, reports_of
-from harness.clients.foreign_process import ask_nodes, carry_load, replace_node
+from harness.clients.processes import ask_nodes, carry_load, replace_node
 from harness.errors import UserError
 from harness.ipc.seq_queue import SeqQueue
 from harness.record import assertions

@@ -11,7 +11,7 @@ import msgspec
 import psutil
 import pytest
 
-from harness.backends import process_world
+from harness.backends import real_time
 from harness.backends.boxes.machine import why_no_boxes
 from harness.backends.contract import Backend, BlackBoxBackend
 from harness.backends.registry import BACKENDS, BackendEntry
@@ -139,7 +139,7 @@ def test_a_frozen_backend_is_an_error_of_the_harness(
             for process in set(psutil.Process().children(recursive=True)) - set(before):
                 process.suspend()
 
-    monkeypatch.setattr(process_world, "PROBE_NS", SECOND // 2)
+    monkeypatch.setattr(real_time, "PROBE_NS", SECOND // 2)
     plan = plan_for(entry, duration_ns=60 * SECOND)
     results = execute(plan, tmp_path, backend=entry.name, report=False, progress=freeze).results
     assert results.verdict == "ERROR"

@@ -13,11 +13,11 @@ from harness.record.rows import AgentEvent, Command, FaultEvent, Operation, Reco
 
 
 def results_of(case: Case) -> dict[str, CheckResult]:
-    return {result.name: result for result in registry.judge_case(case)}
+    return {result.name: result for result in registry.check_case(case)}
 
 
 def rules_of(case: Case) -> set[str]:
-    return {violation.rule for result in registry.judge_case(case) for violation in result.violations}
+    return {violation.rule for result in registry.check_case(case) for violation in result.violations}
 
 
 def test_a_good_run_passes_every_check(good: Any) -> None:

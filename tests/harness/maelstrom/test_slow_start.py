@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from harness.backends.maelstrom import silence
+from harness.backends.maelstrom.backend import MaelstromBackend
 from harness.backends.maelstrom.host import Host
 from harness.backends.maelstrom.silence import is_at_work
-from harness.backends.maelstrom.world import MaelstromWorld
 from harness.systems.maelstrom import Maelstrom
 from nemesis.plan import Cluster, Plan, SystemUsed
 
@@ -74,7 +74,7 @@ def test_a_fault_is_over_when_the_node_is_ready_again(tmp_path: Path) -> None:
     program.write_text(SLOW_NODE)
     arguments = ("echo", sys.executable, str(program))
     plan = Plan(cluster=Cluster("maelstrom", 2), system=SystemUsed("maelstrom", arguments))
-    world = MaelstromWorld(plan, Maelstrom(arguments), tmp_path, tmp_path, lambda *_: None)
+    world = MaelstromBackend(plan, Maelstrom(arguments), tmp_path, tmp_path, lambda *_: None)
     try:
         world.start()
         world.kill([0])

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from harness.backends.boxes import world
+from harness.backends.boxes import cluster as world
 from harness.backends.boxes.machine import Abilities, why_no_boxes
 from harness.errors import UserError
 from harness.record.results import Verdict

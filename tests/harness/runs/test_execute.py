@@ -17,8 +17,8 @@ from harness.backends.registry import BACKENDS, BackendEntry
 from harness.errors import UserError
 from harness.record.rows import RecordedRun
 from harness.runs import watchdog
+from harness.runs.checking import check_run
 from harness.runs.execute import Execution, execute
-from harness.runs.judgement import judge_run
 from harness.systems.find import named
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Cluster, Plan, Workload
@@ -70,7 +70,7 @@ def test_a_program_that_the_backend_cannot_run_never_fails(
     monkeypatch.setattr(Toy, method, refuse)
     with pytest.raises(CannotRun, match="io_uring"):
         run()
-    assert judge_run((tmp_path / "latest").resolve()).verdict not in ("PASS", "FAIL")
+    assert check_run((tmp_path / "latest").resolve()).verdict not in ("PASS", "FAIL")
 
 
 @pytest.mark.parametrize("loses_writes", [False, True])
@@ -79,7 +79,7 @@ def test_a_stall_is_an_error_that_says_where(run: Run, monkeypatch: pytest.Monke
     monkeypatch.setattr(Toy, "loses_writes", loses_writes)
     monkeypatch.setattr(Toy, "restart", blocks_forever)
     done = run()
-    for results in (done.results, judge_run(done.directory)):
+    for results in (done.results, check_run(done.directory)):
         assert (results.verdict, results.exit_code) == ("ERROR", 70)
         assert "blocks_forever" in results.sentence
         assert not any(check.violations for check in results.checks)
@@ -128,7 +128,7 @@ def test_an_interrupt_ends_a_run_that_is_blocked(run: Run, monkeypatch: pytest.M
 def test_after_an_interrupt_slow_checks_are_left_for_later(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watchdog, "DEADLINE_S", 0.2)
     monkeypatch.setattr(Toy, "kill", lambda *_: os.kill(os.getpid(), signal.SIGINT) or {})
-    monkeypatch.setattr("harness.runs.execute.judge_run", blocks_forever)
+    monkeypatch.setattr("harness.runs.execute.check_run", blocks_forever)
     with pytest.raises(KeyboardInterrupt):
         run()
 

@@ -7,7 +7,7 @@ import pytest
 
 from harness.backends.boxes.machine import abilities
 from harness.record.results import Results, Verdict
-from harness.runs.judgement import judge_run
+from harness.runs.checking import check_run
 from harness.runs.run import run_real
 from harness.systems.find import named
 from nemesis.faults import Fault
@@ -32,7 +32,7 @@ def run(store: Path, system: str) -> Results:
         faults=(Fault("power", "all", at_ns=2 * SECOND),),
     )
     outcome = run_real(plan, store)
-    return judge_run(outcome.directory, errors=outcome.errors)
+    return check_run(outcome.directory, errors=outcome.errors)
 
 
 def test_etcd_keeps_what_it_acknowledged(tmp_path: Path) -> None:

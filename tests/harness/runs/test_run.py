@@ -17,7 +17,7 @@ import pytest
 from harness.errors import UserError
 from harness.record.results import Results, Verdict
 from harness.record.rows import FaultEvent, RecordedRun
-from harness.runs.judgement import judge_run
+from harness.runs.checking import check_run
 from harness.runs.run import RunOutcome, ServedDuringFaults, Status, run_real, with_time_to_settle
 from nemesis.faults import Fault
 from nemesis.plan import Cluster, Disk, Plan, PlanError, Timing, Workload, encode_plan, load_plan
@@ -51,7 +51,7 @@ def run(plan: Plan, store: Path) -> tuple[RunOutcome, Results]:
     before = psutil.Process().children(recursive=True)
     outcome = run_real(plan, store)
     assert psutil.Process().children(recursive=True) == before
-    return outcome, judge_run(outcome.directory)
+    return outcome, check_run(outcome.directory)
 
 
 def told(results: Results) -> str:
@@ -220,7 +220,7 @@ def test_a_drawn_fault_that_met_nothing_begins_again_and_the_plan_tells_what_was
     harmless = Fault("drop", target="all", at_ns=500 * MS, duration_ns=300 * MS, params={"probability": 0.0})
     late = Fault("kill", target="it", trigger="99th leader", duration_ns=300 * MS)
     outcome = run_real(plan_of(harmless, late), tmp_path, drawn=True)
-    results = judge_run(outcome.directory)
+    results = check_run(outcome.directory)
     assert results.verdict is Verdict.PASS, told(results)
     assert all(fault.landed for fault in results.faults)
     plan = load_plan(outcome.directory / "plan.json")
@@ -261,7 +261,7 @@ def test_several_client_processes_share_the_load_and_what_is_too_much_is_shed(tm
     statuses: list[Status] = []
     outcome = run_real(plan, tmp_path, progress=statuses.append)
     assert sorted(path.name for path in (outcome.directory / "history").iterdir()) == ["client0.rows", "client1.rows"]
-    results = judge_run(outcome.directory)
+    results = check_run(outcome.directory)
     assert results.verdict is Verdict.PASS, told(results)
     assert statuses[-1].operations["clients"] == 100
     assert {status.phase for status in statuses} >= {"torture", "settle"}
@@ -349,7 +349,7 @@ def test_an_interrupted_run_heals_stops_everything_and_can_be_judged(tmp_path: P
     os.kill(harness.process.pid, signal.SIGINT)
     assert harness.result() == ["True"]
     harness.assert_nothing_left()
-    results = judge_run(directory)
+    results = check_run(directory)
     assert results.interrupted
     assert results.exit_code == 130
     assert results.counts["by_type"]["ok"] > 0
@@ -366,7 +366,7 @@ def test_a_killed_harness_leaves_no_process_also_no_stopped_one(tmp_path: Path) 
     harness.process.kill()
     harness.process.communicate()
     harness.assert_nothing_left()
-    results = judge_run(directory)
+    results = check_run(directory)
     assert results.verdict is Verdict.INCONCLUSIVE, told(results)
     assert "its harness was killed" in results.sentence
 
@@ -377,7 +377,7 @@ def test_no_room_for_the_record_ends_the_run_with_a_clear_error_and_keeps_what_t
     interrupted, error, *_ = harness.result()
     assert interrupted == "False"
     assert "free space" in error
-    results = judge_run((harness.store / "latest").resolve())
+    results = check_run((harness.store / "latest").resolve())
     assert results.verdict is Verdict.ERROR
     assert results.counts["by_type"]["ok"] > 0
 
@@ -412,7 +412,7 @@ def test_the_time_in_which_the_harness_is_stopped_does_not_count(tmp_path: Path)
     fault = Fault("kill", "agent:r1", at_ns=900 * MS, duration_ns=200 * MS)
     outcome = run_real(plan_of(fault), tmp_path, progress=stop_once)
     helpers[0].wait()
-    results = judge_run(outcome.directory)
+    results = check_run(outcome.directory)
     assert results.verdict is Verdict.PASS, told(results)
     (stopped,) = (event for event in RecordedRun(outcome.directory).faults() if event.kind == "stopped")
     assert stopped.evidence["harness_ms"] > 2000
@@ -425,6 +425,6 @@ def test_a_killed_launcher_is_named_and_no_rule_is_called_broken(tmp_path: Path)
                 launcher.kill()
 
     outcome = run_real(plan_of(), tmp_path, progress=kill_once)
-    results = judge_run(outcome.directory, errors=outcome.errors)
+    results = check_run(outcome.directory, errors=outcome.errors)
     assert results.verdict is Verdict.ERROR, told(results)
     assert "the launcher is gone: it was killed by signal 9, not by the harness" in results.sentence

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from harness.record.results import Results, Verdict
 from harness.record.rows import RecordedRun
-from harness.runs.judgement import judge_run
+from harness.runs.checking import check_run
 from harness.runs.run import run_real
 from nemesis.faults import Fault
 from nemesis.plan import Cluster, Disk, Limits, Plan, Plant, Timing, Workload
@@ -69,7 +69,7 @@ def test_a_storm_of_kills_under_full_load_wedges_nothing_and_loses_nothing(round
     assert [event for event in events if event.kind == "exit"] == [], (
         "an agent ended by itself: a torn message would do that"
     )
-    results = judge_run(outcome.directory)
+    results = check_run(outcome.directory)
     checks = {check.name: check for check in results.checks}
     assert {name: check.summary for name, check in checks.items() if check.verdict is Verdict.FAIL} == {}
     assert checks["durability"].verdict is Verdict.PASS, told(results)
@@ -183,7 +183,7 @@ def test_a_planted_bug_is_found_and_the_correct_code_is_not_blamed(mutant: str, 
     assert callable(plans)
     tried = []
     for plan in plans():
-        found = judge_run(run_real(replace(plan, mutant=Plant(mutant)), tmp_path).directory)
+        found = check_run(run_real(replace(plan, mutant=Plant(mutant)), tmp_path).directory)
         tried.append(told(found))
         if found.verdict is Verdict.FAIL:
             break
@@ -192,5 +192,5 @@ def test_a_planted_bug_is_found_and_the_correct_code_is_not_blamed(mutant: str, 
     assert found.exit_code == 1
     violation = next(violation for check in found.checks for violation in check.violations)
     assert violation.agents
-    clean = judge_run(run_real(plan, tmp_path).directory)
+    clean = check_run(run_real(plan, tmp_path).directory)
     assert clean.verdict is not Verdict.FAIL, told(clean)

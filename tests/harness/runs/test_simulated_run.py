@@ -10,7 +10,7 @@ from harness.paxos.backends.simulated.world import simulate
 from harness.paxos.simulated_run import write_simulated_run
 from harness.record.results import Verdict
 from harness.record.rows import RecordedRun
-from harness.runs.judgement import judge_run
+from harness.runs.checking import check_run
 from nemesis.plan import Plan, Plant
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
@@ -30,7 +30,7 @@ def test_what_no_row_shows_is_noted_and_found_again(tmp_path: Path) -> None:
     assert [(one.name, one.violations[0].rule) for one in results.checks if one.violations] == [
         ("invariants", "election/no-pre-vote")
     ]
-    again = judge_run(tmp_path)
+    again = check_run(tmp_path)
     assert (again.verdict, again.checks) == (results.verdict, results.checks)
 
 

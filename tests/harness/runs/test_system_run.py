@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from harness.backends import served
+from harness.backends.boxes import backend as served
 from harness.backends.boxes.machine import why_no_boxes
 from harness.errors import UserError
 from harness.record.results import Results, Verdict
-from harness.runs.judgement import judge_run
+from harness.runs.checking import check_run
 from harness.runs.run import run_real
 from harness.systems.find import named
 from nemesis.faults import Fault
@@ -85,7 +85,7 @@ def run(
         faults=faults,
     )
     outcome = run_real(plan, tmp_path / "store", drawn=drawn)
-    return judge_run(outcome.directory, errors=outcome.errors)
+    return check_run(outcome.directory, errors=outcome.errors)
 
 
 def mistake(tmp_path: Path, program: str = FINE, file: str = FILE) -> str:
@@ -116,7 +116,7 @@ def test_the_store_of_the_example_survives_a_crash_and_a_power_cut(tmp_path: Pat
         faults=faults,
     )
     outcome = run_real(plan, tmp_path)
-    results = judge_run(outcome.directory, errors=outcome.errors)
+    results = check_run(outcome.directory, errors=outcome.errors)
     assert results.verdict is Verdict.PASS, results.sentence
     assert all(fault.landed for fault in results.faults)
     assert results.world == "boxed"

@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from harness.clients.foreign import ForeignClients
+from harness.clients.black_box import BlackBoxClients
 from harness.clients.last_reads import LastReads
 from harness.errors import UserError
 from harness.record.rows import Operation
@@ -50,11 +50,11 @@ class Connection:
 
 
 @contextmanager
-def load(system: System) -> Iterator[tuple[ForeignClients, list[Operation]]]:
+def load(system: System) -> Iterator[tuple[BlackBoxClients, list[Operation]]]:
     rows: list[Operation] = []
     plan = Plan(workload=Workload(clients=3, rate=500, pinned=True), timing=Timing(operation_timeout_ns=600 * SECOND))
     workload = find_workload("plain-register")(random.Random(1).random, "v", 3)
-    clients = ForeignClients(plan, system, CLUSTER, workload, rows.append)
+    clients = BlackBoxClients(plan, system, CLUSTER, workload, rows.append)
     clients.start()
     try:
         yield clients, rows
@@ -62,7 +62,7 @@ def load(system: System) -> Iterator[tuple[ForeignClients, list[Operation]]]:
         clients.stop()
 
 
-def until(clients: ForeignClients, done: Callable[[], object]) -> None:
+def until(clients: BlackBoxClients, done: Callable[[], object]) -> None:
     deadline = time.monotonic() + 30
     while not done():
         assert time.monotonic() < deadline

@@ -21,8 +21,9 @@ from typing import Any, Self
 
 import psutil
 
+from harness.backends.contract import BackendError
 from harness.backends.link_proxy import Line
-from harness.backends.process_world import NO_MEMORY, Member, Note, ProcessWorld, Step, WatchedEvent, WorldError
+from harness.backends.real_time import NO_MEMORY, Member, Note, RealTimeBackend, Step, WatchedEvent
 from harness.paxos.backends.real.agent_process import client_log, log_path, panel_of
 from harness.paxos.backends.real.launcher import Launcher
 from harness.paxos.backends.real.orders import Exited, Failed, Setup, Started
@@ -43,7 +44,7 @@ from paxos_impl.process.panel import PANEL_BYTES, WATCH_BITS, Word
 
 START_S = 60.0
 """Longest wait for a process to start and report in."""
-DEATH_S = ProcessWorld.death_s
+DEATH_S = RealTimeBackend.death_s
 OPERATOR_S = 30.0
 """Longest wait for the operator to obey."""
 DISK_OPERATIONS = ("set_full", "sync_error", "slow_sync", "wipe", "corrupt")
@@ -70,7 +71,7 @@ class _Member(Member):
         return self.ready and self.alive
 
 
-class RealWorld(ProcessWorld[_Member]):
+class RealWorld(RealTimeBackend[_Member]):
     """Implements ``contract.Backend``. ``plan``: in real time; ``data``: where the agents keep their logs."""
 
     switch_log = "switchboard.log"
@@ -115,7 +116,7 @@ class RealWorld(ProcessWorld[_Member]):
     # -- life of the run ----------------------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Start all processes and wait until every agent has reported in. Raises WorldError."""
+        """Start all processes and wait until every agent has reported in. Raises BackendError."""
         for member in self._members:
             (self.data / member.name).mkdir(parents=True, exist_ok=True)
             (self.data / member.name / FIRST_MARKER).touch()
@@ -130,7 +131,7 @@ class RealWorld(ProcessWorld[_Member]):
         evidence = self.restart([member.id for member in self._members])
         failed = [name for name, seen in evidence.items() if "exit_code" in seen or "error" in seen]
         if failed:
-            raise WorldError(
+            raise BackendError(
                 f"{failed[0]} did not start: {evidence[failed[0]]}; see its file in {self.directory / 'logs'}"
             )
 
@@ -147,7 +148,7 @@ class RealWorld(ProcessWorld[_Member]):
             self._memory_fd = -1
 
     def listen(self, timeout_s: float = 0.0) -> None:
-        """Take in all that is reported, waiting up to ``timeout_s`` for the first report. Raises WorldError."""
+        """Take in all that is reported, waiting up to ``timeout_s`` for the first report. Raises BackendError."""
         if self._launcher is None or self._line is None:
             return
         if timeout_s > 0:
@@ -161,7 +162,7 @@ class RealWorld(ProcessWorld[_Member]):
         try:
             self._launcher.listen()
         except EOFError as error:
-            raise WorldError(f"{error}; see {self.directory / 'logs'}") from error
+            raise BackendError(f"{error}; see {self.directory / 'logs'}") from error
         while self._launcher.heard:
             notice = self._launcher.heard.popleft()
             if isinstance(notice, Started):
@@ -169,9 +170,9 @@ class RealWorld(ProcessWorld[_Member]):
             elif isinstance(notice, Exited):
                 self._on_exited(notice)
             elif isinstance(notice, Failed):
-                raise WorldError(notice.text)
+                raise BackendError(notice.text)
         if lost is not None:
-            raise WorldError(f"{lost}; see {self.directory / 'logs'}") from lost
+            raise BackendError(f"{lost}; see {self.directory / 'logs'}") from lost
         while self._line.heard:
             source, incarnation, content = self._line.heard.popleft()
             self._on_report(source, incarnation, content)
@@ -189,12 +190,12 @@ class RealWorld(ProcessWorld[_Member]):
 
     def _on_exited(self, notice: Exited) -> None:
         if notice.role == "switchboard":
-            raise WorldError(f"the switchboard died ({_meaning(notice.code)}); see {self.directory / 'logs'}")
+            raise BackendError(f"the switchboard died ({_meaning(notice.code)}); see {self.directory / 'logs'}")
         if notice.role == "client":
             self._clients_alive.discard(notice.address)
             if notice.code != EXIT_STOPPED:
                 said = _how_it_ended(notice.code, client_log(self.directory, notice.address))
-                raise WorldError(f"client process {notice.address} {said}")
+                raise BackendError(f"client process {notice.address} {said}")
             return
         member = self._members[notice.address]
         if notice.incarnation != member.incarnation:
@@ -202,7 +203,7 @@ class RealWorld(ProcessWorld[_Member]):
         member.alive, member.ready, member.victim, member.exit_code = False, False, None, notice.code
         if notice.code == EXIT_RECORD:
             path = log_path(self.plan, self.directory, member.id, member.incarnation)
-            raise WorldError(f"{member.name} {_how_it_ended(notice.code, path)}")
+            raise BackendError(f"{member.name} {_how_it_ended(notice.code, path)}")
         if not member.expected_to_die:
             words = self._last_words(member)
             self.note("exit", (member.name,), {"code": notice.code, "meaning": _meaning(notice.code), "said": words})
@@ -349,7 +350,7 @@ class RealWorld(ProcessWorld[_Member]):
         self._operator_said.pop(fault, None)
         self._order(self.client_addresses[0], word, self._orders, fault, *rest)
         if not self._wait(lambda: fault in self._operator_said, OPERATOR_S):
-            raise WorldError(f"the operator has not answered within {OPERATOR_S:g} s; see {self.directory / 'logs'}")
+            raise BackendError(f"the operator has not answered within {OPERATOR_S:g} s; see {self.directory / 'logs'}")
         return self._operator_said.pop(fault)
 
     # -- links --------------------------------------------------------------------------------------------------------
@@ -359,7 +360,7 @@ class RealWorld(ProcessWorld[_Member]):
         try:
             self._line.order(address, *content)
         except (queue.Full, EOFError):
-            raise WorldError(f"the switchboard is gone or stuck; see {self.directory / 'logs'}") from None
+            raise BackendError(f"the switchboard is gone or stuck; see {self.directory / 'logs'}") from None
 
     # -- disks --------------------------------------------------------------------------------------------------------
 
@@ -467,3 +468,6 @@ def _wait_readable(sources: tuple[Any, ...], timeout_s: float) -> None:
     for source in sources:
         poll.register(source, select.POLLIN)
     poll.poll(timeout_s * 1000)
+
+
+WorldError = BackendError  # its released name

@@ -13,12 +13,12 @@ from harness.paxos.backends.simulated.cluster import Options
 from harness.paxos.backends.simulated.operator import OperatedCluster
 from harness.paxos.backends.simulated.process import Died, SimulatedProcess
 from harness.record.rows import FaultEvent
-from nemesis.conductor import Conductor
 from nemesis.faults import Parameter, fault_params, steps_as
 from nemesis.faults.disks import DiskSteps
 from nemesis.faults.steps import Slowdown
 from nemesis.plan import Plan
 from nemesis.port import AgentView, Evidence, LinkRule, NotSupported
+from nemesis.scheduler import Scheduler
 from paxos_impl.messages import (
     NO_BALLOT,
 )
@@ -34,7 +34,7 @@ class FaultyCluster(OperatedCluster):
     def __init__(self, plan: Plan, **options: Unpack[Options]) -> None:
         self.faults: list[FaultEvent] = []
         super().__init__(plan, **options)
-        self.conductor = Conductor(plan, self, self._record_fault)
+        self.conductor = Scheduler(plan, self, self._record_fault)
         self._watched = self.conductor.watched_kinds
 
     # -- the nemesis ----------------------------------------------------------------------------------------------------

@@ -50,19 +50,10 @@ from harness.backends.boxes.orders import (
     Started,
 )
 from harness.backends.boxes.supervisor import Supervisor
-from harness.backends.contract import CannotRun
+from harness.backends.contract import BackendError, CannotRun
 from harness.backends.link_proxy import Line
 from harness.backends.output import last_lines
-from harness.backends.process_world import (
-    NO_MEMORY,
-    NO_OPERATOR,
-    Member,
-    Note,
-    ProcessWorld,
-    Step,
-    WatchedEvent,
-    WorldError,
-)
+from harness.backends.real_time import NO_MEMORY, NO_OPERATOR, Member, Note, RealTimeBackend, Step, WatchedEvent
 from harness.backends.with_load import Helper
 from harness.errors import UserError
 from harness.ipc.seq_queue import SeqQueue
@@ -79,7 +70,7 @@ from nemesis.processes import Tree
 NO_CLOCKS = "boxes cannot change a program's clock; leave clock faults out, or use torture simulate"
 _COUNTERS = [kind.steps.counter for kind in KINDS.values() if isinstance(kind.steps, DiskCondition)]
 START_S = 60.0
-DEATH_S = ProcessWorld.death_s
+DEATH_S = RealTimeBackend.death_s
 STOP_S = 2.0
 """How long programs get to shut down at the end of a run, when everything has been checked."""
 GONE_S = 30.0
@@ -90,7 +81,7 @@ BUG_LINES = 100
 """Among so many the system's ``bug_line`` is looked for: a stack trace may follow it."""
 
 
-class BoxedWorld(ProcessWorld[BoxedNode]):
+class BoxedCluster(RealTimeBackend[BoxedNode]):
     """Implements ``nemesis.port.World``. ``plan``: in real time; ``data``: where the disks are kept."""
 
     death_s = GONE_S
@@ -104,7 +95,7 @@ class BoxedWorld(ProcessWorld[BoxedNode]):
         self.unsupported = unsupported()
         names = members(plan.cluster)
         if len(names) > NODES_MAX:
-            raise WorldError(f"{len(names)} nodes: at most {NODES_MAX} fit into the network of the boxes")
+            raise BackendError(f"{len(names)} nodes: at most {NODES_MAX} fit into the network of the boxes")
         self._folders = Folders(self.data, own_disks=not abilities().disks)
         self.cluster = make_cluster(system, [name for name, _ in names], node_address, self._folders.seen)
         nodes = [
@@ -130,7 +121,7 @@ class BoxedWorld(ProcessWorld[BoxedNode]):
     # -- life of the run ----------------------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Make boxes and disks, and start every node's program. Raises WorldError."""
+        """Make boxes and disks, and start every node's program. Raises BackendError."""
         must_protect_host(self.system)
         logs = self.directory / "logs"
         logs.mkdir(parents=True, exist_ok=True)
@@ -151,7 +142,7 @@ class BoxedWorld(ProcessWorld[BoxedNode]):
         for end in far_ends:
             end.close()
         if not self._wait(lambda: self._ready, START_S):
-            raise WorldError(f"the boxes were not ready within {START_S:g} s; see {logs}")
+            raise BackendError(f"the boxes were not ready within {START_S:g} s; see {logs}")
         self.restart([member.id for member in self._members])
 
     def _setup(self) -> Setup:
@@ -207,7 +198,7 @@ class BoxedWorld(ProcessWorld[BoxedNode]):
                 self.note("disk_not_closed", (member.name,), {"files_by_number_in": f"data/{member.name}/{STORE}"})
 
     def listen(self, timeout_s: float = 0.0) -> None:
-        """Take in all that is reported, waiting up to ``timeout_s`` for the first report. Raises WorldError."""
+        """Take in all that is reported, waiting up to ``timeout_s`` for the first report. Raises BackendError."""
         if self._supervisor is None:
             return
         disks = {member.disk.fileno(): member for member in self._members if member.disk is not None}
@@ -268,7 +259,7 @@ class BoxedWorld(ProcessWorld[BoxedNode]):
             self._helpers[notice.number].exit_code = notice.code
             return
         if notice.role not in ("node", "process"):
-            raise WorldError(f"the {notice.role} died with code {notice.code}; see {self.directory / 'logs'}")
+            raise BackendError(f"the {notice.role} died with code {notice.code}; see {self.directory / 'logs'}")
         member = self._members[notice.number]
         if notice.incarnation != member.incarnation or not member.alive:
             return
@@ -294,7 +285,7 @@ class BoxedWorld(ProcessWorld[BoxedNode]):
 
     def _on_failed(self, notice: Failed) -> None:
         if notice.number < 0:
-            raise WorldError(notice.text)
+            raise BackendError(notice.text)
         self._members[notice.number].failure = notice.text
 
     def last_lines(self, name: str, count: int = SAID_LINES, process: str = "") -> list[str]:
@@ -314,7 +305,7 @@ class BoxedWorld(ProcessWorld[BoxedNode]):
         self._supervisor.tell(Help(helper.number, pickle.dumps((function, arguments))), (far.fileno(),))
         far.close()
         if not self._wait(lambda: helper.pid is not None or not helper.alive(), START_S) or not helper.alive():
-            raise WorldError(f"no process could be started in the clients' box; see {self.directory / 'logs'}")
+            raise BackendError(f"no process could be started in the clients' box; see {self.directory / 'logs'}")
         return helper
 
     # -- what nodes tell ----------------------------------------------------------------------------------------------
@@ -367,7 +358,7 @@ class BoxedWorld(ProcessWorld[BoxedNode]):
                 for one in mortal
                 if one.alive
             ]
-            raise WorldError(f"killed, but not gone within {GONE_S:g} s: {', '.join(left)}")
+            raise BackendError(f"killed, but not gone within {GONE_S:g} s: {', '.join(left)}")
         return evidence
 
     @contextmanager
@@ -433,12 +424,14 @@ class BoxedWorld(ProcessWorld[BoxedNode]):
 
     def _await_start(self, parts: Sequence[Member]) -> None:
         if not self._wait(lambda: not any(part.alive and part.victim is None for part in parts), START_S):
-            raise WorldError(f"not started within {START_S:g} s: {', '.join(one.name for one in parts if not one.up)}")
+            raise BackendError(
+                f"not started within {START_S:g} s: {', '.join(one.name for one in parts if not one.up)}"
+            )
 
     def _must_run(self, member: BoxedNode) -> None:
         """A program that cannot be executed is a mistake in the system's file, never a failure of the system to recover."""
         if member.failure and member.incarnation == 1 and not self._clock_runs:
-            raise WorldError(f"{member.name} did not start: {member.failure}")
+            raise BackendError(f"{member.name} did not start: {member.failure}")
         if member.failure:
             raise CannotRun(f"{member.name} did not start again: {member.failure}")
 
@@ -523,7 +516,7 @@ class BoxedWorld(ProcessWorld[BoxedNode]):
                 victim.process.resume()  # their parent must reap them, also on a paused node
         with self._disks_released([member for member, _, _ in mortal]):
             if not self._wait(lambda: not any(part.alive for _, part, _ in mortal), GONE_S):
-                raise WorldError(f"process {process} was killed, but is not gone within {GONE_S:g} s")
+                raise BackendError(f"process {process} was killed, but is not gone within {GONE_S:g} s")
         return {member.name: {"state": victim.state(), "process": process} for member, _, victim in mortal}
 
     def restart_process(self, agents: list[int], process: str) -> Evidence:
@@ -615,7 +608,7 @@ def must_protect_host(system: System) -> None:
     """Raises UserError if this machine cannot keep the system's nodes away from its own files."""
     found = abilities()
     if found.boxes:
-        raise WorldError(f"this machine has no boxes: {found.boxes}")
+        raise BackendError(f"this machine has no boxes: {found.boxes}")
     if found.private:
         raise UserError(f"nothing was started, because the nodes could overwrite this machine's files: {found.private}")
     if system.isolated is True and found.isolation:
@@ -635,3 +628,6 @@ def unsupported() -> dict[str, str]:
     }
     kinds = {kind.name: missing.get(kind.device, "") for kind in KINDS.values()} | {"power": found.disks}
     return beyond_disks(OPERATIONS) | {kind: why for kind, why in kinds.items() if why}
+
+
+BoxedWorld = BoxedCluster  # its released name

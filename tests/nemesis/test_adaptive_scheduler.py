@@ -7,14 +7,14 @@ from typing import Any
 
 from hypothesis import given, settings
 
-from nemesis.conductor import Conductor
+from nemesis.adaptive_scheduler import LONGER, TRIES, AdaptiveScheduler, surer
 from nemesis.evidence import BEGUN_AGAIN, landed
 from nemesis.faults import KINDS, Fault
 from nemesis.hypothesis_plans import plans
-from nemesis.patient_conductor import LONGER, TRIES, PatientConductor, surer
 from nemesis.plan import SECOND, Cluster, Plan, validate
 from nemesis.port import Evidence, NotSupported
-from tests.nemesis.test_conductor import MS, ToyWorld
+from nemesis.scheduler import Scheduler
+from tests.nemesis.test_scheduler import MS, ToyWorld
 
 STEP_NS = 10 * MS
 
@@ -59,7 +59,7 @@ class Run:
         self.world = ClockedWorld(plan.cluster, talk)
         if unsupported:
             self.world.broken[unsupported] = NotSupported("not on this machine")
-        self.conductor = PatientConductor(plan, self.world, self._record, served)
+        self.conductor = AdaptiveScheduler(plan, self.world, self._record, served)
         while self.world.now < plan.duration_ns or (self.conductor.owes() and self.world.now < 60 * SECOND):
             self.conductor.advance(self.world.now)
             self.world.step()
@@ -202,4 +202,4 @@ def test_surer_faults_keep_their_kind_and_length_and_are_valid() -> None:
 
 def test_a_users_plan_is_owed_nothing_behind_its_time() -> None:
     plan = Plan(faults=(Fault("kill", "it", trigger="9th leader"),))
-    assert not Conductor(plan, ToyWorld(plan.cluster), lambda *row: None).owes()
+    assert not Scheduler(plan, ToyWorld(plan.cluster), lambda *row: None).owes()

@@ -19,11 +19,12 @@ from typing import Any, Self
 
 import psutil
 
+from harness.backends.contract import BackendError
 from harness.backends.link_proxy import Line
 from harness.backends.maelstrom.host import Setup, init_body
 from harness.backends.maelstrom.program import said_last
 from harness.backends.maelstrom.silence import Stillness, why_silent
-from harness.backends.process_world import Member, Note, ProcessWorld, WatchedEvent, WorldError
+from harness.backends.real_time import Member, Note, RealTimeBackend, WatchedEvent
 from harness.backends.same_code import python
 from harness.backends.with_load import Helper, WithLoad
 from harness.ipc.children import wait_or_kill
@@ -66,7 +67,7 @@ class Family(Tree):
         self.signal(psutil.Process.kill)
 
 
-class MaelstromWorld(WithLoad, ProcessWorld[Member]):
+class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
     """Implements ``contract.BlackBoxBackend``."""
 
     switch_log = "host.log"
@@ -104,7 +105,7 @@ class MaelstromWorld(WithLoad, ProcessWorld[Member]):
     # -- life of the run ----------------------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Start the host and all nodes. Raises WorldError."""
+        """Start the host and all nodes. Raises BackendError."""
         logs = self.directory / "logs"
         logs.mkdir(parents=True, exist_ok=True)
         (self.directory / "trace").mkdir(exist_ok=True)
@@ -123,16 +124,17 @@ class MaelstromWorld(WithLoad, ProcessWorld[Member]):
         near.put(pickle.dumps(setup), timeout=ANSWER_S)
         evidence = self.restart([member.id for member in self._members])
         if errors := [seen["error"] for seen in evidence.values() if "error" in seen]:
-            raise WorldError(errors[0])
+            raise BackendError(errors[0])
         self._await_answers()
 
     def _await_answers(self) -> None:
-        """Until all nodes are ready, or one has ended. Raises WorldError as soon as it is clear that one will never answer."""
+        """Until all nodes are ready, or one has ended. Raises BackendError as soon as it is clear that one will never
+        answer."""
         began_s = time.monotonic()
         stillness, tried = Stillness(), False
         while not self._wait(self._answered_or_ended, LOOK_S, for_system=True):
             if wrong := next((name for name, state in self.nodes.items() if state not in ("ready", SILENT)), None):
-                raise WorldError(f"{wrong}: {self.nodes[wrong]}")
+                raise BackendError(f"{wrong}: {self.nodes[wrong]}")
             waited_s = time.monotonic() - began_s
             silent = next(one for one in self._members if self.nodes[one.name] != "ready")
             still = isinstance(silent.victim, Family) and stillness.look(silent.name, silent.victim.members())
@@ -142,11 +144,11 @@ class MaelstromWorld(WithLoad, ProcessWorld[Member]):
                 names = [member.name for member in self._members]
                 init = line_of(0, HOST, silent.name, init_body(silent.name, names))
                 if why := why_silent(command, init, waited_s - stillness.idle_s):
-                    raise WorldError(f"{silent.name}: {why}")
+                    raise BackendError(f"{silent.name}: {why}")
             busy = stillness.used_s > self.system.start_timeout_s or waited_s > START_MAX_S
             if busy or stillness.idle_s > IDLE_MAX_S:
                 does = "is still busy" if busy else "waits for something, or did not flush its answer"
-                raise WorldError(
+                raise BackendError(
                     f"{silent.name}: {waited_s:.0f} s after its start {SILENT} and {does}; see {self.directory / 'logs'}"
                 )
 
@@ -154,7 +156,7 @@ class MaelstromWorld(WithLoad, ProcessWorld[Member]):
         """Ends when those that were started anew are ready, too, as at the beginning. Who never will be is found by what its
         clients then miss."""
         evidence = super().heal_everything(broken, faults)
-        with suppress(WorldError):
+        with suppress(BackendError):
             self._await_answers()
         return evidence
 
@@ -211,7 +213,7 @@ class MaelstromWorld(WithLoad, ProcessWorld[Member]):
             self._line.listen()
         except EOFError:
             log = self.directory / "logs" / self.switch_log
-            raise WorldError(f"the host of the nodes has died; see {log}") from None
+            raise BackendError(f"the host of the nodes has died; see {log}") from None
         while self._line.heard:
             self._on_notice(*self._line.heard.popleft()[2])
         self.hear_load()
@@ -303,3 +305,6 @@ class MaelstromWorld(WithLoad, ProcessWorld[Member]):
     def disk_counts(self, name: str) -> dict[str, int] | None:
         """Its disk is not ours."""
         return None
+
+
+MaelstromWorld = MaelstromBackend  # its released name

@@ -20,8 +20,8 @@ from typing import Any
 import msgspec
 
 from harness.clients.actions import Operator
+from harness.clients.black_box import LOOK_S, BlackBoxClients, close, told
 from harness.clients.declining import declines
-from harness.clients.foreign import LOOK_S, ForeignClients, close, told
 from harness.clients.last_reads import LastReads
 from harness.ipc.seq_queue import SeqQueue
 from harness.record.rows import Operation, RowWriter
@@ -62,7 +62,7 @@ def carry_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str
     writer = RowWriter(Path(directory) / "history" / "clients.rows")
     rows: list[Operation] = []
     asked = find_workload(workload)(stream(f"{plan.seed}/workload"), "v", plan.workload.clients)
-    clients = ForeignClients(plan, system, cluster, asked, rows.append)
+    clients = BlackBoxClients(plan, system, cluster, asked, rows.append)
     operator = Operator(system, cluster)
     orders: dict[str, Callable[..., None]] = {
         "start": clients.start,

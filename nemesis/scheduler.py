@@ -41,7 +41,7 @@ STAYS_BROKEN = frozenset({"kill", "power", "pause", "partition"})
 BEGIN, END = 1, 0  # at equal times what ends makes room for what begins
 
 
-class Conductor:
+class Scheduler:
     """Executes one plan once. Times are those of the run (``World.now_ns``)."""
 
     def __init__(self, plan: Plan, world: World, record: Record) -> None:
@@ -222,3 +222,6 @@ class Conductor:
         text = f"{what}: {type(error).__name__}: {error}"
         self.errors.append(text)
         return text
+
+
+Conductor = Scheduler  # its released name

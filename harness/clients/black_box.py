@@ -87,7 +87,7 @@ class Client:
         """Its operation was recorded as timed out; a late answer is ignored."""
 
 
-class ForeignClients:
+class BlackBoxClients:
     """All clients of one process. ``system`` connects them; ``workload`` says what they ask."""
 
     def __init__(
@@ -402,3 +402,6 @@ def close(connection: Any) -> None:
     if callable(method):
         with suppress(Exception):
             awaited(method())
+
+
+ForeignClients = BlackBoxClients  # its released name

@@ -42,7 +42,6 @@ STOPPED_NS = 2 * SECOND
 PROBE_NS = SECOND
 """How often the backend's own processes must answer, so that a frozen one stalls the run instead of failing the system."""
 SILENT_PROBES_MAX = 10
-WorldError = BackendError
 
 
 class Member:
@@ -68,7 +67,7 @@ class Member:
 AnyMember = TypeVar("AnyMember", bound=Member)
 
 
-class ProcessWorld(Generic[AnyMember]):
+class RealTimeBackend(Generic[AnyMember]):
     """The common half of ``contract.Backend``. ``directory``: where the run is recorded."""
 
     death_s: ClassVar[float] = 30.0
@@ -95,7 +94,7 @@ class ProcessWorld(Generic[AnyMember]):
     # -- said by each world -------------------------------------------------------------------------------------------
 
     def listen(self, timeout_s: float = 0.0) -> None:
-        """Take in all that is reported, waiting up to ``timeout_s`` for the first report. Raises WorldError."""
+        """Take in all that is reported, waiting up to ``timeout_s`` for the first report. Raises BackendError."""
         raise NotImplementedError
 
     def watch(self, kinds: Iterable[str]) -> None:
@@ -190,7 +189,7 @@ class ProcessWorld(Generic[AnyMember]):
         evidence = self._faults.kill(victims)
         if not self._wait(lambda: not any(member.alive for member in mortal), self.death_s):
             left = [member.name for member in mortal if member.alive]
-            raise WorldError(f"killed, but not reaped within {self.death_s:g} s: {', '.join(left)}")
+            raise BackendError(f"killed, but not reaped within {self.death_s:g} s: {', '.join(left)}")
         return evidence
 
     def pause(self, agents: list[int]) -> Evidence:
@@ -248,7 +247,7 @@ class ProcessWorld(Generic[AnyMember]):
         try:
             answer: Evidence = self._line.call(word, *arguments)
         except (TimeoutError, EOFError, queue.Full) as error:
-            raise WorldError(f"{error}; see {self.directory / 'logs' / self.switch_log}") from error
+            raise BackendError(f"{error}; see {self.directory / 'logs' / self.switch_log}") from error
         return answer
 
     # -- members ------------------------------------------------------------------------------------------------------
@@ -264,7 +263,7 @@ class ProcessWorld(Generic[AnyMember]):
     def heal_everything(self, broken: frozenset[int] = frozenset(), faults: Collection[int] = frozenset()) -> Evidence:
         """Undo whatever may still be on, whoever began it, and start all agents that are down and may be started.
         ``broken``: agents that stay stopped or down; ``faults``: those whose link faults stay. Every step is tried; raises
-        WorldError with those that failed."""
+        BackendError with those that failed."""
         evidence: Evidence = {}
         failures: list[str] = []
 
@@ -286,9 +285,13 @@ class ProcessWorld(Generic[AnyMember]):
         self._heal_devices(step)
         step("restarted", lambda: self.restart([agent for agent in self._down() if agent not in broken]))
         if failures:
-            raise WorldError("not everything could be healed: " + "; ".join(failures))
+            raise BackendError("not everything could be healed: " + "; ".join(failures))
         return evidence
 
     def _down(self) -> list[int]:
         self.listen()
         return [member.id for member in self._members if not member.alive and self._may_restart(member)]
+
+
+ProcessWorld = RealTimeBackend  # its released name
+WorldError = BackendError  # its released name

@@ -13,12 +13,12 @@ import heapq
 from collections.abc import Mapping
 
 from nemesis import aliases
-from nemesis.conductor import BEGIN, END, Conductor, Record
 from nemesis.draws import stream
 from nemesis.faults import Fault
 from nemesis.faults.clients import ClientHost
 from nemesis.plan import MILLISECOND, Plan
 from nemesis.port import World
+from nemesis.scheduler import BEGIN, END, Record, Scheduler
 from nemesis.triggers import FAILOVER, SERVED, Triggers
 
 GRID_NS = 50 * MILLISECOND
@@ -32,7 +32,7 @@ def successes(totals: Mapping[str, int]) -> int:
     return totals.get("changes") or totals.get("ok", 0)
 
 
-class ChainedConductor(Conductor):
+class ChainedScheduler(Scheduler):
     def __init__(self, plan: Plan, world: World, record: Record) -> None:
         super().__init__(plan, world, record)
         self._endings = Triggers({}, {view.id: view.name for view in world.agents()})

@@ -1,7 +1,7 @@
 """Carries out a plan that the harness drew itself, and makes sure that every fault takes effect.
 
 By chance a drawn fault may meet nothing: a link on which nothing is sent, or an agent that is down already. A plan of a
-*user* is carried out exactly (``conductor.py``). A drawn plan may be changed, so here
+*user* is carried out exactly (``scheduler.py``). A drawn plan may be changed, so here
 
 * a fault *waits* while all agents that it would hit are down or stopped, unless they stay so until the end,
 * a link fault that has touched no message *lasts longer*, up to ``LONGER`` times its length, and so does the last fault
@@ -23,12 +23,12 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from nemesis.chained_conductor import ChainedConductor
-from nemesis.conductor import BEGIN, END, Active, Record
+from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.evidence import BEGUN_AGAIN, landed
 from nemesis.faults import KINDS, Fault, fault_params
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
 from nemesis.port import World
+from nemesis.scheduler import BEGIN, END, Active, Record
 from nemesis.triggers import FORESEEN, parse_trigger
 
 LOOK_AGAIN_NS = 100 * MILLISECOND
@@ -45,7 +45,7 @@ STAND_INS = ("pause", "kill", "drop")
 """What replaces a kind that this machine cannot inject: the first of these that the plan has."""
 
 
-class PatientConductor(ChainedConductor):
+class AdaptiveScheduler(ChainedScheduler):
     """``served``: whether an operation has succeeded while a fault was on, as far as the host knows. Nobody waits for that if
     there is one agent only."""
 
@@ -180,3 +180,6 @@ class PatientConductor(ChainedConductor):
 def surer(fault: Fault, heartbeat_ns: int) -> Fault:
     """A fault of the same kind and length that can hardly miss. Only link faults can miss."""
     return KINDS[fault.kind].steps.surer(fault, fault_params(fault), heartbeat_ns)
+
+
+PatientConductor = AdaptiveScheduler  # its released name

@@ -19,7 +19,7 @@ HARNESS = -1
 """Fault index of rows that tell of the harness itself."""
 
 
-def judge_run(directory: Path, warnings: list[str] | None = None, errors: Sequence[str] = ()) -> Results:
+def check_run(directory: Path, warnings: list[str] | None = None, errors: Sequence[str] = ()) -> Results:
     """Judge the run from its directory alone, and write results.json there.
 
     With ``warnings``, results that cannot be written (a full disk, a read-only one) are told there instead of raised: the
@@ -133,3 +133,6 @@ def index_store(store: Path) -> list[str]:
     except Exception as error:
         return [f"{store / 'index.html'} could not be written: {type(error).__name__}: {error}"]
     return []
+
+
+judge_run = check_run  # its released name

@@ -9,12 +9,12 @@ from typing import Any, Self
 
 import msgspec
 
-from harness.backends.boxes.world import BoxedWorld, unsupported
+from harness.backends.boxes.cluster import BoxedCluster, unsupported
 from harness.backends.leaders import Leaders
-from harness.backends.process_world import Note, WatchedEvent
+from harness.backends.real_time import Note, WatchedEvent
 from harness.backends.set_up import listening
 from harness.backends.with_load import Helper, WithLoad, reports_of
-from harness.clients.foreign_process import ask_nodes, carry_load, replace_node
+from harness.clients.processes import ask_nodes, carry_load, replace_node
 from harness.systems.resolve import system_of
 from harness.systems.system import Node, System, replaces_nodes
 from nemesis.plan import Plan, encode_plan
@@ -26,7 +26,7 @@ END_S = 5.0
 """After this the process that asks it must have ended."""
 
 
-class ServedWorld(WithLoad, BoxedWorld):
+class BoxesBackend(WithLoad, BoxedCluster):
     """The backend ``boxes``. Implements ``contract.BlackBoxBackend``."""
 
     nodes_listen = True
@@ -114,3 +114,6 @@ class ServedWorld(WithLoad, BoxedWorld):
         """What its program did to its folder; None where the disk is not ours."""
         disk = next(member.disk for member in self._members if member.name == name)
         return None if disk is None else disk.counts()
+
+
+ServedWorld = BoxesBackend  # its released name

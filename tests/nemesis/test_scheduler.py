@@ -8,13 +8,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from nemesis.conductor import Conductor
 from nemesis.faults import KINDS, Fault, Parameter
 from nemesis.faults.members import MemberChange
 from nemesis.hypothesis_plans import plans
 from nemesis.links import Links
 from nemesis.plan import MILLISECOND, Cluster, Plan, members
 from nemesis.port import AgentView, Evidence, LinkRule, NotSupported
+from nemesis.scheduler import Scheduler
 from nemesis.triggers import WATCHABLE
 
 MS = MILLISECOND
@@ -155,7 +155,7 @@ class Stage:
         self.rows: list[tuple[str, int, str, tuple[str, ...], Evidence]] = []
         cluster = cluster or Cluster()
         self.world = ToyWorld(cluster)
-        self.conductor = Conductor(
+        self.conductor = Scheduler(
             Plan(seed=seed, faults=faults, cluster=cluster), self.world, lambda *row: self.rows.append(row)
         )
 
@@ -390,7 +390,7 @@ def test_client_links_are_touched_only_if_the_plan_says_so() -> None:
     quiet.until(0)
     assert (0, -1) not in quiet.world.links.by_link
     loud_world = ToyWorld(Cluster())
-    Conductor(Plan(faults=(fault,), client_links_faulty=True), loud_world, lambda *row: None).advance(0)
+    Scheduler(Plan(faults=(fault,), client_links_faulty=True), loud_world, lambda *row: None).advance(0)
     assert (0, -1) in loud_world.links.by_link
 
 
@@ -410,7 +410,7 @@ def test_an_operator_adds_who_is_no_member_and_removes_who_is_one(
     world = ToyWorld(Cluster(nodes=3, spares=2))
     by = {"by": "r4"} if change == "replace" else {}
     fault = Fault("members", target, at_ns=0, duration_ns=5 * MS, params={"change": change, **by})
-    conductor = Conductor(Plan(cluster=Cluster(nodes=3, spares=2), faults=(fault,)), world, lambda *row: None)
+    conductor = Scheduler(Plan(cluster=Cluster(nodes=3, spares=2), faults=(fault,)), world, lambda *row: None)
     conductor.advance(0)
     assert world.calls == [("change_members", 0, asked)]
     conductor.advance(5 * MS)
@@ -427,7 +427,7 @@ def test_whatever_the_plan_all_that_began_ends_and_the_world_is_as_it_was(
 ) -> None:
     world = ToyWorld(plan.cluster)
     rows: list[tuple[str, int]] = []
-    conductor = Conductor(plan, world, lambda edge, fault, *row: rows.append((edge, fault)))
+    conductor = Scheduler(plan, world, lambda edge, fault, *row: rows.append((edge, fault)))
     for number, (agent, kind, slot) in enumerate(events):
         now_ns = plan.duration_ns * number // len(events)
         conductor.advance(now_ns)
@@ -457,7 +457,7 @@ def test_a_minority_may_stay_broken_until_the_next_heal() -> None:
     )
     plan = Plan(cluster=Cluster(nodes=3), faults=faults)
     world = ToyWorld(plan.cluster)
-    conductor = Conductor(plan, world, lambda *row: None)
+    conductor = Scheduler(plan, world, lambda *row: None)
     conductor.advance(0)
     assert conductor.broken() == [1, 0]
     assert conductor.minority() == {1}
@@ -479,7 +479,7 @@ def test_a_minority_may_stay_broken_until_the_next_heal() -> None:
 def test_never_more_stay_broken_than_the_others_can_do_without(kinds: dict[str, str], left: set[int]) -> None:
     faults = tuple(Fault(kind, target, at_ns=at, duration_ns=-1) for at, (kind, target) in enumerate(kinds.items()))
     plan = Plan(cluster=Cluster(nodes=5), faults=faults)
-    conductor = Conductor(plan, ToyWorld(plan.cluster), lambda *row: None)
+    conductor = Scheduler(plan, ToyWorld(plan.cluster), lambda *row: None)
     conductor.advance(len(faults))
     assert conductor.minority() == left
 
@@ -505,7 +505,7 @@ def test_a_link_stays_cut_if_the_others_can_do_without_its_peer(
     target: str, params: dict[str, Any], left: set[int]
 ) -> None:
     plan = Plan(cluster=Cluster(nodes=3), faults=(Fault("drop", target, at_ns=0, duration_ns=-1, params=params),))
-    conductor = Conductor(plan, ToyWorld(plan.cluster), lambda *row: None)
+    conductor = Scheduler(plan, ToyWorld(plan.cluster), lambda *row: None)
     conductor.advance(0)
     assert conductor.minority() == left
     conductor.heal_all(conductor.minority())
@@ -533,7 +533,7 @@ def test_a_proposer_that_may_lead_is_not_the_end_that_counts(target: str, peer: 
     faults = (Fault("drop", target, at_ns=0, duration_ns=-1, params={**CUT, "peer": peer}),)
     plan = Plan(cluster=Cluster(deployment="classic"), faults=faults)
     world = ToyWorld(plan.cluster)
-    conductor = Conductor(plan, world, lambda *row: None)
+    conductor = Scheduler(plan, world, lambda *row: None)
     conductor.advance(0)
     assert [view.name for view in world.agents() if view.id in conductor.minority()] == left
 
@@ -543,7 +543,7 @@ def test_never_more_links_stay_cut_than_the_others_can_do_without() -> None:
         Fault("drop", "agent:r0", at_ns=at, duration_ns=-1, params={**CUT, "peer": f"r{at}"}) for at in (1, 2, 3)
     )
     plan = Plan(cluster=Cluster(nodes=5), faults=faults)
-    conductor = Conductor(plan, ToyWorld(plan.cluster), lambda *row: None)
+    conductor = Scheduler(plan, ToyWorld(plan.cluster), lambda *row: None)
     conductor.advance(3)
     assert conductor.minority() == {2, 3}, "those hit last"
     conductor.heal_all(conductor.minority())
@@ -554,7 +554,7 @@ def test_half_of_those_that_do_not_vote_may_stay_broken() -> None:
     cluster = Cluster(deployment="classic", proposers=2, acceptors=3, learners=3)
     plan = Plan(cluster=cluster, faults=(Fault("pause", "all", at_ns=0, duration_ns=-1),))
     world = ToyWorld(plan.cluster)
-    conductor = Conductor(plan, world, lambda *row: None)
+    conductor = Scheduler(plan, world, lambda *row: None)
     conductor.advance(0)
     roles = [view.role for view in world.agents() if view.id in conductor.minority()]
     assert sorted(roles) == ["acceptor", "learner", "proposer"]
