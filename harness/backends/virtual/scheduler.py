@@ -60,12 +60,13 @@ class Scheduler:
             thread, self.suspended = self.suspended, None
             if thread.alive and not thread.machine.holds_back(thread):
                 next(thread.life, None)
-        while not events:
-            for fd, what in poll(0, 256):
-                if fd in on_ready:
-                    on_ready[fd](what)
-            if self.now >= until_ns:
-                return
+        while not events and self.now < until_ns:
+            if found := poll(0, 256):
+                for fd, what in found:
+                    if fd in on_ready:
+                        on_ready[fd](what)
+                if not runnable:
+                    continue  # an action may have made another descriptor ready
             if runnable and not (timers and timers[0][0] <= self.now):
                 thread = runnable.pop(int(draw() * len(runnable)) if len(runnable) > 1 else 0)
                 if thread.alive and not (thread.machine.hindered and thread.machine.holds_back(thread)):

@@ -17,7 +17,7 @@ import select
 import socket
 from _socket import socket as RawSocket
 from collections import deque
-from contextlib import suppress
+from contextlib import closing, suppress
 
 from harness.backends.virtual.descriptors import DONT_WAIT, Result, Stream
 from harness.backends.virtual.machine import Machine
@@ -54,7 +54,9 @@ class TcpSocket(InetSocket):
         """Arrived, and waiting for room in the receive buffer or for accept."""
         self._in_flight_bytes = 0
         self._last_arrival_ns = 0
-        self._stalled = self._plugged = self._said_all = self._told_connected = self._congested = False
+        self._stalled = self._plugged = self._said_all = self._heard_all = self._told_connected = self._congested = (
+            False
+        )
         self._retry_ns = FIRST_RETRY_NS
         self._dead = False
         """Its machine lost power."""
@@ -117,21 +119,26 @@ class TcpSocket(InetSocket):
         error, self.error = self.error, 0
         return error
 
+    def _error_for_send(self, thread: Thread, fd: int) -> int:
+        """The kernel keeps a reset for the first call that meets it."""
+        if self.error or (ours := thread.process.borrow(fd)) < 0:
+            return self.take_error()
+        with closing(RawSocket(fileno=ours)) as line:
+            return line.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+
     def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         if self.state in (NEW, LISTENING):
             return -errno.ENOTCONN
-        if self.error == errno.ECONNRESET:
-            self.error = 0  # the kernel reports it, after the bytes that arrived before
         return -self.take_error() or Stream.read(self, thread, fd, spans, flags)
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         if self.state == CLOSED or self._said_all:
-            return -self.take_error() or None  # the kernel raises EPIPE and SIGPIPE
+            return -self._error_for_send(thread, fd) or None  # the kernel raises EPIPE and SIGPIPE
         return self.send(thread, fd, thread.gather(spans), flags)
 
     def send(self, thread: Thread, fd: int, data: bytes, flags: int) -> Result:
         if self.state in (NEW, LISTENING, CLOSED) or self._said_all:
-            return -(self.take_error() or errno.EPIPE)
+            return -(self._error_for_send(thread, fd) or errno.EPIPE)
         done = 0 if self._plugged else self._send_what_fits(thread, fd, data)
         if done == len(data):
             return done
@@ -154,7 +161,7 @@ class TcpSocket(InetSocket):
             if (error := (yield from self.wait(thread, fd, select.POLLOUT))) is not None:
                 return done or error
             if self.state != OPEN or self._said_all or thread.process.files.get(fd, self) is not self:
-                return done or -(self.take_error() or errno.EPIPE)
+                return done or -(self._error_for_send(thread, fd) or errno.EPIPE)
             done += self._send_what_fits(thread, fd, data[done : done + WINDOW_BYTES])
         return done
 
@@ -171,9 +178,7 @@ class TcpSocket(InetSocket):
             self._fill_buffer()
             return
         # The program has closed the socket, or both directions are shut down.
-        assert self.end is not None
-        with suppress(OSError):
-            self.end.recv(2 * PLUG_BYTES, DONT_WAIT)
+        self._drain()
         half_open = self._said_all and not events & select.EPOLLERR
         self.close_end()
         self.unbind()
@@ -189,6 +194,12 @@ class TcpSocket(InetSocket):
         for waiting in self.items:
             waiting.abort()
 
+    def _drain(self) -> None:
+        """Without unread bytes, closing our end is no reset."""
+        if self.end is not None:
+            with suppress(OSError):
+                self.end.recv(2 * PLUG_BYTES, DONT_WAIT)
+
     # -- faults
 
     def abort(self) -> None:
@@ -198,8 +209,10 @@ class TcpSocket(InetSocket):
             self._send(RESET)
 
     def fail(self, error: int) -> None:
-        self.state, self.error = CLOSED, error
+        self.state, self.error = CLOSED, 0 if error == errno.ECONNRESET and self.state != CONNECTING else error
         self._unsent.clear()
+        if self._heard_all:  # as on Linux, reads then find the end of the stream and not a reset
+            self._drain()
         self.close_end()
         self.unbind()
 
@@ -332,6 +345,7 @@ class TcpSocket(InetSocket):
             if not isinstance(segment, bytes):
                 unread.popleft()
                 end.shutdown(socket.SHUT_WR)
+                self._heard_all = True
                 continue
             try:
                 done = end.send(segment, _QUIETLY)

@@ -9,7 +9,7 @@ import struct
 from contextlib import suppress
 
 from harness.backends.virtual import x86_64
-from harness.backends.virtual.calls.names import AT_CWD, locate, reach
+from harness.backends.virtual.calls.names import AT_CWD, PRIVATE, locate, reach
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.clock import EPOCH_NS
 from harness.backends.virtual.descriptors import UNSEEN, Result, describe
@@ -20,7 +20,7 @@ from harness.backends.virtual.seccomp import When
 from harness.backends.virtual.tracee import Thread, Waiting, signed
 from harness.backends.virtual.x86_64 import NUMBERS
 
-CHANGING = (b"/run", b"/tmp", b"/var", b"/dev", b"/proc", b"/sys")
+CHANGING = (*PRIVATE, b"/dev", b"/proc", b"/sys")
 """Below other directories there are only the host's files, whose status is the same in every run."""
 DISK_DEVICE = os.makedev(8, 1)
 DISK_BLOCKS, EXT4 = 25 << 20, 0xEF53

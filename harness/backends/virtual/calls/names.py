@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import errno
 import os
+import select
+import stat
+from itertools import count
 from typing import NamedTuple
 
 from harness.backends.boxes.disk.volume import Inode
 from harness.backends.virtual import host_facts
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import UNSEEN, Result
-from harness.backends.virtual.tracee import Thread, signed
+from harness.backends.virtual.tracee import RESTART, Thread, Waiting, signed
+from harness.backends.virtual.waiting import RETRY_NS, SIGNALLED, sleep_until
 
 AT_CWD = -100
+PRIVATE = (b"/run", b"/tmp", b"/var", b"/dev/shm")
 _EXCHANGE = 2
 
 
@@ -70,6 +75,8 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
     path, disk = thread.read_path(address), thread.machine.disk
     if path.startswith(host_facts.PREFIXES) and (text := host_facts.content(thread, path)) is not None:
         return _open_text(thread, text, flags)
+    if not flags & (os.O_NONBLOCK | os.O_RDWR | os.O_PATH | os.O_EXCL) and _is_named_pipe(thread, directory, path):
+        return _open_named_pipe(thread, reach(thread, directory, path), flags)
     if not flags & (os.O_CREAT | os.O_TRUNC) or disk is None:
         return UNSEEN
     place = locate(thread, directory, path, follow=not flags & (os.O_NOFOLLOW | os.O_EXCL))
@@ -78,6 +85,38 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
     if flags & os.O_TRUNC and not flags & os.O_EXCL and inode.size:
         disk.volume.resize(inode, 0)
     return None
+
+
+def _is_named_pipe(thread: Thread, directory: int, path: bytes) -> bool:
+    if path.startswith(b"/") and not path.startswith(PRIVATE):
+        return False
+    try:
+        return stat.S_ISFIFO(os.stat(reach(thread, directory, path)).st_mode)  # noqa: PTH116
+    except OSError:
+        return False
+
+
+def _open_named_pipe(thread: Thread, path: bytes, flags: int) -> Waiting:
+    """Opening one end waits for the other."""
+    fd = -1
+    try:
+        for attempt in count(1):
+            try:
+                fd = fd if fd >= 0 else os.open(path, flags & os.O_ACCMODE | os.O_NONBLOCK)
+                if flags & os.O_WRONLY or select.select([fd], [], [], 0)[0] or os.read(fd, 1):
+                    break
+            except BlockingIOError:  # there is a writer, which has not written yet
+                break
+            except OSError as error:
+                if error.errno != errno.ENXIO:  # no reader
+                    raise
+            if (yield from sleep_until(thread, thread.machine.monotonic() + RETRY_NS * min(attempt, 20))) == SIGNALLED:
+                return RESTART
+        os.set_blocking(fd, True)
+        return thread.give(fd, bool(flags & os.O_CLOEXEC))
+    finally:
+        if fd >= 0:
+            os.close(fd)
 
 
 def _open_text(thread: Thread, text: bytes, flags: int) -> int:

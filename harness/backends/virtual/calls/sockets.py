@@ -114,9 +114,12 @@ def get_option(thread: Thread, fd: int, level: int, name: int, address: int, siz
         return UNSEEN
     if key in _UNSUPPORTED_OPTIONS:
         return -errno.ENOPROTOOPT
+    if key == (socket.SOL_SOCKET, socket.SO_ERROR) and found.end is None and not found.error:
+        return None  # the kernel knows of a reset
     value = found.options.get(key, _default_option(found, *key))[: max(0, thread.read_int(size_at))]
-    if key == (socket.SOL_SOCKET, socket.SO_ERROR):
+    if key == (socket.SOL_SOCKET, socket.SO_ERROR) and found.error:
         found.error = 0
+        thread.perform()  # clears the kernel's error too
     thread.write(address, value)
     thread.write_int(size_at, len(value))
     return 0

@@ -1,0 +1,84 @@
+"""A cluster in virtual time without a plan or clients: tests start small programs on its nodes and inject faults directly."""
+
+import sys
+from pathlib import Path
+
+import pytest
+
+from harness.backends.virtual.launcher import Tracer, stop_launchers
+from harness.backends.virtual.messages import BOOT_NS, Program, Setup
+from harness.backends.virtual.support import why_not
+from harness.record.log_lines import last_lines
+
+PROBES = Path(__file__).with_name("probes.py")
+
+
+class Cluster:
+    def __init__(self, directory, seed):
+        self.directory = directory
+        for name in ("logs", "assertions"):
+            (directory / name).mkdir(parents=True)
+        self.now_ns, self.exit_codes, self.events, self.refused, self.starts = BOOT_NS, {}, [], [], [0, 0]
+        self.tracer = Tracer(())
+        self.tracer.begin(Setup(seed, str(directory), "/", (("n1", "10.77.0.1"), ("n2", "10.77.0.2")), {}, {}, ()))
+
+    def call(self, name, *arguments):
+        reply = self.tracer.call(name, *arguments)
+        self.now_ns = reply.now_ns
+        self.events += [event for event in reply.events if event[1]]
+        self.exit_codes |= {ended.node: ended.code for ended in reply.ended if ended.first}
+        self.refused += [call for ended in reply.ended for call in ended.refused]
+        return reply.result
+
+    def start(self, node, *probe):
+        self.starts[node] += 1
+        self.exit_codes.pop(node, None)
+        command = (sys.executable, "-S", "-u", str(PROBES), *probe)
+        self.call("start", node, Program("", command, {"PATH": "/usr/bin:/bin"}, self._log(node).name, 0, 0))
+
+    def advance(self, seconds, until=lambda: False, watched=()):
+        end_ns = self.now_ns + int(seconds * 1e9)
+        while self.now_ns < end_ns and not until():
+            self.call("run", end_ns, frozenset(watched))
+
+    def finish(self, node):
+        """What the node's program printed; it must end well."""
+        self.advance(10_000, lambda: node in self.exit_codes)
+        assert self.exit_codes.get(node) == 0, "\n".join(self.lines(node))
+        return self.lines(node)
+
+    def run(self, node, *probe):
+        self.start(node, *probe)
+        return self.finish(node)
+
+    def lines(self, node):
+        return last_lines(self._log(node), 1000)
+
+    def _log(self, node):
+        return self.directory / "logs" / f"n{node + 1}.{self.starts[node]}.log"
+
+
+@pytest.fixture(scope="session")
+def virtual_time():
+    if why_not():
+        pytest.skip(why_not())
+    yield
+    stop_launchers()
+
+
+@pytest.fixture
+def new_cluster(virtual_time, tmp_path):
+    made = []
+
+    def make(seed=1):
+        made.append(Cluster(tmp_path / str(len(made)), seed))
+        return made[-1]
+
+    yield make
+    for one in made:
+        one.tracer.close()
+
+
+@pytest.fixture
+def cluster(new_cluster):
+    return new_cluster()

@@ -1,0 +1,169 @@
+"""What only virtual time offers: determinism, faults of network, disk and clocks, isolation, and honest refusals."""
+
+import ast
+from pathlib import Path
+
+import pytest
+
+from harness.backends.contract import CannotRun
+from harness.backends.virtual import x86_64
+from harness.backends.virtual.call_log import first_difference
+from harness.backends.virtual.calls import ABSENT, HANDLERS, PASSED
+from nemesis.port import LinkRule
+
+LOSE_ALL = {"probability": 1.0, "limit": 0}
+
+
+def cut(cluster, *links):
+    cluster.call("network.links.add", [LinkRule(0, "drop", source, target, LOSE_ALL) for source, target in links])
+
+
+def value(cluster, expression, node=0):
+    return ast.literal_eval(cluster.run(node, "evaluate", expression)[-1])
+
+
+def digest(cluster):
+    return cluster.call("finish", str(cluster.directory / "data"))["digest"]
+
+
+def test_no_call_is_in_two_classes():
+    modelled = {x86_64.NAMES[number] for number in HANDLERS}
+    assert set(x86_64.NUMBERS) >= PASSED | ABSENT
+    assert not (PASSED & ABSENT or PASSED & modelled or ABSENT & modelled)
+
+
+def test_nothing_of_the_host_leaks_into_a_run(new_cluster):
+    first, again, other = new_cluster(1), new_cluster(1), new_cluster(2)
+    assert first.run(0, "leaks") == again.run(0, "leaks") != other.run(0, "leaks")
+    assert digest(first) == digest(again) != digest(other)
+    assert first_difference(first.directory, again.directory) == ""
+    assert "n1" in first_difference(first.directory, other.directory)
+
+
+def test_a_run_does_not_depend_on_the_steps_in_which_it_is_made(new_cluster):
+    whole, sliced = new_cluster(), new_cluster()
+    for cluster, steps in ((whole, 1), (sliced, 400)):
+        cluster.start(0, "serve")
+        cluster.start(1, "execute", "time.sleep(0.1)", "race()", "ask('a', 'b')")
+        for step in range(1, steps + 1):
+            cluster.advance(
+                (1003 * 10**9 - (steps - step) * 7_499_999 - cluster.now_ns) / 1e9, watched=["sent"] * (steps > 1)
+            )
+    assert sliced.events and sliced.exit_codes == {1: 0}
+    assert digest(whole) == digest(sliced)
+
+
+def test_the_seed_decides_how_threads_interleave(new_cluster):
+    assert len({new_cluster(seed).run(0, "race")[0] for seed in range(3)}) > 1
+
+
+def test_an_hour_of_sleep_or_a_loop_on_the_clock_just_passes(cluster):
+    cluster.run(0, "execute", "time.sleep(3600)", "end = time.time() + 0.05", "while time.time() < end: pass")
+    assert cluster.now_ns / 1e9 - 1000 == pytest.approx(3600, abs=1)
+
+
+@pytest.fixture
+def talking(cluster):
+    """n2 asks n1 once a second, and has had its first answer."""
+    cluster.start(0, "serve")
+    cluster.advance(0.1)
+    cluster.start(1, "ask", "a", "b", "c")
+    cluster.advance(0.5)
+    assert cluster.lines(0) == ["from ::ffff:10.77.0.2", "a"]
+    return cluster
+
+
+def test_tcp_retransmits_after_a_partition(talking):
+    cut(talking, (1, 0))
+    talking.advance(3)
+    assert talking.call("network.links.remove", 0)["dropped"] > 1
+    assert talking.finish(1) == ["a 0", "b 4", "c 5"]
+
+
+def test_a_connect_hangs_during_a_partition_and_fails_late(cluster):
+    cut(cluster, (1, 0))
+    assert value(cluster, "errno.errorcode.get(error_of(socket.socket().connect, (N1, PORT))),", 1) == ("ETIMEDOUT",)
+    assert cluster.now_ns / 1e9 - 1000 == pytest.approx(127, abs=1)
+
+
+def test_a_killed_node_closes_its_connections(talking):
+    talking.call("kill", 0)
+    assert talking.finish(1)[1:] == ["closed 1", "EPIPE"]
+
+
+def test_a_node_without_power_is_silent_until_it_is_back(talking):
+    talking.call("cut_power", 0, "lost", "")
+    talking.advance(20)
+    assert talking.lines(1) == ["a 0"]
+    talking.start(0, "serve")
+    assert talking.finish(1) == ["a 0", "ECONNRESET"]
+
+
+@pytest.mark.parametrize(
+    ("fault", "answers"), [("hold", ["b 5", "c 6"]), ("starve", ["b 5", "c 6"]), ("reset", ["ECONNRESET"])]
+)
+def test_faults_of_one_connection_or_thread(talking, fault, answers):
+    assert "n1" in talking.call("inject", 7, fault, [0], {}, 1)
+    talking.advance(4.4)
+    talking.call("undo", 7)
+    assert talking.finish(1)[1:] == answers
+
+
+def test_a_jump_moves_only_the_wall_clock_of_its_node_and_drift_moves_both(cluster):
+    clocks = "time.sleep(10) or (round(time.time() - 1767225600), round(time.monotonic() - 1000))"
+    cluster.call("inject", 0, "clock_jump", [0], {"offset_ns": -5 * 10**9}, 0)
+    cluster.call("inject", 1, "clock_drift", [0], {"rate": 2.0}, 0)
+    assert value(cluster, clocks) == (5, 10)
+    assert value(cluster, clocks, node=1) == (15, 15)
+
+
+@pytest.mark.parametrize("unsynced", ["lost", "kept"])
+def test_a_power_cut_takes_back_what_no_sync_has_covered(cluster, unsynced):
+    cluster.start(0, "write_then_wait")
+    cluster.advance(1)
+    cluster.call("cut_power", 0, unsynced, "")
+    files, elsewhere = map(ast.literal_eval, cluster.run(0, "show_files"))
+    lost = dict.fromkeys(("truncated", "renamed", "mapped", "overwritten"), "old")
+    kept = {"truncated": "", "new name": "old", "mapped": "new", "overwritten": "new", "never synced": "old"}
+    assert files == {"synced": "old", "with O_SYNC": "old", "flushed": "new"} | (lost if unsynced == "lost" else kept)
+    assert elsewhere == ["/tmp/scratch"]
+
+
+def test_a_failed_sync_is_reported_once_to_each_descriptor_and_a_full_disk_refuses(cluster):
+    cluster.call("change_disk", 0, "sync_error", 1)
+    opened = "[os.open('f', os.O_CREAT | os.O_RDWR) for _ in 'ab']"
+    assert value(cluster, f"[os.write(fd, b'x') and error_of(os.fsync, fd) for fd in {opened} * 2]") == [5, 5, 0, 0]
+    cluster.call("change_disk", 0, "set_full", 1)
+    assert value(cluster, "error_of(os.mkdir, 'd'), error_of(os.write, os.open('f', os.O_WRONLY), bytes(99))") == (
+        28,
+        28,
+    )
+
+
+def test_a_node_stops_at_a_watched_moment(cluster):
+    cluster.start(0, "execute", "open('a', 'w').close()", "os.rename('a', 'b')", "print('went on')")
+    cluster.advance(1, lambda: cluster.events, watched=["renamed"])
+    assert (cluster.events, cluster.lines(0)) == ([(0, "renamed")], [])
+    assert cluster.finish(0) == ["went on"]
+
+
+def test_a_node_changes_nothing_on_the_host_or_on_another_node(cluster, tmp_path):
+    paths = [tmp_path / "precious", Path(__file__).with_name("written by a node"), Path("/usr/written by a node")]
+    paths[0].write_text("mine")
+    cluster.start(1, "execute", "open('secret', 'w').close()", "time.sleep(99)")
+    value(cluster, f"[error_of(open, path, 'w') for path in {list(map(str, paths))}]")
+    assert paths[0].read_text() == "mine" and not any(path.exists() for path in paths[1:])
+    assert value(
+        cluster, "os.listdir('../n2'), [pid for pid in range(os.getpid()) if not error_of(os.kill, pid or 1, 0)]"
+    ) == ([], [])
+
+
+def test_a_refused_call_fails_and_is_remembered(cluster):
+    assert value(cluster, f"libc.syscall({x86_64.NUMBERS['io_uring_setup']}, 1, 0), ctypes.get_errno()") == (-1, 38)
+    assert cluster.refused == ["io_uring_setup"]
+
+
+@pytest.mark.slow
+def test_a_loop_without_calls_ends_the_run_and_names_the_node(cluster):
+    with pytest.raises(CannotRun, match=r"of n2 computed for .* torture run"):
+        cluster.run(1, "execute", "while True: pass")
