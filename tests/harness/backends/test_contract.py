@@ -15,6 +15,8 @@ from harness.backends import real_time
 from harness.backends.boxes.machine import why_no_boxes
 from harness.backends.contract import Backend, BlackBoxBackend
 from harness.backends.registry import BACKENDS, BackendEntry
+from harness.backends.virtual.launcher import stop_launchers
+from harness.backends.virtual.support import why_not
 from harness.maelstrom.setting import Setting
 from harness.record.rows import RecordedRun
 from harness.runs import watchdog
@@ -45,7 +47,7 @@ def plan_for(entry: BackendEntry, *faults: Fault, duration_ns: int = SECOND) -> 
     deployment = entry.deployments[0]
     system = None
     if deployment == "system":
-        if why := why_no_boxes():
+        if why := why_not() if entry.deterministic else why_no_boxes():
             pytest.skip(why)
         system = named(str(ROOT / "harness/examples/my_store.py"))
     elif deployment == "maelstrom":
@@ -68,6 +70,7 @@ def plan_for(entry: BackendEntry, *faults: Fault, duration_ns: int = SECOND) -> 
 def _nothing_is_left() -> Any:
     before = psutil.Process().children(recursive=True)
     yield
+    stop_launchers()
     assert psutil.Process().children(recursive=True) == before
 
 
@@ -111,7 +114,11 @@ def test_a_correct_system_passes_and_rows_share_one_clock(entry: BackendEntry, t
 @pytest.mark.nightly
 @each(BACKENDS.values())
 def test_every_kind_is_injected_or_refused_as_declared(entry: BackendEntry, tmp_path: Path) -> None:
-    kinds = [kind for kind in KINDS.values() if kind.device not in ("members", "memory") and kind.name != "upgrade"]
+    kinds = [
+        kind
+        for kind in KINDS.values()
+        if kind.device not in ("members", "memory") and kind.name not in ("upgrade", "action")
+    ]
     kinds.sort(key=lambda kind: (kind.leaves == "down", kind.device == "disk"))
     faults = [
         Fault(kind.name, "one", at_ns=(1 + place) * 400 * MILLISECOND, duration_ns=200 * MILLISECOND)

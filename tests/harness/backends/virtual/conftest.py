@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.backends.virtual.launcher import Tracer, stop_launchers
+from harness.backends.virtual.launcher import Tracer
 from harness.backends.virtual.messages import BOOT_NS, Program, Setup
 from harness.backends.virtual.support import why_not
 from harness.record.log_lines import last_lines
@@ -62,8 +62,6 @@ class Cluster:
 def virtual_time():
     if why_not():
         pytest.skip(why_not())
-    yield
-    stop_launchers()
 
 
 @pytest.fixture
