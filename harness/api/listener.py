@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import contextlib
 import signal
 import sys
-import threading
-from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -29,6 +26,12 @@ class Listener:
     def step(self, text: str) -> None:
         """A line about what is being done."""
 
+    def frozen(self, processes: str) -> None:
+        """The cluster stays frozen until this returns: after Enter, or after Ctrl-C if there is no input."""
+        print(f"{processes}\nPress Enter or Ctrl-C to end the run.", file=sys.stderr, flush=True)
+        if sys.stdin is None or not sys.stdin.readline():
+            signal.pause()
+
     def run_started(self, plan: Plan) -> None:
         pass
 
@@ -48,16 +51,3 @@ class Interrupted(KeyboardInterrupt):
     def __init__(self, result: Any) -> None:
         super().__init__()
         self.result = result
-
-
-@contextlib.contextmanager
-def signal_handlers_restored() -> Iterator[None]:
-    """After an interrupt, a pool makes the next one end the process. That must not outlast the call."""
-    in_main = threading.current_thread() is threading.main_thread()
-    before = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM) if in_main}
-    try:
-        yield
-    finally:
-        for number, handler in before.items():
-            if handler is not None:
-                signal.signal(number, handler)

@@ -6,12 +6,13 @@ import os
 import sys
 import tempfile
 from collections.abc import Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import Any
 
 from msgspec.structs import replace
 
-from harness.api.listener import Interrupted, Listener, signal_handlers_restored
+from harness.api.listener import Interrupted, Listener
 from harness.api.options import Duration, PathLike, SystemLike, must_be_count, nanoseconds, normalized
 from harness.api.planning import given_plan
 from harness.api.running import usable_cores
@@ -21,12 +22,13 @@ from harness.record.results import SHRUNK_RUN, Verdict, read_results
 from harness.record.store import find_run, read_environment
 from harness.runs.checking import render
 from harness.search.backend_choice import named_backend, search_backend
+from harness.search.interrupt import interruptible
 from harness.search.recorded_runner import RecordedRunner
 from harness.search.replay import ReplayResult, replay_plan
 from harness.search.runner import Attempt, Runner, runner_for
 from harness.search.shrink import BUDGET, Shrinker, ShrinkResult, must_be_runnable
 from harness.search.shrunk import write_shrink_facts, write_shrunk, write_shrunk_plan, write_shrunk_run
-from nemesis.plan import Plan
+from nemesis.plan import Plan, members
 
 SHRINK_S = 120.0
 """The default time limit for shrinking real programs on a deterministic backend."""
@@ -38,6 +40,8 @@ def replay(
     *,
     backend: str | None = None,
     tries: int = 1,
+    trace: str | Sequence[str] = (),
+    stop_at: Duration | None = None,
     system: SystemLike = None,
     settings: Mapping[str, Any] | Sequence[str] | None = None,
     mutant: str | None = None,
@@ -48,12 +52,36 @@ def replay(
 
     It uses the recorded system and backend; the built-in Paxos is replayed in its simulator. In real time it makes up to
     ``tries`` tries. ``system`` and ``settings`` replace the recorded ones, to test a fix; nothing is compared then.
+
+    On the backend ``virtual``, ``trace`` prints the system calls of these nodes, and ``stop_at`` freezes the cluster at that
+    time for a debugger; the call then ends with a ``BaseException`` instead of a result.
     """
     listener = listener or Listener()
     plan, run, record = _resolve(target, system, {"settings": settings, "mutant": mutant}, listener)
     backend = search_backend(plan, record, backend)
     name = plan.name if isinstance(target, Plan) else os.fspath(target)
-    return replay_plan(plan, name=name, run=run, world=backend, tries=tries)
+    with _inspected(plan, backend, trace, stop_at, listener):
+        result = replay_plan(plan, name=name, run=run, world=backend, tries=tries)
+    if stop_at is not None:
+        listener.note("the run ended before the time of --stop-at")
+    return result
+
+
+def _inspected(
+    plan: Plan, backend: str, trace: str | Sequence[str], stop_at: Duration | None, listener: Listener
+) -> AbstractContextManager[None]:
+    if not trace and stop_at is None:
+        return nullcontext()
+    if backend != "virtual":
+        raise UserError(f"{'--trace' if trace else '--stop-at'}: only on the backend virtual, not on {backend}")
+    from harness.backends.virtual.inspection import Inspection, inspecting
+
+    nodes = tuple(",".join([trace] if isinstance(trace, str) else trace).split(",")) if trace else ()
+    known = [*(name for name, _ in members(plan.cluster)), "clients"]
+    for node in nodes:
+        if node not in known:
+            raise UserError(f"--trace {node}: there is no such node; choose from {', '.join(known)}")
+    return inspecting(Inspection(nodes, None if stop_at is None else nanoseconds("stop_at", stop_at), listener.frozen))
 
 
 def shrink(
@@ -93,7 +121,7 @@ def shrink(
 
     pace = "" if runner.deterministic else "; each candidate is run several times, so this takes minutes"
     listener.step(f"shrinking {len(plan.faults)} faults on backend {runner.backend}{pace}")
-    with signal_handlers_restored(), tempfile.TemporaryDirectory(prefix=".shrink-", dir=directory) as scratch:
+    with interruptible(), tempfile.TemporaryDirectory(prefix=".shrink-", dir=directory) as scratch:
         jobs = jobs or (usable_cores() if virtual else 1)
         shrinker = Shrinker(
             plan, budget or BUDGET, improved, runner=runner, seconds=seconds, jobs=jobs, scratch=Path(scratch)

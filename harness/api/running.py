@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Unpack, overload
 
-from harness.api.listener import Interrupted, Listener, signal_handlers_restored
+from harness.api.listener import Interrupted, Listener
 from harness.api.options import Duration, Options, PathLike, SystemLike, must_be_count, nanoseconds, normalized
 from harness.api.planning import TaskMaker, system_label, task_maker
 from harness.backends.registry import find_backend
@@ -20,6 +20,7 @@ from harness.runs.run import with_time_to_settle
 from harness.search.backend_choice import deterministic_backend, named_backend
 from harness.search.campaign import run_campaign
 from harness.search.dask_cluster import DaskExecutor, cluster_threads
+from harness.search.interrupt import interruptible
 from harness.search.runner import HANG_S, runner_for
 from harness.search.tally import CampaignResult
 from harness.search.tasks import Task
@@ -162,7 +163,7 @@ def _campaign(
     if jobs is None:
         jobs = cluster_threads(cluster) if cluster is not None else usable_cores() if runner.deterministic else 1
     tasks: Iterator[Task] = map(make, itertools.islice(itertools.count(seed), runs))
-    with signal_handlers_restored():
+    with interruptible():
         result = run_campaign(
             tasks,
             store=store,

@@ -29,6 +29,8 @@ class BackendEntry(msgspec.Struct, frozen=True):
     own_loop: bool = False
     """``code`` is a function ``(plan, directory) -> Results`` that runs the plan in its own event loop and records it."""
     old_name: str = ""
+    first_difference: str = ""
+    """``module:function`` that takes two run directories and says where the runs diverge."""
 
     @property
     def world(self) -> str:
@@ -60,6 +62,7 @@ BACKENDS = {
             "your program under a system call tracer, in virtual time",
             "harness.backends.virtual.backend:VirtualBackend",
             ("system",),
+            first_difference="harness.backends.virtual.call_log:first_difference",
             deterministic=True,
         ),
         BackendEntry(

@@ -8,7 +8,15 @@ from typing import TYPE_CHECKING, Any
 import click
 import msgspec
 
-from harness.commands.options import api_options, backend_option, emit, json_option, mutant_option, settings_option
+from harness.commands.options import (
+    Duration,
+    api_options,
+    backend_option,
+    emit,
+    json_option,
+    mutant_option,
+    settings_option,
+)
 from harness.commands.progress import Terminal
 
 if TYPE_CHECKING:
@@ -29,6 +37,17 @@ other_system_option = click.option(
     show_default=True,
     help="How often to run it. In real time it stops once the failure is reproduced.",
 )
+@click.option(
+    "--trace",
+    metavar="NODE",
+    multiple=True,
+    help="Backend virtual: print the system calls of this node, or of `clients`.",
+)
+@click.option(
+    "--stop-at",
+    type=Duration(),
+    help="Backend virtual: freeze the cluster at this time, so that a debugger can attach.",
+)
 @other_system_option
 @settings_option
 @mutant_option
@@ -40,11 +59,17 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
     Without a record, or with another system, the exit code is that of the verdict.
     """
     from harness.api.reproducing import replay
+    from harness.backends.virtual.inspection import Frozen
     from harness.record.store import find_run
 
     run = str(find_run(path)) if path.is_dir() else None
-    with Terminal(quiet=as_json) as terminal:
-        result = replay(path, listener=terminal, **api_options(options))
+    try:
+        with Terminal(quiet=as_json) as terminal:
+            result = replay(path, listener=terminal, **api_options(options))
+    except Frozen:
+        if as_json:
+            emit({"verdict": None, "exit_code": 0, "run_directory": run})
+        return 0
     if not as_json:
         _print(result)
         return result.exit_code
@@ -57,6 +82,7 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
             **{name: getattr(result, name) for name in same},
             "tries": len(result.tries),
             "digest": result.tries[0].digest,
+            "mismatch": result.mismatch,
             "results": msgspec.to_builtins(result.tries),
             "replay_directory": result.directory or None,
         }
@@ -85,6 +111,8 @@ def _print(result: ReplayResult) -> None:
     elif result.recorded_digest:
         cause = "" if result.changed_programs else ": the code has changed since, or the run is not deterministic"
         click.echo(f"the digest was {result.recorded_digest} when it was recorded{cause}")
+        if result.mismatch and result.deterministic and not result.changed_programs:
+            click.echo(f"the first difference: {result.mismatch}")
     elif not result.reproduced and not result.tries[0].digest:
         click.echo("runs in real time differ from each other; try more often with --tries")
     if result.directory:

@@ -65,7 +65,7 @@ class SimulatorRunner:
         else:
             write_simulated_run(plan, directory)
 
-    def explain_mismatch(self, plan: Plan) -> str:
+    def explain_mismatch(self, plan: Plan, record: Path | None = None) -> str:
         must_be_steady(plan)
         return f"the simulator is not deterministic; {first_difference(notes_of(plan), notes_of(plan))}"
 

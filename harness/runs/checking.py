@@ -31,7 +31,7 @@ def check_run(directory: Path, warnings: list[str] | None = None, errors: Sequen
     rows = [row for row in RecordedRun(directory).faults() if row.fault == HARNESS]
     backend = recorded_backend(plan, environment)
     plan_path = shlex.quote(str(directory / "plan.json"))
-    reproduce = f"torture {f'replay --world {backend.world}' if backend.deterministic else 'run --plan'} {plan_path}"
+    reproduce = f"torture {f'replay --backend {backend.name}' if backend.deterministic else 'run --plan'} {plan_path}"
     results = assemble(
         directory,
         plan,

@@ -195,8 +195,11 @@ class _Campaign:
         lines = [line for _, line in self._mismatches]
         if lines and not self.interrupted:
             task = self._mismatches[0][0]
+            record = next(self._store.directory.glob(f"*-{task.seed}/plan.json"), None)
             try:
-                lines[0] += f": {self._runner.explain_mismatch(task.make_plan())}"
+                lines[0] += (
+                    f": {self._runner.explain_mismatch(task.make_plan(), None if record is None else record.parent)}"
+                )
             except (HarnessFault, UserError, KeyboardInterrupt) as error:
                 lines[0] += f"; the search for the cause ended: {str(error) or 'interrupted'}"
         return tuple(lines)

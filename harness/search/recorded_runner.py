@@ -7,6 +7,7 @@ import tempfile
 from collections import Counter
 from collections.abc import Iterable
 from pathlib import Path
+from pkgutil import resolve_name
 
 from msgspec.structs import replace
 
@@ -18,6 +19,7 @@ from harness.search.blackbox_tactics import BlackBoxTactics
 from harness.search.runner import HANG_S, Attempt, Begun, Tactics, Wanted, first_of_each_rule
 from nemesis.plan import Plan, load_plan
 
+MISMATCH_TRIES = 3
 DATA, NO_RECOVERY = "lost or wrong data", "no recovery"
 KINDS = {"durability": (DATA,), "linearizability": (DATA,), "recovery": (NO_RECOVERY,)}
 """First part of a rule -> kind of failure. One bug shows as different rules from run to run, but as one kind."""
@@ -86,8 +88,18 @@ class RecordedRunner:
         shutil.move(attempt.directory, directory)
         check_run(directory)  # the results name their own directory
 
-    def explain_mismatch(self, plan: Plan) -> str:
-        return "the backend cannot say where the runs diverge"
+    def explain_mismatch(self, plan: Plan, record: Path | None = None) -> str:
+        with tempfile.TemporaryDirectory(prefix="torture-") as scratch:
+            first = record or Path(self.attempt(plan, Path(scratch)).directory)
+            for _ in range(MISMATCH_TRIES):
+                if difference := self.difference(first, Path(self.attempt(plan, Path(scratch)).directory)):
+                    return difference
+        return f"the difference did not recur in {MISMATCH_TRIES} further runs"
+
+    def difference(self, one: Path, other: Path) -> str:
+        """Where two recorded runs diverge; empty if they do not, or if the backend cannot tell."""
+        function = BACKENDS[self.backend].first_difference
+        return str(resolve_name(function)(one, other)) if function else ""
 
     def same_failure(self, rule: str, other: str) -> bool:
         return self._wanted is not None or not kinds_of_rules([rule]).isdisjoint(kinds_of_rules([other]))

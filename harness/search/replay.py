@@ -20,6 +20,7 @@ from harness.record.results import Verdict, Violation, read_results
 from harness.record.store import load_plan_or_run, read_environment
 from harness.search import runner as runners
 from harness.search.backend_choice import search_backend
+from harness.search.recorded_runner import RecordedRunner
 from harness.search.runner import Attempt, runner_for
 from nemesis.plan import Plan
 
@@ -60,6 +61,7 @@ class ReplayResult(msgspec.Struct, frozen=True):
     changed_programs: tuple[str, ...] = ()
     """Programs whose content differs from the recorded run's."""
     mismatch: str = ""
+    """If digests differ: where the runs diverge, as far as the backend can tell."""
     directory: str = ""
     """The record of the last try, if one was kept."""
 
@@ -109,7 +111,7 @@ def replay_plan(
     backend = runner_for(search_backend(plan, run, world))
     results: list[Try] = []
     changed: tuple[str, ...] = ()
-    reproduced, kept = 0, ""
+    reproduced, kept, mismatch = 0, "", ""
     keeps = run is not None and not backend.in_memory and os.access(run, os.W_OK)
     with tempfile.TemporaryDirectory(prefix=".replay-", dir=run if keeps else None) as scratch:
         for _ in range(tries):
@@ -120,6 +122,8 @@ def replay_plan(
                 break
         if run is not None and attempt.directory:
             changed = _changed_programs(run, Path(attempt.directory))
+            if digest and attempt.digest not in ("", digest) and isinstance(backend, RecordedRunner):
+                mismatch = backend.difference(run, Path(attempt.directory))
         if run is not None and keeps:
             shutil.rmtree(run / REPLAY, ignore_errors=True)
             backend.keep(plan, attempt, run / REPLAY)
@@ -135,7 +139,7 @@ def replay_plan(
         steady,
         backend.backend,
         changed,
-        "" if steady else backend.explain_mismatch(plan),
+        mismatch if steady else backend.explain_mismatch(plan),
         kept,
     )
 

@@ -92,8 +92,8 @@ class Runner(Protocol):
     def keep(self, plan: Plan, attempt: Attempt, directory: Path) -> None:
         """Make ``directory``, which does not exist yet, the checked run directory of that attempt."""
 
-    def explain_mismatch(self, plan: Plan) -> str:
-        """Two runs of the plan had different digests: where they diverge. May raise if that makes results meaningless."""
+    def explain_mismatch(self, plan: Plan, record: Path | None = None) -> str:
+        """Two runs of the plan had different digests: where they diverge. ``record``: one of them, if it was kept."""
 
     def same_failure(self, rule: str, other: str) -> bool:
         """Whether a violation of ``other`` counts as a reproduction of a violation of ``rule``."""

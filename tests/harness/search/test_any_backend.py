@@ -54,7 +54,7 @@ class StandIn(RecordedRunner):
     def keep(self, plan: Plan, attempt: Attempt, directory: Path) -> None:
         Path(attempt.directory).rename(directory)
 
-    def explain_mismatch(self, plan: Plan) -> str:
+    def explain_mismatch(self, plan: Plan, record: Path | None = None) -> str:
         return "explained"
 
 

@@ -6,6 +6,9 @@ import signal
 import subprocess
 import sys
 
+import pytest
+
+from harness.search.interrupt import interruptible
 from harness.search.pool import local_executor
 
 DURING_A_FORK = """
@@ -29,3 +32,16 @@ def test_an_interrupt_during_a_fork_comes_behind_it() -> None:
 def test_workers_have_no_signal_held_back() -> None:
     with local_executor(1) as executor:
         assert executor.submit(signal.pthread_sigmask, signal.SIG_BLOCK, ()).result() == set()
+
+
+def test_a_signal_that_arrives_twice_interrupts_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("harness.search.interrupt.ECHO_S", 600.0)
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        with interruptible():
+            with pytest.raises(KeyboardInterrupt):
+                signal.raise_signal(signal.SIGINT)
+            signal.raise_signal(signal.SIGINT)
+        assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
+    finally:
+        signal.signal(signal.SIGINT, before)
