@@ -1,7 +1,8 @@
 """Runs the examples of a page of the manual, and compares what they print with what the page shows.
 
 In a page, ``<!-- tested -->`` stands before a block of commands that is run, and ``<!-- file: NAME -->`` before the content
-of a file that they need. The output must be what is shown. Numbers and digests may differ; ``…`` is anything.
+of a file that they need. ``<!-- edit: NAME -->`` stands before a diff to apply to a file.
+The output must be what is shown. Numbers and digests may differ; ``…`` is anything.
 """
 
 from __future__ import annotations
@@ -15,7 +16,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 BLOCK = re.compile(
-    r"<!-- (?P<what>tested|file: (?P<file>\S+)) -->\n```\w*\n(?P<text>.*?)^```$", re.DOTALL | re.MULTILINE
+    r"<!-- (?P<what>tested|file: (?P<file>\S+)|edit: (?P<edit>\S+)) -->\n```\w*\n(?P<text>.*?)^```$",
+    re.DOTALL | re.MULTILINE,
 )
 NUMBER = r"(?:[0-9a-f]{32}|[0-9][0-9a-fA-F.,:TZ]*)"
 """A digest, a number or a time."""
@@ -43,11 +45,24 @@ def run_python(arguments: Sequence[str], where: Path, code: Path) -> str:
     return done.stderr if done.returncode == 2 else done.stdout
 
 
+def edit(path: Path, diff: str) -> None:
+    """Apply hunks that are separated by ``@@``."""
+    text = path.read_text(encoding="utf-8")
+    for hunk in diff.split("@@\n"):
+        old, new = ("".join(line[1:] for line in hunk.splitlines(True) if line[0] != other) for other in "+-")
+        assert text.count(old) == 1, old
+        text = text.replace(old, new)
+    path.write_text(text, encoding="utf-8")
+
+
 def check_examples(text: str, where: Path, code: Path) -> None:
     """Run all examples of a page in the directory ``where``."""
     for block in BLOCK.finditer(text):
         if block["file"]:
             (where / block["file"]).write_text(block["text"], encoding="utf-8")
+            continue
+        if block["edit"]:
+            edit(where / block["edit"], block["text"])
             continue
         for example in re.split(r"^\$ ", block["text"], flags=re.MULTILINE)[1:]:
             command, _, shown = example.partition("\n")
