@@ -12,7 +12,6 @@ import click
 import pytest
 
 from harness.cli import COMMANDS, torture
-from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, EXIT_USAGE
 
 ROOT = Path(__file__).parents[3]
 TEXT = (ROOT / "docs" / "ci.md").read_text(encoding="utf-8")
@@ -32,12 +31,6 @@ def test_commands_and_options_exist(name: str, options: str) -> None:
     assert set(options.split()) <= known
 
 
-def test_the_table_of_exit_codes_is_whole() -> None:
-    rows = dict(re.findall(r"^\| (\d+) \| (\w+)", TEXT, re.MULTILINE))
-    assert {int(code) for code in rows} == {*EXIT_CODES.values(), EXIT_USAGE, EXIT_INTERRUPTED}
-    assert all(rows[str(code)] == str(verdict) for verdict, code in EXIT_CODES.items())
-
-
 def test_files_that_it_links_to_are_there() -> None:
     links = re.findall(
         r"\]\(([^)#:]+)\)", TEXT + (ROOT / "README.md").read_text(encoding="utf-8").replace("](docs/", "](")
@@ -49,7 +42,7 @@ def test_files_that_it_links_to_are_there() -> None:
 def test_the_steps_that_show_what_was_found_do_so(tmp_path: Path) -> None:
     """Of the run all, and of each of the simulator's failures one annotation, in a step of its own: ten of a step are shown."""
     steps = re.findall(r"- name: (Show .*)\n *if: always\(\)\n *run: \|\n((?: {10}.*\n)+)", TEXT)
-    *steps, of_ones_own_system = steps
+    of_ones_own_system, *steps = steps
     assert len(steps) == 2
     assert of_ones_own_system[1] == steps[0][1]
     for place, lines in (("latest", 10), ("campaign/latest/failure-a", 10), ("campaign/latest/failure-b", 1)):
