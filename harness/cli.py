@@ -140,7 +140,7 @@ def main(args: list[str] | None = None) -> None:
                 emit({"verdict": verdict, "exit_code": code, "run_directory": None, "error": _text_of(error)})
             if sys.stdout is not None:
                 sys.stdout.flush()
-        except OSError:  # nobody can be told; the code stands, which must not become the 1 of a violation
+        except OSError:  # nothing can be printed; keep the exit code, which must not become 1
             _say_no_more()
     sys.exit(code if isinstance(code, int) else 0)
 
@@ -188,27 +188,25 @@ def _explain(error: BaseException, code: int) -> None:
     elif code == EXIT_USAGE:
         click.echo(f"torture: {_text_of(error)}", err=True)
     elif isinstance(error, HarnessFault | MemoryError):
-        click.echo(f"torture: the harness broke: {_text_of(error)}", err=True)
+        click.echo(f"torture: internal error: {_text_of(error)}", err=True)
     else:
         import traceback
 
         traceback.print_exception(error)
-        click.echo(
-            "torture: the harness broke (see above); please report it with the command line and the plan", err=True
-        )
+        click.echo("torture: internal error (see above); please report it with the command line and the plan", err=True)
 
 
 def _text_of(error: BaseException) -> str:
     if isinstance(error, click.exceptions.Abort | KeyboardInterrupt):
         return "interrupted"
     if isinstance(error, MemoryError):
-        return "memory ran out; free some, or do less at once (--jobs, shorter runs)"
+        return "out of memory; free some, lower --jobs, or use shorter runs"
     text = error.format_message() if isinstance(error, click.ClickException) else _refusal(error) or str(error)
     return text or type(error).__name__
 
 
 def _refusal(error: BaseException) -> str:
-    """What the disk refused, and what to do about it; empty if the error is another one."""
+    """The message for a disk error that the user can fix; empty for any other error."""
     if not isinstance(error, OSError) or error.errno not in REFUSALS:
         return ""
     where = f"{error.filename}: " if error.filename else "output could not be written: "

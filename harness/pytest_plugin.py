@@ -138,7 +138,7 @@ class Torture:
 
     def _key(self, given: dict[str, Any]) -> str:
         """Identifies one call within a test, across sessions."""
-        plain = str | int | float | list | tuple | dict | Path
+        plain = (str, int, float, list, tuple, dict, Path)
         parts = [
             f"{name}={value if isinstance(value, plain) else getattr(value, '__name__', type(value).__name__)}"
             for name, value in sorted(given.items())

@@ -22,7 +22,7 @@ from harness.search.tasks import Task
 from harness.search.time_limit import loading
 from harness.systems.find import OURS
 from harness.systems.in_plan import stored
-from harness.systems.resolve import is_built_in, system_words
+from harness.systems.resolve import system_words
 from harness.systems.system import System
 from nemesis.plan import Plan, SystemUsed
 
@@ -77,7 +77,7 @@ def given_plan(system: SystemLike, given: dict[str, Any], listener: Listener) ->
             plan = complete_plan(msgspec.json.encode(_what_it_says(source, named)), "the plan", asked)
         else:
             plan = read_plan(Path(source), asked)
-    if not is_built_in(plan):
+    if not plan.built_in:
         if system == OURS:
             raise UserError(f"this plan runs another system, so --system {OURS} cannot run it")
         _refuse(given, PAXOS_ONLY, "only for the built-in Paxos, and this plan runs another system")
@@ -105,7 +105,7 @@ def _faults_alone(given: dict[str, Any], named: object) -> dict[str, Any]:
 def _what_it_says(plan: Plan, named: object) -> dict[str, Any]:
     """In a ``Plan`` that is to be run on a system that it does not name, defaults give way to the system's."""
     fields: dict[str, Any] = msgspec.to_builtins(plan)
-    return _without(fields, msgspec.to_builtins(Plan())) if named and is_built_in(plan) else fields
+    return _without(fields, msgspec.to_builtins(Plan())) if named and plan.built_in else fields
 
 
 def _without(fields: dict[str, Any], defaults: dict[str, Any]) -> dict[str, Any]:

@@ -25,7 +25,7 @@ from harness.search.runner import HANG_S, runner_for
 from harness.search.tally import CampaignResult
 from harness.search.tasks import Task
 from harness.systems.hooks import near_misses
-from harness.systems.resolve import is_built_in, system_of
+from harness.systems.resolve import system_of
 from nemesis.plan import Plan, scaled
 
 RUNS, IN_MEMORY_RUNS = 100, 1000
@@ -193,7 +193,7 @@ def usable_cores() -> int:
 def note_limits(plan: Plan, backend: str, listener: Listener) -> None:
     """Before anything runs: misspelt hooks, faults that cannot be injected here, and a settle time that is raised."""
     entry = find_backend(plan, backend)
-    for remark in () if is_built_in(plan) else near_misses(system_of(plan)):
+    for remark in () if plan.built_in else near_misses(system_of(plan)):
         listener.note(remark)
     planned = {*(fault.kind for fault in plan.faults), *((plan.storm.kinds or ["power"]) if plan.storm else ())}
     kinds_by_reason: dict[str, list[str]] = {}

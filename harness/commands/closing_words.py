@@ -1,4 +1,4 @@
-"""The last lines of `make torture`: in plain words, what its two halves have shown and where to look.
+"""The last lines of `make torture`: the verdicts of its two halves, and their reports.
 
 Run as ``python -m harness.commands.closing_words RUN SIMULATE`` with the exit codes of `torture run` and `torture simulate`. It
 exits with the worse of the two: a violation, then whatever kept a half from its end, then missing evidence.
@@ -23,11 +23,11 @@ _WORST_FIRST = (
     EXIT_USAGE,
     EXIT_CODES[Verdict.INCONCLUSIVE],
 )
-_WITHOUT_RESULTS = {EXIT_INTERRUPTED: "was interrupted", EXIT_USAGE: "could not begin; what is above says why"}
+_WITHOUT_RESULTS = {EXIT_INTERRUPTED: "was interrupted", EXIT_USAGE: "could not start; see the output above"}
 
 
 class Campaign(msgspec.Struct):
-    """What is told of ``campaign.json``."""
+    """The fields that are needed from ``campaign.json``."""
 
     runs: int
     failures: int
@@ -40,13 +40,13 @@ def worse(codes: tuple[int, ...]) -> int:
 
 def words(store: Path, run: int, simulated: int) -> list[str]:
     """The lines to print."""
-    lines = ["What was shown", _line(run, "Real processes", lambda: _of_run(run, read_results(store / REAL)))]
+    lines = ["Summary", _line(run, "Real processes", lambda: _of_run(run, read_results(store / REAL)))]
     if run != EXIT_INTERRUPTED:
         lines.append(_line(simulated, "Simulator", lambda: _of_campaign(store / SIMULATED / "campaign.json")))
-    pages = {REAL: "the run on real processes", SIMULATED: "the simulated schedules"}
+    pages = {REAL: "the run on real processes", SIMULATED: "the simulated runs"}
     pages = {place: about for place, about in pages.items() if (store / place / "report.html").is_file()}
     if pages:
-        lines += ["Where to look (in a browser)"]
+        lines += ["Reports"]
         lines += [f"  {store / place / 'report.html'!s:36} {about}" for place, about in pages.items()]
     return lines
 
@@ -58,7 +58,7 @@ def _line(code: int, half: str, tell: Callable[[], str]) -> str:
         try:
             text = tell()
         except Exception:
-            text = "the harness broke; what is above says why"
+            text = "the harness failed; see the output above"
     return f"  {verdict:12} {half}: {text}"
 
 
@@ -66,18 +66,18 @@ def _of_run(code: int, results: Results) -> str:
     if code == EXIT_CODES[Verdict.PASS]:
         served, landed = results.counts["by_type"]["ok"], sum(fault.landed for fault in results.faults)
         faults = "1 fault" if landed == 1 else f"{landed} faults"
-        return f"{served:,} operations succeeded while {faults} hit the cluster, and nothing that must hold was broken."
+        return f"{served:,} operations succeeded while {faults} hit the cluster, and no rule was broken."
     if code == EXIT_CODES[Verdict.FAIL]:
         return f"a rule was broken. {results.sentence}\n{'':15}Again: {results.reproduce}"
-    return f"no rule was seen broken, but this is no pass. {results.sentence}"
+    return f"no violation was found, but the run did not pass. {results.sentence}"
 
 
 def _of_campaign(path: Path) -> str:
     campaign = msgspec.json.decode(path.read_bytes(), type=Campaign)
     if campaign.failures:
-        broke = f"{campaign.failures} of {campaign.runs:,} schedules of faults broke a rule"
-        return f"{broke}; the report tells which, and how to see it again."
-    return f"{campaign.runs:,} schedules of faults, and no rule was broken in any."
+        broke = f"{campaign.failures} of {campaign.runs:,} simulated runs broke a rule"
+        return f"{broke}; the report lists them and shows how to replay them."
+    return f"{campaign.runs:,} simulated runs broke no rule."
 
 
 if __name__ == "__main__":

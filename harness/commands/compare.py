@@ -14,11 +14,13 @@ from harness.commands.options import Duration, emit, jobs_option, json_option, o
 @click.command()
 @click.argument("base", required=False)
 @click.argument("head", required=False)
-@click.option("--pairs", type=click.IntRange(5, 200), default=32, show_default=True, help="Pairs of real runs.")
-@click.option("--duration", type=Duration(), default="1s", show_default=True, help="Of each real run.")
-@click.option("--virtual/--no-virtual", default=True, show_default=True, help="Compare in virtual time (hard).")
-@click.option("--wall/--no-wall", default=True, show_default=True, help="Compare real runs by the clock.")
-@click.option("--hard-wall", is_flag=True, help="Let the wall clock decide too; it is advisory otherwise.")
+@click.option(
+    "--pairs", type=click.IntRange(5, 200), default=32, show_default=True, help="Number of pairs of real-time runs."
+)
+@click.option("--duration", type=Duration(), default="1s", show_default=True, help="Length of each real-time run.")
+@click.option("--virtual/--no-virtual", default=True, show_default=True, help="Compare in virtual time; this decides.")
+@click.option("--wall/--no-wall", default=True, show_default=True, help="Compare real-time runs.")
+@click.option("--hard-wall", is_flag=True, help="Let real time decide too; by default it is only advisory.")
 @click.option(
     "--plans",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
@@ -30,22 +32,26 @@ from harness.commands.options import Duration, emit, jobs_option, json_option, o
     "--calibrate",
     "runs",
     type=click.IntRange(8),
-    help="Instead: make so many real runs of the working tree, and tell false alarms and power of the wall clock.",
+    help="Instead of comparing, make this many real-time runs and measure false alarms and statistical power.",
 )
 @click.option(
     "--runs-file",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="With --calibrate: keep the runs here; those that it holds already count.",
+    help="With --calibrate: save the runs in this file, and reuse those already in it.",
 )
 @click.option(
-    "--comparisons", type=click.IntRange(1), default=1000, show_default=True, help="With --calibrate: how many."
+    "--comparisons",
+    type=click.IntRange(1),
+    default=1000,
+    show_default=True,
+    help="With --calibrate: number of comparisons.",
 )
 @click.option(
     "--out",
     type=click.Path(path_type=Path, file_okay=False),
     default=Path("store/compare"),
     show_default=True,
-    help="Where the reports go.",
+    help="Where to write the reports.",
 )
 @json_option
 def command(
@@ -65,12 +71,11 @@ def command(
     out: Path,
     as_json: bool,
 ) -> int:
-    """Compare HEAD with BASE: safety, metrics in virtual time, and real runs by the clock.
+    """Compare HEAD with BASE: violations, metrics in virtual time, and real-time performance.
 
-    Both are git revisions (`.` is the working tree as it stands): each runs in a worktree of its own, real runs in the order
-    base, head, head, base. Or both are what was recorded: two baselines of `torture gate`, or two run directories, or two
-    directories of runs; those are compared by the clock alone, and one run on a side never decides. Exit codes as of
-    `torture gate`.
+    BASE and HEAD are git revisions of this project (`.` is the working tree); each runs the built-in Paxos in its own worktree.
+    They can also be recordings of any system: two baselines from `torture gate`, two run directories, or two directories of
+    runs. A single run on each side never decides. The exit codes are those of `torture gate`.
     """
     from harness.regression.compare import compare_recorded, compare_revisions, recorded
 

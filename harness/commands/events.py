@@ -13,10 +13,10 @@ from harness.errors import UserError
 
 @click.command()
 @click.argument("run", type=click.Path(path_type=Path), default=Path("store/latest"))
-@click.option("--since", type=Duration(), help="Only from this time of the run on, as the report shows it: 1.2s")
-@click.option("--until", type=Duration(), help="Only up to this time of the run.")
-@click.option("--who", metavar="NAME,…", help="Only these: nodes such as r0, clients such as 3b, or faults.")
-@click.option("--slot", type=click.IntRange(1), help="Only what nodes did in this slot.")
+@click.option("--since", type=Duration(), help="Start at this time on the report's clock, such as 1.2s.")
+@click.option("--until", type=Duration(), help="Stop at this time.")
+@click.option("--who", metavar="NAME,…", help="Show only these: nodes such as n1, clients such as 3, or `faults`.")
+@click.option("--slot", type=click.IntRange(1), help="Built-in Paxos: show only this slot.")
 @json_option
 def command(run: Path, since: int | None, until: int | None, who: str | None, slot: int | None, as_json: bool) -> int:
     """Print the operations, faults and log lines of a run (default: store/latest), ordered by time."""

@@ -55,7 +55,11 @@ PATH = click.Path(path_type=Path, dir_okay=False)
     "--calibrate", is_flag=True, help="Built-in Paxos: measure the gate's false alarms and statistical power."
 )
 @click.option(
-    "--comparisons", type=click.IntRange(1), default=1000, show_default=True, help="With --calibrate: how many."
+    "--comparisons",
+    type=click.IntRange(1),
+    default=1000,
+    show_default=True,
+    help="With --calibrate: number of comparisons.",
 )
 @jobs_option(2)
 @mutant_option
@@ -181,7 +185,7 @@ def _calibrate(plans_path: Path, comparisons: int, jobs: int, as_json: bool) -> 
     from harness.regression.calibrate import calibrate_virtual, table
     from harness.regression.gate import read_plans
 
-    progress = None if as_json else Counter("schedules").show
+    progress = None if as_json else Counter("runs").show
     found = calibrate_virtual(read_plans(plans_path), comparisons=comparisons, jobs=jobs, progress=progress)
     exit_code = 130 if found.interrupted else 0
     if as_json:

@@ -110,12 +110,11 @@ def _plan_of(system: str) -> Plan:
 
 
 def _strategies(system: str | None) -> list[dict[str, Any]]:
-    from harness.systems.resolve import is_built_in
     from nemesis.strategies import STRATEGIES
     from nemesis.strategies.names import FOR_ANY_SYSTEM, descriptive
 
     names = list(STRATEGIES)
-    if system is not None and is_built_in(plan := _plan_of(system)):
+    if system is not None and (plan := _plan_of(system)).built_in:
         names = [name for name in names if name not in FOR_ANY_SYSTEM]
     elif system is not None:
         names = [name for name in FOR_ANY_SYSTEM if name != "lost_disks" or plan.cluster.nodes > 1]

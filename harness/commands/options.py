@@ -28,7 +28,7 @@ _kept: int | None = None
 
 
 class Duration(click.ParamType[int]):
-    """A length of time: 500ms, 60s, 2m, 1h; a bare number is seconds; more than none, a week at most. Nanoseconds."""
+    """A positive duration such as 500ms, 60s, 2m or 1h, in nanoseconds. A bare number means seconds."""
 
     name = "duration"
 
@@ -242,7 +242,7 @@ def jobs_option(default: int | None, default_text: str = "", note: str = "") -> 
 
 
 def asked_for(*names: str) -> list[str]:
-    """Those of these parameters of the running command that stood on the command line, as they are written there."""
+    """Those of these parameters of the running command that were given on the command line, as flags."""
     context = click.get_current_context()
     given = [
         parameter
@@ -253,7 +253,7 @@ def asked_for(*names: str) -> list[str]:
 
 
 def only_with(option: str, given: bool, *names: str) -> None:
-    """Options that mean something together with another one only are refused without it, not ignored."""
+    """Refuse options that need another option which is missing, instead of ignoring them."""
     lonely = [] if given else asked_for(*names)
     if lonely:
         raise click.UsageError(f"{', '.join(lonely)}: only with {option}")

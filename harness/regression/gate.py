@@ -29,7 +29,6 @@ from harness.runs.system_plan import Asked
 from harness.search.backend_choice import deterministic_backend
 from harness.search.pool import WORKER_BYTES, Pool, WorkerDied, local_executor
 from harness.search.tasks import LITTLE_MEMORY
-from harness.systems.resolve import is_built_in
 from nemesis.plan import Plan, Plant
 from nemesis.strategies import generate
 
@@ -167,7 +166,7 @@ def measure_all(
             for place, plan in enumerate(plans):
                 finish(place, run_plan(plan, tuple(salts)))
         else:
-            limit = WORKER_BYTES if all(map(is_built_in, plans)) else None
+            limit = WORKER_BYTES if all(plan.built_in for plan in plans) else None
             with Pool[int](partial(local_executor, jobs, limit)) as pool:
                 run = partial(run_plan, salts=tuple(salts))
                 for place, result in pool.run(((place, run, plan) for place, plan in enumerate(plans)), jobs):

@@ -38,7 +38,7 @@ class DaskExecutor(Executor):
         logging.getLogger("distributed").setLevel(logging.CRITICAL)
         logging.getLogger("distributed.client").setLevel(logging.CRITICAL)
         if not re.search(r"://|:\d+$", address):  # Dask notices it late, and then waits for what never began
-            raise UserError(f"--cluster {address!r} is no address of a scheduler, such as tcp://127.0.0.1:8786")
+            raise UserError(f"--cluster {address!r} is not a scheduler's address, such as tcp://127.0.0.1:8786")
         try:
             self._client: Any = Client(address, timeout=CONNECT_S, set_as_default=False)
         except (OSError, ValueError, TimeoutError) as error:

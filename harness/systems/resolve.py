@@ -52,10 +52,6 @@ def system_words(plan: Plan) -> str:
     return system_name(plan) if plan.system is None else " ".join((plan.system.name, *plan.system.arguments))
 
 
-def is_built_in(plan: Plan) -> bool:
-    return plan.built_in
-
-
 def system_used(plan: Plan) -> SystemUsed:
     """What a black-box plan says about its system."""
     assert plan.system is not None, "the built-in Paxos has no system file"

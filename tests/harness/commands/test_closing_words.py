@@ -31,11 +31,11 @@ def store(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_a_pass_is_told_in_plain_words_with_the_pages_to_look_at(store: Path) -> None:
     title, real, simulated, where, *pages = words(store, 0, 0)
-    assert title == "What was shown"
+    assert title == "Summary"
     assert real.startswith("  PASS         Real processes: ") and "operations succeeded while 1 faults" not in real
-    assert real.endswith("while 1 fault hit the cluster, and nothing that must hold was broken.")
-    assert simulated == "  PASS         Simulator: 1,234 schedules of faults, and no rule was broken in any."
-    assert where.startswith("Where to look")
+    assert real.endswith("while 1 fault hit the cluster, and no rule was broken.")
+    assert simulated == "  PASS         Simulator: 1,234 simulated runs broke no rule."
+    assert where.startswith("Reports")
     assert [page.split()[0] for page in pages] == [
         str(store / "latest" / "report.html"),
         str(store / "campaign" / "latest" / "report.html"),
@@ -43,23 +43,23 @@ def test_a_pass_is_told_in_plain_words_with_the_pages_to_look_at(store: Path) ->
 
 
 def test_what_is_no_pass_is_not_called_one(store: Path) -> None:
-    assert "  INCONCLUSIVE Real processes: no rule was seen broken, but this is no pass." in words(store, 3, 0)[1]
+    assert "  INCONCLUSIVE Real processes: no violation was found, but the run did not pass." in words(store, 3, 0)[1]
     assert words(store, 1, 0)[1].startswith("  FAIL         Real processes: a rule was broken.")
-    assert words(store, 2, 0)[1] == "  NOT DONE     Real processes: could not begin; what is above says why"
+    assert words(store, 2, 0)[1] == "  NOT DONE     Real processes: could not start; see the output above"
 
 
 def test_an_interrupt_ends_both_halves(store: Path) -> None:
     assert words(store, 130, 0)[1:3] == [
         "  NOT DONE     Real processes: was interrupted",
-        "Where to look (in a browser)",
+        "Reports (in a browser)",
     ]
 
 
 def test_nothing_is_made_up_where_a_half_left_no_results(tmp_path: Path) -> None:
     assert words(tmp_path, 70, 70) == [
-        "What was shown",
-        "  ERROR        Real processes: the harness broke; what is above says why",
-        "  ERROR        Simulator: the harness broke; what is above says why",
+        "Summary",
+        "  ERROR        Real processes: the harness failed; see the output above",
+        "  ERROR        Simulator: the harness failed; see the output above",
     ]
 
 
