@@ -34,7 +34,7 @@ from nemesis.faults import (
     throttle,
     wipe,
 )
-from nemesis.faults.disks import DiskSteps
+from nemesis.faults.disks import DiskCondition, DiskSteps
 from nemesis.faults.fault import Device, Fault, Parameter, ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.messages import ALL_CLIENTS
@@ -70,6 +70,9 @@ KINDS: dict[str, Kind] = {
 } | {kind.name: kind for kind in (clients.ACTION, clients.CLIENT_PAUSE, clients.CLIENT_PARTITION)}
 KINDS |= {kind.name: kind for kind in (processes.TERMINATE, processes.UPGRADE)}
 KINDS |= {kind.name: kind for kind in (interference.RESET, interference.HOLD, interference.STARVE)}
+
+DISK_COUNTERS = [kind.steps.counter for kind in KINDS.values() if isinstance(kind.steps, DiskCondition)]
+"""What the evidence of a healed disk fault shows."""
 
 TARGETS: dict[str, str] = {
     "one": "one agent at random",

@@ -44,6 +44,16 @@ LAYERS = (
 """From the top down. Packages in one layer do not import each other."""
 LAYER_OF = {package: layer for layer, packages in enumerate(LAYERS) for package in packages}
 PAXOS = ("harness.paxos", "paxos_impl")
+KERNEL_TYPES = {
+    f"harness.backends.virtual.{module}": {f"harness.backends.virtual.{name}" for name in names.split()}
+    for module, names in (
+        ("machine", "descriptors disk network supervisor"),
+        ("descriptors", "machine"),
+        ("tracee", "descriptors machine"),
+    )
+}
+"""The objects of the virtual kernel point at each other, so these modules name each other's types. They import them for
+mypy only."""
 
 
 def package_of(module: str) -> str:
@@ -93,7 +103,9 @@ def test_nothing_is_imported_from_a_layer_above() -> None:
 
 
 def test_no_files_import_each_other_in_a_cycle() -> None:
-    graphlib.TopologicalSorter(imports()).prepare()
+    graphlib.TopologicalSorter(
+        {module: named - KERNEL_TYPES.get(module, set()) for module, named in imports().items()}
+    ).prepare()
 
 
 def test_generic_code_does_not_import_the_built_in_paxos() -> None:

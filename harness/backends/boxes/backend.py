@@ -10,6 +10,7 @@ from typing import Any, Self
 import msgspec
 
 from harness.backends.boxes.cluster import BoxedCluster, unsupported
+from harness.backends.contract import BlackBoxBackend
 from harness.backends.leaders import Leaders
 from harness.backends.real_time import Note, WatchedEvent
 from harness.backends.set_up import listening
@@ -45,7 +46,9 @@ class BoxesBackend(WithLoad, BoxedCluster):
     def open(cls, plan: Plan, directory: Path, data: Path, note: Note) -> Self:
         return cls(plan, system_of(plan), directory, data, note)
 
-    unsupported_kinds = staticmethod(unsupported)
+    @staticmethod
+    def unsupported_kinds() -> dict[str, str]:
+        return unsupported()
 
     def _root_pid(self) -> int | None:
         supervisor = self._supervisor
@@ -117,3 +120,6 @@ class BoxesBackend(WithLoad, BoxedCluster):
 
 
 ServedWorld = BoxesBackend  # its released name
+
+
+_: type[BlackBoxBackend] = BoxesBackend  # mypy checks the contract

@@ -60,7 +60,7 @@ from harness.ipc.seq_queue import SeqQueue
 from harness.record import assertions
 from harness.systems.incarnation import make_cluster, source_name
 from harness.systems.system import Node, System
-from nemesis.faults import KINDS, Parameter, beyond_disks, steps_as
+from nemesis.faults import DISK_COUNTERS, KINDS, Parameter, beyond_disks, steps_as
 from nemesis.faults.disks import DiskCondition, DiskSteps
 from nemesis.faults.interference import NEEDS_VIRTUAL_TIME
 from nemesis.plan import Plan, members
@@ -68,7 +68,6 @@ from nemesis.port import Evidence, LinkRule, NotSupported
 from nemesis.processes import Tree
 
 NO_CLOCKS = "boxes cannot change a program's clock; leave clock faults out, or use torture simulate"
-_COUNTERS = [kind.steps.counter for kind in KINDS.values() if isinstance(kind.steps, DiskCondition)]
 START_S = 60.0
 DEATH_S = RealTimeBackend.death_s
 STOP_S = 2.0
@@ -585,7 +584,7 @@ class BoxedCluster(RealTimeBackend[BoxedNode]):
             if operation := member.conditions.remove(fault):
                 member.disk.ask(operation, member.conditions.total(operation))
             counts = member.disk.counts()
-            evidence[member.name] = {name: counts[name] for name in _COUNTERS if name in counts}
+            evidence[member.name] = {name: counts[name] for name in DISK_COUNTERS if name in counts}
         return evidence
 
     def clock_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:

@@ -19,7 +19,7 @@ from typing import Any, Self
 
 import psutil
 
-from harness.backends.contract import BackendError
+from harness.backends.contract import BackendError, BlackBoxBackend
 from harness.backends.link_proxy import Line
 from harness.backends.maelstrom.host import Setup, init_body
 from harness.backends.maelstrom.program import said_last
@@ -308,3 +308,6 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
 
 
 MaelstromWorld = MaelstromBackend  # its released name
+
+
+_: type[BlackBoxBackend] = MaelstromBackend  # mypy checks the contract

@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import pickle
 import queue
+import sys
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
@@ -18,7 +19,7 @@ from typing import Any, Self
 import msgspec
 
 from harness.backends.boxes.network import node_address
-from harness.backends.contract import BackendError, CannotRun, Note, WatchedEvent
+from harness.backends.contract import BackendError, BlackBoxBackend, CannotRun, Note, WatchedEvent
 from harness.backends.leaders import Leaders
 from harness.backends.virtual.fingerprint import hashes
 from harness.backends.virtual.inspection import INSPECTION, Frozen, describe_frozen
@@ -34,7 +35,7 @@ from harness.record import assertions
 from harness.systems.incarnation import make_cluster
 from harness.systems.resolve import system_of
 from harness.systems.system import replaces_nodes
-from nemesis.faults import KINDS, Parameter, steps_as
+from nemesis.faults import DISK_COUNTERS, KINDS, Parameter, beyond_disks, steps_as
 from nemesis.faults.disks import DiskCondition, DiskSteps
 from nemesis.faults.members import MemberChange
 from nemesis.plan import MILLISECOND, SECOND, Plan, encode_plan, members
@@ -44,7 +45,6 @@ GRID_NS = 50 * MILLISECOND
 REPLACE_S = 10.0
 """How long a system is asked again to replace a node."""
 ONLY_BUILT_IN = "only the built-in Paxos has this fault"
-_DISK_COUNTERS = ("appends_refused", "syncs_failed", "syncs_slowed")
 
 
 class VirtualBackend(WithLoad):
@@ -81,7 +81,12 @@ class VirtualBackend(WithLoad):
 
     @staticmethod
     def unsupported_kinds() -> Mapping[str, str]:
-        return {kind.name: ONLY_BUILT_IN for kind in KINDS.values() if kind.device in ("memory", "members")}
+        built_in = {kind.name: ONLY_BUILT_IN for kind in KINDS.values() if kind.device in ("memory", "members")}
+        if sys.platform != "linux":
+            return built_in
+        from harness.backends.virtual.disk import Disk
+
+        return built_in | beyond_disks(dir(Disk))
 
     # -- lifecycle ----------------------------------------------------------------------------------------------------
 
@@ -364,6 +369,8 @@ class VirtualBackend(WithLoad):
         return dict(self._call("traffic"))
 
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
+        if why := self.unsupported_kinds().get(kind):
+            raise NotSupported(why)
         steps = steps_as(kind, DiskSteps)
         evidence: Evidence = {}
         for node in self._having(agents):
@@ -386,7 +393,7 @@ class VirtualBackend(WithLoad):
             if operation := node.conditions.remove(fault):
                 self._call("change_disk", node.number, operation, node.conditions.total(operation))
             counts = self._call("change_disk", node.number, "count")
-            evidence[node.name] = {name: counts[name] for name in _DISK_COUNTERS}
+            evidence[node.name] = {name: counts[name] for name in DISK_COUNTERS if name in counts}
         return evidence
 
     def interfere(
@@ -433,3 +440,6 @@ class VirtualBackend(WithLoad):
         healed = [node.number for node in self._nodes if node.number not in broken]
         self.resume(healed)
         return {"restarted": restarted} if (restarted := self.restart(healed)) else {}
+
+
+_: type[BlackBoxBackend] = VirtualBackend  # mypy checks the contract

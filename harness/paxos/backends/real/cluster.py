@@ -21,7 +21,7 @@ from typing import Any, Self
 
 import psutil
 
-from harness.backends.contract import BackendError
+from harness.backends.contract import Backend, BackendError
 from harness.backends.link_proxy import Line
 from harness.backends.real_time import NO_MEMORY, Member, Note, RealTimeBackend, Step, WatchedEvent
 from harness.paxos.backends.real.agent_process import client_log, log_path, panel_of
@@ -471,3 +471,6 @@ def _wait_readable(sources: tuple[Any, ...], timeout_s: float) -> None:
 
 
 WorldError = BackendError  # its released name
+
+
+_: type[Backend] = RealWorld  # mypy checks the contract
