@@ -10,8 +10,7 @@ import re
 from collections.abc import Iterable, Iterator
 
 from nemesis.aliases import bound, in_order
-from nemesis.faults import ALL_CLIENTS, KINDS, TARGETS, Fault, Parameter, ParameterSpec
-from nemesis.faults.processes import KINDS_ON_PROCESS
+from nemesis.faults import ALL_CLIENTS, KINDS, KINDS_ON_PROCESS, TARGETS, Fault, Parameter, ParameterSpec
 from nemesis.plan_data import Plan
 from nemesis.suggest import did_you_mean
 from nemesis.triggers import FAILOVER, ROLES, SAID, SEEN_FROM_OUTSIDE, SERVED, WATCHABLE, TriggerError, parse_trigger

@@ -71,6 +71,7 @@ KINDS: dict[str, Kind] = {
 KINDS |= {kind.name: kind for kind in (processes.TERMINATE, processes.UPGRADE)}
 KINDS |= {kind.name: kind for kind in (interference.RESET, interference.HOLD, interference.STARVE)}
 
+KINDS_ON_PROCESS = [kind.name for kind in KINDS.values() if kind.on_process]
 DISK_COUNTERS = [kind.steps.counter for kind in KINDS.values() if isinstance(kind.steps, DiskCondition)]
 """What the evidence of a healed disk fault shows."""
 
@@ -118,7 +119,8 @@ def fault_params(fault: Fault) -> dict[str, Parameter]:
 
 
 def steps_of(fault: Fault) -> Steps:
-    return processes.ON_PROCESS if fault.process else KINDS[fault.kind].steps
+    kind = KINDS[fault.kind]
+    return (kind.on_process or Steps()) if fault.process else kind.steps
 
 
 def target_class(fault: Fault) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from nemesis.faults.kind import Kind
+from nemesis.faults.processes import KillProcess
 from nemesis.faults.steps import Crash
 
 KIND = Kind(
@@ -13,4 +14,5 @@ KIND = Kind(
     lasts=False,
     leaves="down",
     steps=Crash(),
+    on_process=KillProcess(),
 )

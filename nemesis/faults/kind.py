@@ -29,6 +29,8 @@ class Kind(msgspec.Struct, frozen=True):
     """Of a link fault: what it does to a message."""
     steps: Steps = Steps()
     """How it is injected and healed. A link fault needs none; any other kind without steps is never injected."""
+    on_process: Steps | None = None
+    """Its steps if the fault names one process of a node; None: it always hits whole nodes."""
 
     def __post_init__(self) -> None:
         if self.on_messages is not None and type(self.steps) is Steps:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from nemesis.faults.kind import Kind
+from nemesis.faults.processes import PauseProcess
 from nemesis.faults.steps import Active, Nodes, Steps, held_only_by
 from nemesis.port import Evidence
 
@@ -37,4 +38,5 @@ KIND = Kind(
     lasts=False,
     leaves="stopped",
     steps=Pause(),
+    on_process=PauseProcess(),
 )

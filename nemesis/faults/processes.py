@@ -43,10 +43,13 @@ def _await_exit(active: Active, nodes: Nodes) -> Evidence:
 
 
 class Terminate(Crash):
+    def __init__(self, upgrade: bool = False) -> None:
+        self._upgrade = upgrade
+
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         host = _host(nodes)
         _, evidence = nodes.hold_down(active)
-        return evidence | host.terminate(active.targets, upgrade=active.fault.kind == UPGRADE.name)
+        return evidence | host.terminate(active.targets, upgrade=self._upgrade)
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         if not isinstance(nodes.backend, ProcessHost):
@@ -58,33 +61,57 @@ class Terminate(Crash):
 
 
 class OnProcess(Steps):
-    """The steps of any fault that has ``process``. As with nodes, it ends when the last overlapping fault of its sort does."""
+    """The steps of a fault that has ``process``. As with nodes, it ends when the last overlapping fault of its sort does."""
+
+    pauses = False
+
+    def begin(self, host: ProcessHost, active: Active) -> Evidence:
+        raise NotImplementedError
+
+    def end(self, host: ProcessHost, active: Active, nodes: Nodes, released: list[int]) -> Evidence:
+        return host.restart_process(released, active.fault.process)
 
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
-        host, kind, process = _host(nodes), active.fault.kind, active.fault.process
+        host, process = _host(nodes), active.fault.process
         for one in active.targets:
-            nodes.processes.setdefault((one, process, kind == "pause"), set()).add(active.index)
-        if kind == "pause":
-            evidence = host.pause_process(active.targets, process, True)
-        elif kind == "kill":
-            evidence = host.kill_process(active.targets, process)
-        else:
-            evidence = host.terminate(active.targets, process, upgrade=kind == UPGRADE.name)
+            nodes.processes.setdefault((one, process, self.pauses), set()).add(active.index)
+        evidence = self.begin(host, active)
         missed = [name for name in active.names if name not in evidence]
         return evidence | {"process": process} | ({"already_down": missed} if missed else {})
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         if not isinstance(nodes.backend, ProcessHost):
             return {}
-        kind, process = active.fault.kind, active.fault.process
-        holds = {one: nodes.processes.get((one, process, kind == "pause"), set()) for one in active.targets}
+        holds = {one: nodes.processes.get((one, active.fault.process, self.pauses), set()) for one in active.targets}
         for faults in holds.values():
             faults.discard(active.index)
-        released = [one for one, faults in holds.items() if not faults]
-        if kind == "pause":
-            return nodes.backend.pause_process([one for one in released if not nodes.paused.get(one)], process, False)
-        stopped = {} if kind == "kill" else {"stopped": _await_exit(active, nodes)}
-        return stopped | nodes.backend.restart_process(released, process)
+        return self.end(nodes.backend, active, nodes, [one for one, faults in holds.items() if not faults])
+
+
+class KillProcess(OnProcess):
+    def begin(self, host: ProcessHost, active: Active) -> Evidence:
+        return host.kill_process(active.targets, active.fault.process)
+
+
+class PauseProcess(OnProcess):
+    pauses = True
+
+    def begin(self, host: ProcessHost, active: Active) -> Evidence:
+        return host.pause_process(active.targets, active.fault.process, True)
+
+    def end(self, host: ProcessHost, active: Active, nodes: Nodes, released: list[int]) -> Evidence:
+        return host.pause_process([one for one in released if not nodes.paused.get(one)], active.fault.process, False)
+
+
+class TerminateProcess(OnProcess):
+    def __init__(self, upgrade: bool = False) -> None:
+        self._upgrade = upgrade
+
+    def begin(self, host: ProcessHost, active: Active) -> Evidence:
+        return host.terminate(active.targets, active.fault.process, upgrade=self._upgrade)
+
+    def end(self, host: ProcessHost, active: Active, nodes: Nodes, released: list[int]) -> Evidence:
+        return {"stopped": _await_exit(active, nodes)} | super().end(host, active, nodes, released)
 
 
 GRACE = ParameterSpec(
@@ -103,6 +130,7 @@ TERMINATE = Kind(
     lasts=False,
     leaves="down",
     steps=Terminate(),
+    on_process=TerminateProcess(),
 )
 UPGRADE = Kind(
     "upgrade",
@@ -112,8 +140,6 @@ UPGRADE = Kind(
     {"grace_ns": GRACE},
     lasts=False,
     leaves="down",
-    steps=Terminate(),
+    steps=Terminate(upgrade=True),
+    on_process=TerminateProcess(upgrade=True),
 )
-ON_PROCESS = OnProcess()
-KINDS_ON_PROCESS = ("kill", "pause", TERMINATE.name, UPGRADE.name)
-"""The kinds that may have ``process``."""
