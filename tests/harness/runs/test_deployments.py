@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from harness.backends.boxes import cluster as world
 from harness.backends.boxes.machine import Abilities, why_no_boxes
+from harness.backends.virtual.support import why_not
 from harness.errors import UserError
 from harness.record.results import Verdict
 from harness.record.rows import RecordedRun
@@ -31,13 +32,17 @@ def logs(directory: Path) -> dict[str, str]:
 
 
 @pytest.mark.slow
-def test_each_process_and_role_is_a_target_with_its_own_log(tmp_path: Path) -> None:
+@pytest.mark.parametrize("backend", ["boxes", "virtual"])
+def test_each_process_and_role_is_a_target_with_its_own_log(tmp_path: Path, backend: str) -> None:
+    if backend == "virtual" and why_not():
+        pytest.skip(why_not())
+
     def at(step: int, kind: str, target: str, process: str = "") -> Fault:
         return Fault(kind, target, at_ns=step * 600 * MILLISECOND, duration_ns=200 * MILLISECOND, process=process)
 
     faults = [at(0, "kill", "leaders", "side"), at(1, "pause", "agent:n1", "store")]
     faults += [at(2, "terminate", "agent:n1", "store"), at(3, "upgrade", "role:proxy")]
-    done = execute(plan_with(*faults, duration_ns=3 * SECOND), tmp_path, report=False)
+    done = execute(plan_with(*faults, duration_ns=3 * SECOND), tmp_path, backend=backend, report=False)
     assert done.results.verdict is Verdict.PASS, done.results.sentence
     assert [fault.targets for fault in done.results.faults] == [("n1", "n2"), ("n1",), ("n1",), ("n3",)]
     printed = logs(done.directory)
