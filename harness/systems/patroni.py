@@ -2,7 +2,6 @@
 
 import json
 import random
-from urllib.request import urlopen
 
 from harness.systems import etcd, postgresql
 from harness.systems.system import System
@@ -15,7 +14,8 @@ class Patroni(System):
     name, about = "patroni", "PostgreSQL with automatic failover through etcd"
     missing = "apt install patroni python3-etcd etcd-server postgresql"
     isolated, refuses_root, packages, settings = True, True, ("psycopg",), {"sync": ("strict", "off")}
-    start_timeout_s, recovery_s, log_events = 120.0, 90.0, {"promoted": "promoted self to leader"}
+    start_timeout_s, recovery_s, failover_s = 120.0, 90.0, 25.0
+    log_events, version_command = {"promoted": "promoted self to leader"}, ("patroni", "--version")
 
     def processes(self, node, cluster):
         return {"patroni": ["patroni", "patroni.yml"], "etcd": etcd.Etcd().command(node, cluster)}
@@ -31,12 +31,8 @@ class Patroni(System):
         config["etcd3"] = {"hosts": [f"{one.address}:{etcd.CLIENTS}" for one in cluster.nodes]}
         return {"patroni.yml": json.dumps(config)}
 
-    def ready(self, node, cluster):
-        urlopen(f"http://{node.address}:8008/health", timeout=1).close()
-        return super().ready(node, cluster)
-
     def leader(self, cluster):
         return etcd.text_at(random.choice(cluster.nodes).address, "/service/pg/leader")
 
-    def connect_cluster(self, cluster) -> postgresql.PrimaryClient:
-        return postgresql.PrimaryClient(random.sample([node.address for node in cluster.nodes], len(cluster.nodes)))
+    def connect(self, node, cluster) -> postgresql.PrimaryClient:
+        return postgresql.PrimaryClient(node.address)

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any, ClassVar
 
 from harness.systems.programs import find_program, search_path
-from harness.systems.system import Cluster, Node, System
+from harness.systems.system import Cluster, Node, Refused, System
 
 PORT = 5432
 TABLE = "CREATE TABLE IF NOT EXISTS registers (key text PRIMARY KEY, value text)"
@@ -98,10 +98,13 @@ class Client:
 
 
 class PrimaryClient(Client):
-    """A client of whichever node accepts writes. A read writes the value back, so that a deposed primary cannot answer it."""
+    """A client of a node that may be the primary. A read writes the value back, so a deposed primary cannot answer it."""
 
-    def __init__(self, addresses: list[str]) -> None:
-        self._line = self._reads = _connected(",".join(addresses), target_session_attrs="read-write")
+    def __init__(self, address: str) -> None:
+        self._line = self._reads = _connected(address)
+        if self._line.info.parameter_status("in_hot_standby") == "on":
+            self.close()
+            raise Refused("it is a standby")
         self._line.execute(TABLE)
 
     def read(self, key: str) -> str | None:
@@ -112,9 +115,9 @@ class PrimaryClient(Client):
         return value
 
 
-def _connected(address: str, **options: Any) -> Any:
+def _connected(address: str) -> Any:
     import psycopg
 
     return psycopg.connect(
-        host=address, port=PORT, user="torture", dbname="postgres", autocommit=True, connect_timeout=3, **options
+        host=address, port=PORT, user="torture", dbname="postgres", autocommit=True, connect_timeout=3
     )
