@@ -91,7 +91,7 @@ def document(rows: Sequence[Row], state: State) -> str:
         lines += [_control(row, state) for row in broken]
     lines += ["", "## Each row"]
     for row in rows:
-        lines += ["", *_details(row)]
+        lines += ["", *_details(row, state.smallest.get(row.id))]
     return "\n".join(lines) + "\n"
 
 
@@ -141,12 +141,22 @@ def _control(row: Row, state: State) -> str:
     return f"| [{row.id}](#{row.id}) | {_system(row, state)} | {row.promised} | {runs} | {minutes:.0f} | {alarms} |"
 
 
-def _details(row: Row) -> list[str]:
+def _file_systems(row: Row, smallest: Smallest | None) -> str:
+    """The simulated disk keeps only what both ext4 and xfs guarantee, so a real one may hide a finding."""
+    if row.file_systems or smallest is None:
+        return row.file_systems
+    if smallest.last_cut or any(re.search("power|sync|disk", fault) for fault in smallest.faults):
+        return "found on the [simulated disk](../disk.md) only; not repeated on ext4 or xfs"
+    return "any; its smallest plan has no power cut or disk fault"
+
+
+def _details(row: Row, smallest: Smallest | None) -> list[str]:
     source = f"[{row.source}]({row.link})" if row.link else row.source
     kind = "Tried as a control" if row.broken_by else row.kind.capitalize()
     lines = [f"### {row.id}", "", f"{kind}. Promised: {row.promised}"]
     lines += [f"Seen: {row.seen}"] if row.seen else []
     lines += [f"Cause: {row.cause}"] if row.cause else []
+    lines += [f"File systems: {where}"] if (where := _file_systems(row, smallest)) else []
     lines += [f"Source: {source}"] if source else []
     return [
         *(line if not line or line[0] == "#" else f"{line.rstrip('.')}.  " for line in lines),

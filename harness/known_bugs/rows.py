@@ -51,6 +51,8 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     """Likewise, one that matches the output of a node."""
     cause: str = ""
     """According to the system's source or manual."""
+    file_systems: str = ""
+    """Where it was repeated without the simulated disk, and with what result."""
     broken_by: str = ""
     """For a control that turned out to have a bug: that bug's row. Such a control is no longer run."""
     source: str = ""
