@@ -34,7 +34,7 @@ FATAL = re.compile(r'\b(fatal|panic|critical)\b|"s":"F"', re.IGNORECASE)
 ERROR = re.compile(
     FATAL.pattern + r'|(error|exception)\b|\b(err|failed|cannot|denied|invalid|not found)\b|"s":"E"', re.IGNORECASE
 )
-INFO = re.compile(r'\b(INFO|DEBUG)\b|"s":"[ID]\d?"|"level":"(info|debug)"')
+INFO = re.compile(r'\b(INFO|DEBUG|NOTICE)\b| [DIN] \| |"s":"[ID]\d?"|"level":"(info|debug)"')
 REFUSES_ROOT = re.compile(r'as (the )?(root|superuser)|"root" execution', re.IGNORECASE)
 ERROR_LINES = 200
 """How far back in a log an error is looked for."""
@@ -143,7 +143,7 @@ class SetUp:
             return "\n  if it refuses to run as root, add refuses_root = True to the class"
         if "read-only file system" in said.lower() and self.system.isolated:
             return "\n  with isolated = True it can write only to node.folder, /tmp, /var, /run, /dev/shm and its home"
-        return self._install(said).replace("; ", "\n  ")
+        return self._install(said).replace("; ", "\n  ") if self.ended else ""
 
     def _look_at(self, name: str) -> str:
         """What the program of a node that cannot be used does instead."""

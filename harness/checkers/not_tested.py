@@ -37,13 +37,23 @@ def unticked(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> list[
 
 def mention(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> str:
     """What the sentence of a PASS ends with."""
+    simulated = [kind for kind in missing if kind in KINDS and KINDS[kind].device in ("clock", "simulation")]
+    here = [check.name for check in checks if check.not_tested] + _grouped(
+        [one for one in missing if one not in simulated]
+    )
+    groups = ((here, "unavailable here"), (_grouped(simulated), "only in virtual time"))
+    parts = [f"{', '.join(names)} ({why})" for names, why in groups if names]
+    return f" Not tested: {'; '.join(parts)}." if parts else ""
+
+
+def _grouped(kinds: Sequence[str]) -> list[str]:
+    """Several kinds that hit the same device are named together."""
     devices: dict[str, list[str]] = {}
-    for kind in missing:
-        devices.setdefault(KINDS[kind].device if kind in KINDS else kind, []).append(kind)
-    faults = [
-        f"{device} faults" if device in ("link", "disk", "clock") and len(kinds) > 1 else ", ".join(kinds)
-        for device, kinds in devices.items()
+    for kind in kinds:
+        devices.setdefault(KINDS[kind].device if kind in KINDS else kind, []).append(
+            "power loss" if kind == "power" else kind
+        )
+    return [
+        f"{device} faults" if device in ("link", "disk", "clock") and len(names) > 1 else ", ".join(names)
+        for device, names in devices.items()
     ]
-    faults = ["power loss" if one == "power" else one for one in faults]
-    names = [*(check.name for check in checks if check.not_tested), *faults]
-    return f" Not tested: {', '.join(names)} (unavailable here)." if names else ""

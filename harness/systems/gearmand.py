@@ -20,6 +20,7 @@ class Gearmand(System):
     isolated = True
     missing = "apt install gearman-job-server"
     nodes = 1
+    excluded_faults = ("sync_error", "disk_full")  # it cannot tell a worker that a completion was not stored
     version_command = ("gearmand", "--version")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {"log": ("no", "sqlite")}
     """``sqlite``: background jobs are kept in a database on disk."""

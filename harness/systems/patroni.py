@@ -14,7 +14,7 @@ class Patroni(System):
     name, about = "patroni", "PostgreSQL with automatic failover through etcd"
     missing = "apt install patroni python3-etcd etcd-server postgresql"
     isolated, refuses_root, packages, settings = True, True, ("psycopg",), {"sync": ("strict", "off")}
-    start_timeout_s, recovery_s, failover_s = 120.0, 90.0, 25.0
+    start_timeout_s, recovery_s, failover_s = 300.0, 90.0, 25.0
     log_events, version_command = {"promoted": "promoted self to leader"}, ("patroni", "--version")
 
     def processes(self, node, cluster):

@@ -81,3 +81,13 @@ def test_more_files_than_may_be_open(volume: Volume, monkeypatch: pytest.MonkeyP
             volume.write(file, file.size, part)
             assert sum(one.fd >= 0 for one in files) <= 4
     assert {content(volume, b"%d" % number) for number in range(50)} == {b"one two"}
+
+
+def test_the_truncation_of_a_preallocated_log_can_be_undone_whatever_its_size(volume: Volume) -> None:
+    log = make(volume, b"log")
+    volume.write(log, 0, b"entries")
+    volume.allocate(log, 0, 2 * module.OLD_BYTES_MAX, 0)
+    volume.sync(log)
+    volume.resize(log, 3)
+    volume.cut_power("lost", stream(""))
+    assert (log.size, volume.read(log, 0, 8)) == (2 * module.OLD_BYTES_MAX, b"entries\0")
