@@ -207,6 +207,8 @@ class Storm(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The run is extended until this many scenarios are over."""
     rolling_upgrade: bool = False
     """Upgrade one node after the other, between the scenarios."""
+    without: tuple[str, ...] = ()
+    """Kinds to leave out if `kinds` is empty."""
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -49,6 +49,8 @@ PATIENCE_NS = 200_000_000
 PATIENCE_LATENCIES = 8
 READS_WITHOUT_RATE = 50.0
 """Reads a second of each pinned reader when the load has no rate."""
+SKIPPED_READS = 4
+"""A client of a surge discards up to this many reads in a row."""
 LOST_MAX = 2000
 """Limit on threads that are stuck in a client and cannot be ended. Beyond it, no client is replaced."""
 STACK_BYTES = 1 << 19
@@ -58,7 +60,7 @@ NO_CONNECTION = "no connection"
 OBSERVING = frozenset({"read", "poll"})
 """Functions that change nothing."""
 
-Role = Literal["roaming", "pinned", "reader"]
+Role = Literal["roaming", "pinned", "reader", "surge"]
 
 
 class Client:
@@ -77,6 +79,10 @@ class Client:
         self.began_ns = 0
         """Of the operation in flight; 0: none."""
         self.request: Request | None = None
+        self.surge = ""
+        """The key of the surge that it belongs to."""
+        self.rate = 0.0
+        """Of a reader or a client of a surge: its own operations a second."""
         self.refusals = 0
         """In a row."""
         self.declined = False
@@ -128,6 +134,8 @@ class BlackBoxClients:
         self._declining = Declining()
         self._pauses: dict[int, threading.Event] = {}
         """Node -> the end of the pause of its clients."""
+        self._surges: dict[str, int] = {}
+        """Key of a surge -> its operations so far."""
         self.paused = 0
         """How often a client was paused."""
 
@@ -146,7 +154,7 @@ class BlackBoxClients:
             if self.plan.workload.pinned and self.workload.stateless_clients and (self._pinned or not node):
                 self._add_client(roaming + node, node, "pinned")
             if self._reader_rate:
-                self._add_client(roaming + len(self.nodes) + node, node, "reader")
+                self._add_client(roaming + len(self.nodes) + node, node, "reader", self._reader_rate)
 
     def stop(self) -> None:
         """Begin no more operations. Those in flight end by themselves."""
@@ -159,6 +167,17 @@ class BlackBoxClients:
     def resume(self, node: int) -> None:
         self._pauses.pop(node, threading.Event()).set()
 
+    def surge(self, key: str, node: int, clients: int, rate: float) -> None:
+        """Add clients that send changes to that node, or to another if it serves no clients."""
+        place = next((place for place, one in enumerate(self.nodes) if one.number == node), node)
+        self._surges.setdefault(key, 0)
+        for number in range(clients) if self.workload.stateless_clients else ():
+            self._add_client(len(self.ok_counts) + 2 * len(self.nodes) + number, place, "surge", rate / clients, key)
+
+    def end_surge(self, key: str) -> None:
+        for client in self._clients:
+            client.relieved |= client.surge == key
+
     def look(self) -> None:
         """Replace the clients that are overdue. Call it every ``LOOK_S``."""
         now_ns = time.monotonic_ns()
@@ -170,14 +189,13 @@ class BlackBoxClients:
                     self._end(client, "info", TIMED_OUT)
                     client.given_up = True
                     self.lost += 1
-                replace = not client.relieved and (
-                    client.given_up or (client.role != "roaming" and waited_ns > patience_ns)
-                )
-                client.relieved |= replace
+                impatient = client.role in ("pinned", "reader") and waited_ns > patience_ns
+                replace = (client.given_up or impatient) and not client.relieved and client.role != "surge"
+                client.relieved |= replace or client.given_up
                 if client.relieved and not client.began_ns:
                     self._clients.remove(client)
             if replace and self._running and self.lost <= LOST_MAX:
-                self._add_client(client.index, client.turn + (client.role == "roaming"), client.role)
+                self._add_client(client.index, client.turn + (client.role == "roaming"), client.role, client.rate)
 
     def progress(self) -> dict[str, Any]:
         """The counts that the run follows."""
@@ -190,6 +208,7 @@ class BlackBoxClients:
             "progressed": sum(now > before for now, before in zip(self.ok_counts, self.marked, strict=True)),
             "lost": self.lost,
             "paused": self.paused,
+            "surges": dict(self._surges),
             **{f"answers {self.nodes[place].number}": count for place, count in enumerate(self._answers)},
         }
 
@@ -205,10 +224,10 @@ class BlackBoxClients:
 
     # -- one client ---------------------------------------------------------------------------------------------------
 
-    def _add_client(self, index: int, turn: int, role: Role) -> None:
+    def _add_client(self, index: int, turn: int, role: Role, rate: float = 0.0, surge: str = "") -> None:
         with self._lock:
             client = Client(index, self._new_process(), role)
-        client.turn = turn
+        client.turn, client.rate, client.surge = turn, rate, surge
         self._clients.append(client)
         threading.Thread(target=self._serve, args=(client,), name=f"client {index}", daemon=True).start()
 
@@ -222,11 +241,11 @@ class BlackBoxClients:
         failing_s = 0.0
         while not client.relieved:
             intended_ns = self._wait_until_due(client, draw, retry=failing_s > 0)
-            if not self._running:
+            if not self._running or client.relieved:
                 break
             node = client.turn % len(self.nodes)
             with self._lock:
-                request = self.workload.probe(node) if client.role == "reader" else self.workload.next(client.index)
+                request = self._next_request(client, node)
             if request is not None and self.ask(client, request, intended_ns)[0] == "ok":
                 failing_s = 0.0
                 if (pause := self._pauses.get(self.nodes[node].number)) is not None:
@@ -241,19 +260,31 @@ class BlackBoxClients:
             with self._lock:
                 self.lost -= 1
 
+    def _next_request(self, client: Client, node: int) -> Request | None:
+        if client.role == "reader":
+            return self.workload.probe(node)
+        request = self.workload.next(client.index)
+        if client.role == "surge":
+            self._surges[client.surge] += 1
+            for _ in range(SKIPPED_READS):
+                if request is not None and request.function in OBSERVING:
+                    request = self.workload.next(client.index)
+        return request
+
     def _backoff_s(self, client: Client, failing_s: float) -> float:
         """The pause of a client that has been failing for so long. Where pinned clients notice a recovery, the others need not
         hurry."""
-        if client.role != "roaming":
+        if client.role in ("pinned", "reader"):
             usual_s = AFTER_FAILURE_S if client.connection is not None else RECONNECT_S
             return usual_s + min(BACKOFF * failing_s, LONGEST_BACKOFF_S)
         return min(AFTER_FAILURE_S + 2 * failing_s, ROAMING_BACKOFF_S) if self._answers else AFTER_FAILURE_S
 
     def _wait_until_due(self, client: Client, draw: Draw, *, retry: bool) -> int:
         """Sleeps until the client's next operation is due, and returns that time."""
-        if client.role == "reader":
-            if client.seq and not retry:  # else it asks at once: a node's first answers after trouble matter most
-                time.sleep(-math.log(1 - draw()) / self._reader_rate)
+        if client.rate:
+            # After trouble a reader asks at once: a node's first answers matter most.
+            if client.role == "surge" or (client.seq and not retry):
+                time.sleep(-math.log(1 - draw()) / client.rate)
             return time.monotonic_ns()
         intended_ns = self._take_time()
         wait_ns = intended_ns - time.monotonic_ns()

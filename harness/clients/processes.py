@@ -1,7 +1,9 @@
 """The processes on the clients' machine: one carries the load, and one asks the nodes whether they are ready and who leads.
 
 Orders to the load are ``[word, number]``. The words are start, mark, stop, read_back, finish, ``pause NODE``,
-``resume NODE`` and ``act ID ACTION NODE``. Both processes report with a map when something has changed. Each node is asked by
+``resume NODE``, ``surge ID NODE CLIENTS RATE``, ``end_surge ID`` and ``act ID ACTION NODE``.
+
+Both processes report with a map when something has changed. Each node is asked by
 its own thread, so that a node that hangs holds up no other.
 """
 
@@ -70,6 +72,8 @@ def carry_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str
         "stop": clients.stop,
         "pause": lambda node: clients.pause(int(node)),
         "resume": lambda node: clients.resume(int(node)),
+        "surge": lambda key, node, count, rate: clients.surge(key, int(node), int(count), float(rate)),
+        "end_surge": clients.end_surge,
         "act": lambda key, action, node: operator.begin(key, action, cluster.nodes[int(node)]),
     }
     last_reads: LastReads | None = None

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import importlib.metadata
-import os
 import re
 import shutil
 import subprocess
 import tempfile
+import time
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
@@ -67,23 +67,25 @@ def _said(command: Sequence[str]) -> str | None:
 def run_trial(row: Row, seed: int, version: str, store: Path) -> tuple[Trial, Path]:
     """One run, or a search in virtual time until the row shows or its budget is used up. Also returns the directory of the
     last run, below ``store``. ``seed`` numbers the trial."""
-    began_s, load_s = _cpu_s(), 0.0
+    began_s, backend_s, load_s = time.process_time(), 0.0, 0.0
     for runs, run_seed in enumerate(_seeds(row, seed), 1):
         done = execute(plan_for(row.asked(run_seed)), store, backend=_backend(row), adaptive=True, report=False)
         results = done.results
         if results.interrupted:
             raise KeyboardInterrupt
         load_s += (results.healed_ns or results.duration_ns) / 1e9
+        backend_s += results.environment.get("processor_s", 0.0)
+        cpu_s = backend_s + time.process_time() - began_s
         first = min(found(row, results, done.directory), key=lambda one: seen_ns(results, one), default=None)
         alarm = row.kind == "control" and results.verdict == "FAIL"
-        if first or alarm or runs == SEEDS_PER_TRIAL or _cpu_s() - began_s >= row.search_s:
+        if first or alarm or runs == SEEDS_PER_TRIAL or cpu_s >= row.search_s:
             break
         shutil.rmtree(done.directory)
     trial = Trial(
         row.id, row.command, version, seed, results.verdict, round(load_s, 1), strategy=DEFAULT_STRATEGY, runs=runs
     )
     if row.search_s:
-        trial = replace(trial, cpu_s=round(_cpu_s() - began_s, 1))
+        trial = replace(trial, cpu_s=round(cpu_s, 1))
     if first is not None:
         trial = replace(
             trial, found_s=round(seen_ns(results, first) / 1e9, 1), rule=first.rule, sentence=first.sentence
@@ -99,11 +101,6 @@ def _seeds(row: Row, trial: int) -> range:
 
 def _backend(row: Row) -> str:
     return "virtual" if row.search_s else "boxes"
-
-
-def _cpu_s() -> float:
-    """Of this process and of the children that have ended."""
-    return sum(os.times()[:4])
 
 
 def found(row: Row, results: Results, run: Path) -> list[Violation]:

@@ -104,12 +104,14 @@ def _storm(plan: Plan, asked: Asked) -> Plan:
     load = replace(
         plan.workload, clients=asked.clients or varied.clients, rate=varied.rate if asked.rate is None else asked.rate
     )
+    without = () if asked.rate is None and asked.clients is None else ("surge",)
     return replace(
         plan,
         storm=replace(
             plan.storm or Storm(),
             kinds=tuple(dict.fromkeys(asked.kinds or ())),
             scenarios=1 if asked.duration_ns else LEAST_SCENARIOS,
+            without=without,
         ),
         workload=load,
         duration_ns=asked.duration_ns or (VIRTUAL_NS if asked.virtual else plan.duration_ns),

@@ -67,7 +67,7 @@ KINDS: dict[str, Kind] = {
         members,
         rot,
     )
-} | {kind.name: kind for kind in (clients.ACTION, clients.CLIENT_PAUSE, clients.CLIENT_PARTITION)}
+} | {kind.name: kind for kind in (clients.ACTION, clients.CLIENT_PAUSE, clients.CLIENT_PARTITION, clients.SURGE)}
 KINDS |= {kind.name: kind for kind in (processes.TERMINATE, processes.UPGRADE)}
 KINDS |= {kind.name: kind for kind in (interference.RESET, interference.HOLD, interference.STARVE)}
 

@@ -1,4 +1,4 @@
-"""Faults that act through the clients of a user's system: operator actions, and clients that stall or are cut off."""
+"""Faults that act through a system's clients: operator actions, surges of load, and clients that stall or are cut off."""
 
 from __future__ import annotations
 
@@ -72,6 +72,24 @@ class PauseClients(Steps):
         return bool(evidence.get("clients_paused"))
 
 
+class Surge(Steps):
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        host = _host(nodes)
+        for node in active.targets:
+            host.order_clients(f"surge {active.index} {node} {active.params['clients']} {active.params['per_second']}")
+        return {}
+
+    def heal(self, active: Active, nodes: Nodes) -> Evidence:
+        if "unsupported" in active.evidence:
+            return {}
+        host = _host(nodes)
+        host.order_clients(f"end_surge {active.index}")
+        return {"operations": host.client_report().get("surges", {}).get(str(active.index), 0)}
+
+    def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
+        return bool(evidence.get("operations"))
+
+
 class CutClients(Steps):
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         _host(nodes)
@@ -95,6 +113,18 @@ ACTION = Kind(
     "{name} {targets}",
     {"name": ParameterSpec("", about="one of the system's `actions`")},
     steps=Act(),
+)
+SURGE = Kind(
+    "surge",
+    "clients",
+    "Extra clients send changes to the target, so that logs grow quickly or many requests are unfinished. With `--system` only,"
+    " and only for workloads whose clients hold no state.",
+    "send {targets} up to {per_second} more changes/s from {clients} clients",
+    {
+        "clients": ParameterSpec(16, 1, 1000, about="extra clients at each target"),
+        "per_second": ParameterSpec(250, 1, 1_000_000, about="operations a second of these clients together"),
+    },
+    steps=Surge(),
 )
 CLIENT_PAUSE = Kind(
     "client_pause",

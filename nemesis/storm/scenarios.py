@@ -13,6 +13,7 @@ from nemesis.aliases import FOLLOWERS, LEADER
 from nemesis.draws import between
 from nemesis.faults import KINDS
 from nemesis.faults.fault import LONGEST_NS
+from nemesis.plan import MILLISECOND
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.scene import CRASHES, OUTAGES, Scene
 from nemesis.triggers import SAID, ordinal
@@ -37,27 +38,44 @@ def paused_leader(scene: Scene) -> None:
 
 
 def flapping_leaders(scene: Scene) -> None:
-    """Each new leader is cut short soon after its election, and its predecessor returns. Logs diverge over several terms."""
+    """Each new leader is cut short within its first few round trips, and its predecessor returns. Logs diverge over several
+    terms."""
     election = scene.election()
     if election is None:
         for number in range(between(scene.draw, 2, 4)):
             scene.take_away(scene.nodes[number % len(scene.nodes)], scene.span(1, 2), at_ns=number * scene.unit_ns)
         return
-    kind = "partition" if scene.chance(0.6) and "partition" in scene.kinds else None
-    bound_ns = 5 * scene.unit_ns
-    scene.take_away(LEADER, bound_ns, kind, until=election, linger_ns=scene.instant())
-    for number in range(1, between(scene.draw, 2, 5)):
-        when = {"on": f"{ordinal(number)} {election}", "after_ns": scene.instant(), "at_ns": 2 * number * scene.unit_ns}
-        scene.take_away("it", bound_ns, kind, until=election, linger_ns=scene.instant(), **when)
+    kind = "partition" if scene.chance(0.7) and "partition" in scene.kinds else None
+    leaders, bound_ns = between(scene.draw, 3, 5), 5 * scene.unit_ns
+    hop_ns = min(scene.span(0.01, 0.04), 20 * MILLISECOND) if "delay" in scene.kinds and scene.chance(0.75) else 0
+    if hop_ns:  # a known latency lets the cuts fall between the steps of the protocol
+        scene.slow_all("delay", 2 * leaders * scene.unit_ns, delay_ns=hop_ns, jitter_ns=0, way="in")
+    scene.take_away(LEADER, bound_ns, kind, until=election)
+    if scene.chance(0.7):
+        scene.surge(LEADER, scene.unit_ns // 2)  # leaves it with a long tail that nobody else has
+    silent = scene.chance(0.7)
+    for number in range(1, leaders):
+        after_ns = 0 if silent else int(8 * hop_ns * scene.draw()) or scene.instant()
+        when = {"on": f"{ordinal(number)} {election}", "after_ns": after_ns, "at_ns": 2 * number * scene.unit_ns}
+        scene.take_away("it", bound_ns, kind, until=election, **when)
+        silent = scene.chance(0.2 if silent else 0.6)
 
 
 def bare_quorum(scene: Scene) -> None:
-    """A minority misses some writes. Then the leader goes, those who acknowledged them crash, and the minority returns."""
+    """A minority misses some writes. Of those who acknowledged them, one part crashes and the other goes away just when the
+    minority returns."""
     minority = max(1, len(scene.followers) // 2)
-    away_ns = scene.span(0.1, 3)
+    witnesses, away_ns = ",".join(scene.followers[minority:]), scene.span(0.1, 3)
     scene.take_away(",".join(scene.followers[:minority]), away_ns)
-    if (witnesses := scene.followers[minority:]) and scene.chance(0.8):
-        scene.crash(",".join(witnesses), scene.span(0.02, 1), at_ns=away_ns)
+    if scene.chance(0.5):
+        busy_ns = min(away_ns, scene.unit_ns // 3)
+        scene.surge(LEADER, busy_ns, away_ns - busy_ns)
+    if witnesses and scene.chance(0.4):
+        scene.crash(LEADER, scene.span(0.02, 0.3), at_ns=away_ns)
+        scene.take_away(witnesses, scene.span(2.5, 4), at_ns=away_ns)
+        return
+    if witnesses and scene.chance(0.8):
+        scene.crash(witnesses, scene.span(0.02, 1), at_ns=away_ns)
     scene.depose(scene.span(0.1, 1), at_ns=away_ns)
 
 
@@ -108,6 +126,8 @@ def lagging_follower(scene: Scene) -> None:
     """A follower falls far behind, perhaps behind a snapshot, and is disturbed or suddenly needed while it catches up."""
     node, away_ns = scene.followers[0], scene.span(2, 14)
     scene.take_away(node, away_ns)
+    if scene.chance(0.7):
+        scene.surge(LEADER, away_ns)
     for _ in range(between(scene.draw, 1, 2)):
         at_ns, how = away_ns + scene.span(0.01, 1), scene.draw()
         trigger = scene.moment(node, 8) if scene.chance(0.6) else None
@@ -123,21 +143,24 @@ def lagging_follower(scene: Scene) -> None:
 
 
 def contested_election(scene: Scene) -> None:
-    """Two nodes that cannot hear each other compete for the others' votes, and a voter restarts between their requests."""
+    """Two nodes that hear each other late or not at all compete for the others' votes. Voters restart between their requests,
+    or their votes arrive in a later round."""
     voter = scene.pick(scene.nodes)
-    first, second = (*(node for node in scene.nodes if node != voter), voter)[:2]
-    alone_ns, length_ns = scene.span(0.5, 1.5), scene.span(3, 6)
-    if "drop" in scene.kinds and scene.chance(0.6):
-        scene.link("drop", first, second, length_ns, way="both", probability=1.0)
-    else:
-        scene.link("delay", first, second, length_ns, way="both", delay_ns=min(scene.span(0.3, 2), LONGEST_NS))
-    if scene.chance(0.6):
-        scene.crash("all", scene.span(0.01, 0.2))  # all start their election timers together
-    else:
-        scene.take_away("all", alone_ns, "partition")
-    for _ in range(between(scene.draw, 2, 5)):
-        when = {"on": scene.moment(voter, 16), "at_ns": alone_ns + scene.span(0.1, 3)}
-        scene.crash(voter, 0, after_ns=scene.instant() // 8, **when)
+    first, second = [node for node in scene.nodes if node != voter][:2]
+    length_ns, election = scene.span(3, 5), scene.election()
+    scene.link("drop", first, second, length_ns, way="both", probability=1.0)
+    if "delay" in scene.kinds and scene.chance(0.35):
+        late: Parameters = {"delay_ns": min(scene.span(0.2, 1), LONGEST_NS), "way": scene.pick(("in", "out", "both"))}
+        scene.add("delay", scene.pick((voter, first, second)), length_ns, params=late)
+        scene.take_away(LEADER, scene.span(0.5, 1.2))
+        return
+    scene.crash("all", scene.span(0.01, 0.2))  # all start their election timers together
+    if election and scene.chance(0.65):
+        scene.take_away("it", scene.span(1.5, 3), on=election)
+        scene.crash("others", 0, on=election)
+        return
+    for _ in range(between(scene.draw, 2, 4)):
+        scene.crash(voter, 0, on=scene.moment(voter, 16), after_ns=scene.instant() // 8, at_ns=scene.span(0.5, 3))
 
 
 def late_messages(scene: Scene) -> None:
@@ -149,6 +172,24 @@ def late_messages(scene: Scene) -> None:
         scene.link("delay", source, target, scene.span(0.2, 4), scene.span(0.01, 1), delay_ns=late_ns)
     scene.add("hold", scene.node(), scene.span(1, 6))
     flapping_leaders(scene)
+
+
+def stale_connection(scene: Scene) -> None:
+    """What the leader sends a follower is stuck for longer than a connection is trusted. It arrives after a new connection has
+    brought the follower up to date. A follower that sleeps meanwhile does not make those messages obsolete by an election."""
+    node, silent_ns = scene.followers[0], scene.span(3.5, 8)
+    stuck_ns = min(silent_ns + scene.span(0.5, 2), LONGEST_NS)
+    at_ns = scene.span(0.1, 0.4)  # so that a sleeper wakes to find that it has heard from the leader
+    if scene.kind("hold", "delay") == "hold":
+        scene.add("hold", node, stuck_ns, at_ns=at_ns)
+    else:
+        scene.link(
+            "delay", LEADER, node, int(silent_ns * (0.4 + 0.4 * scene.draw())), at_ns, delay_ns=stuck_ns, jitter_ns=0
+        )
+        scene.least_ns = at_ns + stuck_ns + silent_ns // 2
+    if scene.chance(0.75):
+        scene.add("pause", node, silent_ns)
+    scene.surge(LEADER, silent_ns)
 
 
 def partial_partition(scene: Scene) -> None:
@@ -217,9 +258,9 @@ def slow_down(scene: Scene) -> None:
     """Added to other scenarios: slow links or disks widen the windows between the steps of a protocol."""
     length_ns = scene.span(3, 7)
     if scene.followers and scene.chance(0.75):
-        scene.add("delay", "all", length_ns, params={"delay_ns": min(scene.span(0.02, 0.12), 10**8), "way": "both"})
+        scene.slow_all("delay", length_ns, delay_ns=min(scene.span(0.02, 0.12), 100 * MILLISECOND), way="both")
     else:
-        scene.add("slow_sync", "all", length_ns, params={"delay_ns": min(scene.span(0.01, 0.08), 10**8)})
+        scene.slow_all("slow_sync", length_ns, delay_ns=min(scene.span(0.01, 0.08), 100 * MILLISECOND))
 
 
 class Scenario(msgspec.Struct, frozen=True):
@@ -237,8 +278,8 @@ class Scenario(msgspec.Struct, frozen=True):
 
 SCENARIOS = (
     Scenario(isolated_leader, 1.0, OUTAGES),
-    Scenario(paused_leader, 1.0, ("pause",)),
-    Scenario(flapping_leaders, 2.0, OUTAGES),
+    Scenario(paused_leader, 1.3, ("pause",)),
+    Scenario(flapping_leaders, 3.0, OUTAGES),
     Scenario(bare_quorum, 1.2, OUTAGES),
     Scenario(followers_crash, 1.0, CRASHES),
     Scenario(blackout, 1.2, CRASHES, nodes=1),
@@ -247,6 +288,7 @@ SCENARIOS = (
     Scenario(lagging_follower, 1.2, OUTAGES),
     Scenario(contested_election, 1.0, CRASHES, nodes=3),
     Scenario(late_messages, 1.0, ("delay", "hold")),
+    Scenario(stale_connection, 1.0, ("delay", "hold")),
     Scenario(partial_partition, 0.7, ("partition",)),
     Scenario(lagging_reads, 0.4, ("delay",)),
     Scenario(operator_action, 2.0, ("action",), nodes=1),

@@ -19,6 +19,7 @@ from nemesis.triggers import FAILOVER, SAID, ordinal
 T = TypeVar("T")
 LONGEST_SPAN_NS = 4 * SECOND
 """Limit on a drawn length, unless that is less than two failovers."""
+LONGEST_SURGE_NS = SECOND
 CRASHES = ("kill", "power", "terminate")
 OUTAGES = ("partition", "pause", *CRASHES)
 """Kinds that take a node away from the others."""
@@ -66,6 +67,10 @@ class Scene:
         self.followers = follower_aliases(nodes)
         self.nodes = [LEADER, *self.followers]
         self.faults: list[Fault] = []
+        self.least_ns = 0
+        """The scenario lasts at least this long, even if its faults are over."""
+        self.background: list[int] = []
+        """Places of the faults whose end the next scenario does not wait for."""
 
     # Random choices.
 
@@ -166,6 +171,15 @@ class Scene:
             self.take_away(target, 5 * self.unit_ns + linger_ns, kind, until=FAILOVER, linger_ns=linger_ns, **when)
         else:
             self.take_away(target, self.span(1, 2) + linger_ns, kind, **when)
+
+    def slow_all(self, kind: str, length_ns: int, **params: Parameter) -> None:
+        if kind in self.kinds:
+            self.background.append(len(self.faults))
+            self.add(kind, "all", length_ns, params=params)
+
+    def surge(self, target: str, length_ns: int, at_ns: int = 0) -> None:
+        """More changes for a while. They are the most expensive part of a run, so it is a short while."""
+        self.add("surge", target, min(length_ns, LONGEST_SURGE_NS), at_ns=at_ns)
 
     def link(self, kind: str, source: str, target: str, length_ns: int, at_ns: int = 0, **params: Parameter) -> None:
         """A fault on the messages from one node to another, or with ``way="both"`` between them."""

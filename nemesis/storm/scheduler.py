@@ -49,6 +49,11 @@ Steps = Iterator[Callable[[], bool]]
 """Yields the conditions that it waits for."""
 
 
+def _may_slow_down(scene: Scene) -> bool:
+    """A scenario that delays messages has chosen its own timing."""
+    return bool(scene.faults) and all(fault.kind != "delay" for fault in scene.faults)
+
+
 class StormScheduler(ChainedScheduler):
     def __init__(self, plan: Plan, world: World, record: Record, offer: Offer) -> None:
         assert plan.storm is not None
@@ -58,7 +63,7 @@ class StormScheduler(ChainedScheduler):
         self._follows_leader = True
         self._nodes = len(world.agents())
         draw = self._draw = stream(f"{plan.seed}/storm")
-        usual = [kind for kind in offer.kinds if kind not in ONLY_ON_REQUEST and kind not in offer.excluded]
+        usual = [kind for kind in offer.kinds if kind not in {*ONLY_ON_REQUEST, *offer.excluded, *self._storm.without}]
         self._requested = [kind for kind in self._storm.kinds if kind in offer.kinds and kind != "upgrade"]
         rolling = self._storm.rolling_upgrade or "upgrade" in self._storm.kinds
         self._to_upgrade = [view.name for view in world.agents()] if rolling else []
@@ -144,11 +149,11 @@ class StormScheduler(ChainedScheduler):
                 return
             scene, scenario = self._scene(), weighted(self._draw, self._scenarios)
             self._scenarios[scenario] /= 4  # the others' turn comes sooner
+            total = sum(self._scenarios.values())
+            self._scenarios = {one: weight / total for one, weight in self._scenarios.items()}
             scenario.write(scene)
-            if scene.chance(self._slowed) and scene.faults and not self._background & self._active.keys():
-                before = len(self.plan.faults) + len(scene.faults)
+            if scene.chance(self._slowed) and _may_slow_down(scene) and not self._background & self._active.keys():
                 slow_down(scene)
-                self._background.update(range(before, len(self.plan.faults) + len(scene.faults)))
             yield from self._play(scene, scenario.name)
         self._extending = False
 
@@ -205,19 +210,21 @@ class StormScheduler(ChainedScheduler):
     def _append(self, scene: Scene, name: str) -> int:
         """Returns the time at which the scenario starts."""
         start_ns = (self.world.now_ns() // MILLISECOND + 2) * MILLISECOND
+        self._background.update(len(self.plan.faults) + place for place in scene.background)
         for fault in scene.faults:
             at_ns = None if fault.at_ns is None else start_ns + fault.at_ns
             self._last_until((at_ns or start_ns) + GRID_NS)
             placed = replace(fault, at_ns=at_ns, from_ns=start_ns, scenario=name)
             self.plan = replace(self.plan, faults=(*self.plan.faults, placed))
             self._add(placed)
+        self._last_until(start_ns + scene.least_ns)
         self._count += bool(scene.faults)
         return start_ns
 
     def _play(self, scene: Scene, name: str) -> Steps:
         first, start_ns = len(self.plan.faults), self._append(scene, name)
         own = set(range(first, len(self.plan.faults))) - self._background
-        yield lambda: self._now_ns > start_ns and not (own and own <= set(self._triggers.waiting()))
+        yield lambda: self._now_ns > start_ns + scene.least_ns and not (own and own <= set(self._triggers.waiting()))
         yield self._idle
         if name == "isolated-leader" and first in self.waited_ns:
             self._failovers_ns.append(self.waited_ns[first])
@@ -237,7 +244,7 @@ class StormScheduler(ChainedScheduler):
         yield lambda: self._now_ns >= began_ns + GRID_NS and bool(self._client_totals())
         before = dict(self._client_totals())
         yield lambda: self._served_since(before, began_ns)
-        if not self._offer.names_leader and self._nodes > 1 and self._now_ns - began_ns > OUTAGE_NS:
+        if not self._offer.names_leader and self._nodes > 1 and self._now_ns - began_ns > 2 * self.unit_ns:
             self._failovers_ns.append((self._now_ns - began_ns) // 2)  # it includes the restart
 
         def lagging() -> set[int]:

@@ -10,9 +10,9 @@ from nemesis.strategies import outside
 from nemesis.strategies.frame import Frame
 
 RATES = (60.0, 100.0, 200.0, 200.0, 400.0)
-VIRTUAL_RATES = (30.0, 50.0, 80.0, 120.0, 250.0)
-"""In virtual time a run costs as much as its operations do. The highest rate reaches snapshots."""
-CLIENTS = (4, 8, 8, 16, 24)
+VIRTUAL_RATES = (30.0, 50.0, 50.0, 80.0, 150.0)
+"""In virtual time a run costs as much as its operations do. Surges add load where it matters."""
+CLIENTS = (4, 8, 8, 16)
 """Many clients leave many requests unfinished on a node that is cut off."""
 
 

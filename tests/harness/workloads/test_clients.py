@@ -161,3 +161,23 @@ def test_a_mix_chooses_a_workload_that_has_its_functions() -> None:
 def test_a_mix_that_cannot_be_served_is_refused(mix: str) -> None:
     with pytest.raises(UserError, match="mix"):
         choose_workload(with_options("", None, mix), ("read", "write"), "store")
+
+
+def test_a_surge_sends_changes_to_one_node_until_it_ends() -> None:
+    with load(Store()) as (clients, rows):
+        clients.surge("0", 2, clients=20, rate=2000)
+        until(clients, lambda: len({row.process for row in rows if row.node == 2 and row.f == "write"}) > 20)
+        assert {client.turn for client in clients._clients if client.role == "surge"} == {2}
+        clients.end_surge("0")
+        until(clients, lambda: all(client.role != "surge" for client in clients._clients))
+
+
+def test_paused_clients_stop_after_a_success_while_the_others_go_on() -> None:
+    with load(Store()) as (clients, rows):
+        clients.pause(0)
+        until(clients, lambda: clients.paused >= 3)
+        asked, changes = sum(row.node == 0 for row in rows), clients.changes
+        until(clients, lambda: clients.changes > changes + 20)
+        assert sum(row.node == 0 for row in rows) == asked
+        clients.resume(0)
+        until(clients, lambda: sum(row.node == 0 for row in rows) > asked)
