@@ -233,6 +233,14 @@ class Emulated(Stream):
         self.close_end()
         self.machine.known_files.pop(self._inode, None)
 
+    def notice_close(self) -> None:
+        """Now, and not only when the thread that has closed it waits."""
+        if self.end is not None:
+            poll = select.poll()
+            poll.register(self.end, 0)
+            for _, events in poll.poll(0):
+                self.on_events(events)
+
     def close_end(self) -> None:
         if self.end is not None:
             self.machine.scheduler.unwatch_descriptor(self.end.fileno())

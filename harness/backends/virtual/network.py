@@ -137,6 +137,8 @@ class InetSocket(Queue):
             raise OSError(errno.EINVAL, "already bound")
         if not (ip.startswith("127.") or ip in ("::1", self.machine.address, *WILDCARDS)):
             raise OSError(errno.EADDRNOTAVAIL, "not an address of this node")
+        for one in list(self.network.bound.get((self.machine, self.kind, port), ())):
+            one.notice_close()
         before, self.local = self.local, (ip, port)
         others = self.network.bound.setdefault((self.machine, self.kind, port), [])
         if any((self.covers(one.local[0]) or one.covers(ip)) and not self.shares_port_with(one) for one in others):

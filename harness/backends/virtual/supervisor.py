@@ -13,7 +13,7 @@ from pathlib import Path
 from types import GeneratorType
 from typing import Any, NoReturn
 
-from harness.backends.virtual import call_log, seccomp, tracee, x86_64
+from harness.backends.virtual import call_log, seccomp, spinning, tracee, x86_64
 from harness.backends.virtual.call_log import NO_RESULT, CallLog
 from harness.backends.virtual.calls import FILTER, HANDLERS, refuse
 from harness.backends.virtual.calls.futexes import wake_all_shared
@@ -35,6 +35,11 @@ SLICE_NS = 100_000
 """A thread that only reads the clock for so long is made to yield."""
 CALLS_BEFORE_YIELD, UNSEEN_BEFORE_YIELD = 500, 50_000
 STOPPING = (signal.SIGSTOP, signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU)
+SPIN_NS, LONGEST_SPIN_NS, SPINS_MAX = 10_000, 10**10, 25
+"""A thread that spins waits so long for each instruction of its loop, and twice as long each time."""
+EXAMINED_PER_S = 4000
+"""The longer a thread computes, the longer the loops that are looked for."""
+KILLED = "was killed from outside the simulation, perhaps for lack of memory"
 CANNOT_RUN = 127
 _NO_ADDRESS_RANDOMIZATION = 0x40000
 
@@ -261,7 +266,8 @@ class Supervisor:
                 continue
 
             thread.notification, number, a, b, c, d, e, f = unpack(received)
-            thread.number = number
+            thread.number, thread.spins = number, 0
+            thread.calls += 1
             if seen >= preempt_at or unseen >= UNSEEN_BEFORE_YIELD:
                 yield from self._preempt(thread, seen >= CALLS_BEFORE_YIELD or unseen >= UNSEEN_BEFORE_YIELD)
                 seen, unseen = seen % CALLS_BEFORE_YIELD, 0
@@ -321,11 +327,12 @@ class Supervisor:
         while True:
             watchdog.child_changed = False
             tid, status = os.waitpid(thread.tid, os.WNOHANG | ALL_CHILDREN)
-            if tid and os.WIFSTOPPED(status):
-                return status
+            if tid and not os.WIFSTOPPED(status):
+                watchdog.give_up(thread, KILLED)
             if tid:
-                watchdog.give_up(thread, "was killed from outside the simulation, perhaps for lack of memory")
-            watchdog.check(thread)
+                return status
+            if (computed_s := watchdog.check(thread)) and watchdog.running is thread:
+                return spinning.examine(thread, max(thread.loop, int(computed_s * EXAMINED_PER_S)))
             try:
                 if not watchdog.child_changed:
                     self._received[:] = EMPTY
@@ -342,7 +349,14 @@ class Supervisor:
 
     def _on_stop(self, thread: Thread, status: int) -> Waiting:
         event, number = status >> 16, os.WSTOPSIG(status)
-        if event in (tracee.FORKED, tracee.VFORKED, tracee.CLONED):
+        if status == spinning.SPINS:
+            thread.calls, thread.spins = thread.calls + 1, thread.spins + 1
+            if thread.spins > SPINS_MAX:
+                self.watchdog.give_up(thread, "is in an endless loop that makes no system call")
+            yield from self.scheduler.delay(thread, min(SPIN_NS * thread.loop << thread.spins, LONGEST_SPIN_NS))
+        elif not os.WIFSTOPPED(status):
+            self.watchdog.give_up(thread, KILLED)
+        elif event in (tracee.FORKED, tracee.VFORKED, tracee.CLONED):
             yield from self._on_birth(thread, event)
         elif not event and not (number == signal.SIGSEGV and self.instructions.emulate(thread)):
             yield from self._on_signal(thread, number)

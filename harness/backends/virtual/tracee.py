@@ -101,8 +101,8 @@ class Process:
 
 class Thread:
     __slots__ = (
-        "alive", "deadline", "deadline_is_wall", "held", "life", "machine", "naps", "notification", "number", "process",
-        "registers", "retry_until", "signal", "signalled", "streak", "tid", "turn", "waits",
+        "alive", "calls", "deadline", "deadline_is_wall", "held", "life", "loop", "machine", "naps", "notification", "number", "process",
+        "registers", "retry_until", "signal", "signalled", "spins", "streak", "tid", "turn", "waits",
     )  # fmt: skip
 
     def __init__(self, tid: int, process: Process) -> None:
@@ -113,6 +113,10 @@ class Thread:
         self.life: Waiting
         self.alive = True
         self.notification: int | None = None
+        self.calls = self.spins = 0
+        """How often it has come to the tracer, and how often in a row that was because it spins."""
+        self.loop = 0
+        """The instructions in the loop in which it has last spun."""
         self.number = -1
         """Of the system call in progress."""
         self.signal = 0

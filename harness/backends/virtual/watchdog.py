@@ -15,7 +15,7 @@ from typing import NoReturn
 from harness.backends.virtual.tracee import Thread
 from harness.backends.virtual.x86_64 import NAMES
 
-TICK_S = 0.05
+TICK_S = 0.02
 SPIN_S = 5.0
 """Processor time that a thread may use between two system calls."""
 STUCK_S = 3.0
@@ -31,9 +31,9 @@ class Watchdog:
         self.running: Thread | None = None
         self.child_changed = False
         self._ticks = self._checked_at = 0
-        self._suspect: tuple[Thread, int | None] | None = None
+        self._suspect: tuple[Thread, int] | None = None
         self._asleep_ticks = 0
-        self._used_before_s = 0.0
+        self._used_before_s = self._examine_at_s = 0.0
 
     def start(self, heartbeats: int, now_ns: Callable[[], int]) -> None:
         """``heartbeats``: a pipe that gets a byte each second in which a thread runs or virtual time passes."""
@@ -53,26 +53,28 @@ class Watchdog:
             with suppress(OSError):
                 os.write(self._heartbeats, b"!")
 
-    def check(self, thread: Thread) -> None:
-        """Called whenever a wait for the thread is interrupted. Raises Unsupported."""
+    def check(self, thread: Thread) -> float:
+        """Called whenever a wait for the thread is interrupted. Now and then returns for how many seconds it has been
+        computing, and otherwise 0. Raises Unsupported if that lasts too long."""
         if self._checked_at == self._ticks:
-            return
+            return 0
         self._checked_at = self._ticks
         fields = thread.proc_file("stat").rpartition(b")")[2].split()
         used_s = (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-        if self._suspect != (thread, thread.notification):
-            self._suspect, self._asleep_ticks, self._used_before_s = (thread, thread.notification), 0, used_s
+        if self._suspect != (thread, thread.calls):
+            self._suspect, self._asleep_ticks, self._used_before_s = (thread, thread.calls), 0, used_s
+            self._examine_at_s = TICK_S / 2
         self._asleep_ticks = self._asleep_ticks + 1 if fields[0] == b"S" else 0
         if used_s - self._used_before_s > SPIN_S:
-            self.give_up(
-                thread,
-                f"computed for {SPIN_S:g} s without a system call. Only one thread runs at a time, so a loop that waits for "
-                "another thread never ends",
-            )
+            self.give_up(thread, f"computed for {SPIN_S:g} s without a system call, and only one thread runs at a time")
         if self._asleep_ticks * TICK_S > STUCK_S:
             number = thread.proc_file("syscall").split()[0]
             name = NAMES.get(int(number), number.decode()) if number.isdigit() else "a page fault"
             self.give_up(thread, f"waits in {name} for something that is not simulated")
+        if fields[0] != b"R" or used_s - self._used_before_s < self._examine_at_s:
+            return 0
+        self._examine_at_s *= 2
+        return used_s - self._used_before_s
 
     def give_up(self, thread: Thread, what: str) -> NoReturn:
         try:

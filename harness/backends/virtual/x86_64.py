@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import struct
+from typing import Any
 
 MACHINE = "x86_64"
 AUDIT_ARCH = 0xC000003E
@@ -50,7 +51,7 @@ NAMES = dict(enumerate(_FROM_0.split())) | dict(enumerate(_FROM_424.split(), 424
 NUMBERS = {name: number for number, name in NAMES.items()}
 
 # Indexes into user_regs_struct.
-REGISTER_COUNT = 27
+REGISTER_COUNT, FLOATING_POINT_BYTES = 27, 512
 RBX, R10, R9, R8, RAX, RCX, RDX, RSI, RDI, ORIG_RAX, RIP, RSP = 5, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 19
 ARGUMENTS = (RDI, RSI, RDX, R10, R8, R9)
 RESULT, CALL_NUMBER, INSTRUCTION, STACK = RAX, ORIG_RAX, RIP, RSP
@@ -62,6 +63,11 @@ ARCH_SET_CPUID = 0x1012
 STAT_SIZE, STAT_TIMES = 144, 72
 STAT_HEAD = struct.Struct("QQQI")
 """Of struct stat: device, inode, links and mode."""
+
+
+def general_registers(registers: Any) -> list[int]:
+    return [int(value) for value in (registers[RIP], registers[RSP], *registers[:ORIG_RAX])]
+
 
 # -- the clock ------------------------------------------------------------------------------------------------------------
 

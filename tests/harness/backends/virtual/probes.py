@@ -106,6 +106,9 @@ def like_linux_connect():
     assert late.connect_ex(unused.getsockname()) == errno.EINPROGRESS
     assert select.select([], [late], [], 5)[1]
     assert late.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) == errno.ECONNREFUSED
+    address = unused.getsockname()
+    unused.close()
+    assert error_of(socket.socket().bind, address) == 0
     assert error_of(socket.socket().recv, 1) == errno.ENOTCONN
     client, _server = connected()
     client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, struct.pack("qq", 0, 20_000))
@@ -322,6 +325,14 @@ def race():
         for thread in threads:
             action(thread)
     print(order)
+
+
+def spin():
+    lock = ctypes.create_string_buffer(8)
+    libc.pthread_spin_init(lock, 0)
+    libc.pthread_spin_lock(lock)
+    threading.Timer(0.001, libc.pthread_spin_unlock, [lock]).start()
+    libc.pthread_spin_lock(lock)
 
 
 def evaluate(expression):

@@ -164,6 +164,14 @@ def test_a_refused_call_fails_and_is_remembered(cluster):
 
 
 @pytest.mark.slow
-def test_a_loop_without_calls_ends_the_run_and_names_the_node(cluster):
-    with pytest.raises(CannotRun, match=r"of n2 computed for .* torture run"):
-        cluster.run(1, "execute", "while True: pass")
+@pytest.mark.parametrize("step", [0, 1], ids=["spins", "computes"])
+def test_a_loop_without_calls_ends_the_run_and_names_the_node(cluster, step):
+    with pytest.raises(CannotRun, match=r"of n2 .* system call.* torture run"):
+        cluster.run(1, "execute", "count = 0", f"while True: count += {step}")
+
+
+def test_a_spin_lock_lets_its_holder_run_and_the_run_repeats(new_cluster):
+    clusters = new_cluster(), new_cluster()
+    for cluster in clusters:
+        cluster.run(0, "spin")
+    assert digest(clusters[0]) == digest(clusters[1])

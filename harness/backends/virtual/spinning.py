@@ -1,0 +1,63 @@
+"""Recognizes a thread that spins on memory, as in a spin lock, so that the thread it waits for can run.
+
+When the tracer notices a spin depends on real time. That does no harm: a loop only counts as a spin if two rounds have the very
+same registers at every instruction, so it does not matter how often it went round.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import signal
+
+from harness.backends.virtual import x86_64
+from harness.backends.virtual.tracee import ALL_CHILDREN, INTERRUPT, INTERRUPTED, SINGLESTEP, Thread, ptrace
+from harness.backends.virtual.x86_64 import CALL_NUMBER, INSTRUCTION
+
+SPINS = -1
+"""In place of the status of a ptrace stop."""
+_HARMLESS_STOP = (INTERRUPTED << 8 | signal.SIGTRAP) << 8 | 0x7F
+_GETFPREGS = 14
+
+
+class _Stopped(Exception):
+    """Stepping cannot go on. The argument is the status of the thread's ptrace stop."""
+
+
+def examine(thread: Thread, longest: int) -> int:
+    """Stop a running thread and look for a loop of at most so many instructions.
+
+    Returns SPINS and sets ``thread.loop`` to its length, or else returns the status of the ptrace stop that the thread is in."""
+    ptrace(INTERRUPT, thread.tid, None, None)
+    status = os.waitpid(thread.tid, ALL_CHILDREN)[1]
+    thread.load_registers()
+    if status != _HARMLESS_STOP or thread.registers[CALL_NUMBER] >= 0:
+        return status
+    try:
+        states = [_step(thread)]
+        while len(states) <= 2 * longest:
+            states.append(_step(thread))
+            half = len(states) // 2
+            if states[0] == states[half] and states[:half] == states[half:]:
+                place = min(states)  # always leave it at the same place in the loop
+                while _step(thread) != place:
+                    if (half := half - 1) < 0:
+                        return _HARMLESS_STOP
+                thread.loop = len(states) // 2
+                return SPINS
+    except _Stopped as stop:
+        return int(stop.args[0])
+    return _HARMLESS_STOP
+
+
+def _step(thread: Thread) -> tuple[int, ...]:
+    """Execute one instruction, and return the registers."""
+    if thread.read(thread.registers[INSTRUCTION], len(x86_64.SYSCALL)) == x86_64.SYSCALL:
+        raise _Stopped(_HARMLESS_STOP)
+    ptrace(SINGLESTEP, thread.tid, None, None)
+    if (status := os.waitpid(thread.tid, ALL_CHILDREN)[1]) >> 8 != signal.SIGTRAP:
+        raise _Stopped(status)
+    thread.load_registers()
+    floating = ctypes.create_string_buffer(x86_64.FLOATING_POINT_BYTES)
+    ptrace(_GETFPREGS, thread.tid, None, floating)
+    return *x86_64.general_registers(thread.registers), hash(floating.raw)
