@@ -28,6 +28,8 @@ class BackendEntry(msgspec.Struct, frozen=True):
     """The same plan gives the same run, and ``digest`` in env.json proves it."""
     own_loop: bool = False
     """``code`` is a function ``(plan, directory) -> Results`` that runs the plan in its own event loop and records it."""
+    wraps: str = ""
+    """``code`` is a function that runs this other backend in virtual time, as ``runs.nested.run_nested`` does."""
     old_name: str = ""
     first_difference: str = ""
     """``module:function`` that takes two run directories and says where the runs diverge."""
@@ -38,6 +40,8 @@ class BackendEntry(msgspec.Struct, frozen=True):
         return self.old_name or self.name
 
     def load(self) -> type[Backend]:
+        if self.wraps:
+            return BACKENDS[self.wraps].load()
         assert not self.own_loop, f"{self.name} has no Backend class"
         backend: type[Backend] = resolve_name(self.code)
         return backend
@@ -71,6 +75,15 @@ BACKENDS = {
             "harness.backends.maelstrom.backend:MaelstromBackend",
             ("maelstrom",),
             old_name=BOXED,
+        ),
+        BackendEntry(
+            "virtual-maelstrom",
+            "a program that speaks the Maelstrom protocol, in virtual time",
+            "harness.runs.nested:run_nested",
+            ("maelstrom",),
+            deterministic=True,
+            wraps="maelstrom",
+            old_name="virtual",
         ),
         BackendEntry(
             "processes",

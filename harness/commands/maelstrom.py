@@ -206,6 +206,13 @@ class maelstrom_codes:
 @click.option("--log-net-recv", is_flag=True, help="Show each message as it is received.")
 @click.option(LIKE, is_flag=True, help="Use Maelstrom's verdict and exit codes (0, 1, 2, 254, 255).")
 @click.option("--seed", type=int, help="Seed for requests, latencies and faults.  [default: from the clock]")
+@click.option(
+    "--backend",
+    type=click.Choice(["real-time", "virtual"]),
+    default="real-time",
+    show_default=True,
+    help="In virtual time a seed repeats exactly, and waiting costs nothing.",
+)
 @click.option("--report/--no-report", default=True, help="Write the HTML report and the message diagram.")
 @store_option
 @json_option
@@ -239,9 +246,12 @@ def _run(plan: Plan, store: Path, as_json: bool, options: dict[str, Any]) -> int
     from harness.runs.like_maelstrom import UNKNOWN, VALID, as_maelstrom
     from harness.runs.maelstrom import figures_of, mistakes_of
 
+    backend = "virtual" if options["backend"] == "virtual" else None
     watch = None if as_json else _Watch(plan, options)
     try:
-        run = execute(plan, store, adaptive=True, report=False, progress=None if watch is None else watch.show)
+        run = execute(
+            plan, store, backend=backend, adaptive=True, report=False, progress=None if watch is None else watch.show
+        )
     finally:
         if watch is not None:
             watch.close()

@@ -123,9 +123,13 @@ def record_run(
         directory.mkdir(parents=True, exist_ok=True)
         write_plan(directory, plan)
         write_environment(directory, facts)
-        faults = None if entry.own_loop else RowWriter(directory / "faults" / "nemesis.rows")
+        faults = None if entry.own_loop or entry.wraps else RowWriter(directory / "faults" / "nemesis.rows")
     except OSError as error:
         raise UserError(f"cannot record in {directory}: {error.strerror}; choose another place with --store") from error
+    if entry.wraps:
+        errors, more = resolve_name(entry.code)(plan, entry.wraps, directory, adaptive)
+        write_environment(directory, facts | more)
+        return RunOutcome(directory, False, errors)
     if faults is None:
         resolve_name(entry.code)(plan, directory)
         return RunOutcome(directory, False, ())

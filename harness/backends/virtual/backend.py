@@ -19,14 +19,14 @@ from typing import Any, Self
 import msgspec
 
 from harness.backends.boxes.network import node_address
-from harness.backends.contract import BackendError, BlackBoxBackend, CannotRun, Note, WatchedEvent
+from harness.backends.contract import BackendError, BlackBoxBackend, Note, WatchedEvent
 from harness.backends.leaders import Leaders
 from harness.backends.virtual.fingerprint import hashes
 from harness.backends.virtual.inspection import INSPECTION, Frozen, describe_frozen
-from harness.backends.virtual.launcher import USE_BOXES, Tracer
+from harness.backends.virtual.launcher import Tracer
 from harness.backends.virtual.messages import BOOT_NS, FOLDERS, Setup
 from harness.backends.virtual.nodes import VirtualNode
-from harness.backends.virtual.support import why_not
+from harness.backends.virtual.support import must_be_supported
 from harness.backends.with_load import Helper, WithLoad, reports_of
 from harness.clients.processes import ask_nodes, carry_load, replace_node
 from harness.errors import UserError
@@ -91,8 +91,7 @@ class VirtualBackend(WithLoad):
     # -- lifecycle ----------------------------------------------------------------------------------------------------
 
     def start(self) -> None:
-        if missing := why_not():
-            raise CannotRun(f"this machine cannot run programs in virtual time: {missing}. {USE_BOXES}")
+        must_be_supported()
         if unknown := set(self._inspection.trace) - {*self._roles, "clients"}:
             raise UserError(f"--trace {unknown.pop()}: no such node; this run has {', '.join(self._roles)} and clients")
         for name in ("logs", assertions.FOLDER):

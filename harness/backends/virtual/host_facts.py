@@ -5,6 +5,7 @@ A program that opens one of them gets a text that is the same in every run.
 
 from __future__ import annotations
 
+import os
 import re
 import uuid
 from collections.abc import Callable
@@ -43,13 +44,14 @@ _CONSTANT = {
     "/proc/mounts": _MOUNTS,
     "/proc/sys/fs/file-nr": "1024\t0\t1048576\n",
     "/proc/sys/kernel/random/entropy_avail": "256\n",
-    **{
-        f"/proc/{name}": ""
-        for name in ("vmstat", "diskstats", "interrupts", "softirqs", "cgroups", "swaps", "zoneinfo")
-    },
-    **{f"/proc/{name}": "" for name in ("locks", "schedstat", "pressure/cpu", "pressure/io", "pressure/memory")},
 }
-_OF_A_PROCESS = re.compile(r"/proc/(self|thread-self|\d+)(?:/task/(\d+))?/(\w+)")
+_STABLE = re.compile(
+    r"/proc/(version|filesystems|cmdline|sysvipc/.*|net/(dev|route|if_inet6|ipv6_route|tcp6?|udp6?)|sys/(?!fs/.*(nr|state)$).*)"
+)
+"""All other files in /proc are empty, except those of processes."""
+_BELOW_A_PROCESS = re.compile(r"/proc/(self|thread-self|\d+)/")
+_OF_A_PROCESS = re.compile(_BELOW_A_PROCESS.pattern + r"(?:task/(\d+)/)?(\w+)")
+_OWN_NETWORK = re.compile(_BELOW_A_PROCESS.pattern + "net/")
 _CONSTANT_OF_A_PROCESS = {
     "statm": "25600 6400 1600 256 0 12800 0\n",
     "io": "".join(f"{name}: 0\n" for name in ("rchar", "wchar", "syscr", "syscw", "read_bytes", "write_bytes")),
@@ -67,18 +69,23 @@ _CHANGING_STATUS = re.compile(
 
 def content(thread: Thread, path: bytes) -> bytes | None:
     """None: the real file does no harm."""
-    name = path.decode(errors="replace")
+    name = _OWN_NETWORK.sub("/proc/net/", os.path.normpath(path.decode(errors="replace")))
     if name in _COMPUTED:
         return _COMPUTED[name](thread).encode()
     if match := _OF_A_PROCESS.fullmatch(name):
         own = {"self": thread.process.pid, "thread-self": thread.tid}
-        text = _of_a_process(int(match[2] or own.get(match[1]) or match[1]), match[3])
-    else:
+        pid = int(match[2] or own.get(match[1]) or match[1])
+        stopped = any(process.stopped and process.pid == pid for process in thread.machine.processes)
+        text = _of_a_process(pid, match[3], "T" if stopped else "S")
+    elif name in _CONSTANT or not name.startswith("/proc/"):
         text = _CONSTANT.get(name)
+    else:
+        changes = not _STABLE.fullmatch(name) and not _BELOW_A_PROCESS.match(name) and os.path.isfile(name)  # noqa: PTH113
+        text = "" if changes else None
     return None if text is None else text.encode(errors="surrogateescape")
 
 
-def _of_a_process(pid: int, name: str) -> str | None:
+def _of_a_process(pid: int, name: str, state: str) -> str | None:
     if name not in ("stat", "status", "maps"):
         return _CONSTANT_OF_A_PROCESS.get(name)
     text = Path(f"/proc/{pid}/{name}").read_text(errors="surrogateescape")
@@ -88,11 +95,11 @@ def _of_a_process(pid: int, name: str) -> str | None:
         text = _CHANGING_STATUS.sub(
             lambda line: line[0].partition("\t")[0] + ("\t   25600 kB" if line[1] else "\t0"), text
         )
-        return re.sub(r"Cpus_allowed:\t.*", "Cpus_allowed:\t1", re.sub(r"State:\t[^Z].*", "State:\tS (sleeping)", text))
+        return re.sub(r"Cpus_allowed:\t.*", "Cpus_allowed:\t1", re.sub(r"State:\t[^Z].*", f"State:\t{state}", text))
     head, _, tail = text.rpartition(") ")
     fields = tail.split()
     fields[0], fields[6:17] = (
-        "Z" if fields[0] == "Z" else "S",
+        "Z" if fields[0] == "Z" else state,
         ["0"] * 9 + ["20", "0"],
     )  # flags, faults, times, priority
     fields[19:22] = [str(BOOT_NS // 10**7 + pid), str(100 << 20), "6400"]  # start time, virtual and resident size

@@ -21,7 +21,7 @@ from harness.backends.virtual import x86_64
 from harness.backends.virtual.messages import Failure, Reply, Setup
 
 USE_BOXES = "Run it in real time instead: torture run --system …"
-GONE_S = 2.0
+LAUNCH_S, GONE_S = 60, 2.0
 LAUNCHERS_MAX = 4
 _WITHOUT_RANDOM_ADDRESSES = (
     "import ctypes, os, sys; ctypes.CDLL(None).personality(0x40000); os.execv(sys.argv[1], sys.argv[1:])"
@@ -91,6 +91,10 @@ class Tracer:
 
     def begin(self, setup: Setup) -> None:
         """Raises CannotRun or BackendError, as all calls do."""
+        poll = select.poll()
+        poll.register(self._socket, select.POLLIN)
+        while not poll.poll(1000) and self.heartbeats < LAUNCH_S:  # a new launcher first imports the clients' packages
+            self.heartbeats += 1
         if self._socket.recv(1, socket.MSG_PEEK) != b"!":
             self._receive()
         self._process = socket.recv_fds(self._socket, 1, 1)[1][0]

@@ -30,6 +30,10 @@ FIXED = {"LANG": "C.UTF-8", "TZ": "UTC", **x86_64.HIDE_RDRAND_FROM_OPENSSL}
 SAID_LINES, BUG_LINES = 5, 100
 
 
+def inherited_environment() -> dict[str, str]:
+    return {name: value for name, value in sorted(os.environ.items()) if INHERITED.fullmatch(name)} | FIXED
+
+
 class Part:
     """One program of a node: its only one, or a named process."""
 
@@ -63,8 +67,9 @@ class VirtualNode:
         return [part for name, part in self.parts.items() if process in ("", name)]
 
     def _described(self, empty_disk: bool) -> Incarnation:
-        inherited = {name: value for name, value in sorted(os.environ.items()) if INHERITED.fullmatch(name)}
-        return incarnation(self._system, self.node, self._cluster, empty_disk=empty_disk, inherited=inherited | FIXED)
+        return incarnation(
+            self._system, self.node, self._cluster, empty_disk=empty_disk, inherited=inherited_environment()
+        )
 
     def start(self) -> Evidence:
         """A new incarnation."""

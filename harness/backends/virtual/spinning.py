@@ -27,7 +27,7 @@ class _Stopped(Exception):
 def examine(thread: Thread, longest: int) -> int:
     """Stop a running thread and look for a loop of at most so many instructions.
 
-    Returns SPINS and sets ``thread.loop`` to its length, or else returns the status of the ptrace stop that the thread is in."""
+    Returns SPINS and sets ``thread.loop`` to its length, or else returns the status of the thread's ptrace stop."""
     ptrace(INTERRUPT, thread.tid, None, None)
     status = os.waitpid(thread.tid, ALL_CHILDREN)[1]
     thread.load_registers()

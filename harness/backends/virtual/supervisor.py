@@ -208,7 +208,7 @@ class Supervisor:
 
     def note_files(self, process: Process) -> None:
         """Remember which programs and libraries it has loaded."""
-        if process.machine.number >= 0:
+        if process.machine.number >= 0 or process.parent is not None:
             for line in Path(f"/proc/{process.threads[0].tid}/maps").read_bytes().splitlines():
                 if b" r-xp " in line and b"/" in line:
                     self.executed[os.fsdecode(line[line.index(b"/") :])] = None

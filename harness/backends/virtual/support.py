@@ -6,10 +6,12 @@ import os
 import platform
 import re
 import signal
+import subprocess
 import sys
 from functools import cache
 from pathlib import Path
 
+from harness.backends.same_code import python
 from harness.backends.virtual import x86_64
 
 OLDEST_KERNEL = (5, 19)
@@ -27,11 +29,14 @@ def why_not() -> str:
     return _try_in_a_child()
 
 
+def must_be_supported() -> None:
+    if missing := why_not():
+        from harness.backends.contract import CannotRun
+
+        raise CannotRun(f"this machine cannot run programs in virtual time: {missing}. Until then, use torture run")
+
+
 def _try_in_a_child() -> str:
-    import subprocess
-
-    from harness.backends.same_code import python
-
     tried = subprocess.run(python(__name__), capture_output=True, text=True, check=False)
     return (tried.stdout.strip() or f"the probe has failed: {tried.stderr.strip()[-300:]}") if tried.returncode else ""
 

@@ -101,8 +101,8 @@ class Process:
 
 class Thread:
     __slots__ = (
-        "alive", "calls", "deadline", "deadline_is_wall", "held", "life", "loop", "machine", "naps", "notification", "number", "process",
-        "registers", "retry_until", "signal", "signalled", "spins", "streak", "tid", "turn", "waits",
+        "alive", "calls", "deadline", "deadline_is_wall", "held", "life", "loop", "machine", "naps", "notification",
+        "number", "process", "registers", "retry_until", "signal", "signalled", "spins", "streak", "tid", "turn", "waits",
     )  # fmt: skip
 
     def __init__(self, tid: int, process: Process) -> None:

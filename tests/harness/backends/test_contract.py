@@ -34,7 +34,7 @@ TIMING = Timing(
     client_retry_ns=150 * MILLISECOND,
     operation_timeout_ns=500 * MILLISECOND,
 )
-HOSTED = [entry for entry in BACKENDS.values() if not entry.own_loop]
+HOSTED = [entry for entry in BACKENDS.values() if not entry.own_loop and not entry.wraps]
 REAL_TIME = [entry for entry in HOSTED if not entry.deterministic]
 
 

@@ -73,7 +73,8 @@ def _create(thread: Thread, place: Place | None) -> Result:
 @handles("openat")
 def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -> Result:
     path, disk = thread.read_path(address), thread.machine.disk
-    if path.startswith(host_facts.PREFIXES) and (text := host_facts.content(thread, path)) is not None:
+    whole = path if path.startswith(b"/") or signed(directory) == AT_CWD else _below(thread, directory, path)
+    if whole.startswith(host_facts.PREFIXES) and (text := host_facts.content(thread, whole)) is not None:
         return _open_text(thread, text, flags)
     if not flags & (os.O_NONBLOCK | os.O_RDWR | os.O_PATH | os.O_EXCL) and _is_named_pipe(thread, directory, path):
         return _open_named_pipe(thread, reach(thread, directory, path), flags)
@@ -85,6 +86,13 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
     if flags & os.O_TRUNC and not flags & os.O_EXCL and inode.size:
         disk.volume.resize(inode, 0)
     return None
+
+
+def _below(thread: Thread, directory: int, path: bytes) -> bytes:
+    try:
+        return os.readlink(reach(thread, directory, b"")) + b"/" + path  # noqa: PTH115
+    except OSError:
+        return path
 
 
 def _is_named_pipe(thread: Thread, directory: int, path: bytes) -> bool:

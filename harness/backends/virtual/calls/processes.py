@@ -16,7 +16,7 @@ from harness.backends.virtual.x86_64 import NUMBERS
 RUSAGE_BYTES = 144
 _SET_DEATH_SIGNAL, _SET_SECCOMP, _SET_TSC = 1, 22, 26
 _NEW_PID_NETWORK_OR_TIME = 0x20000000 | 0x40000000 | 0x80
-_CHILD_TIMES_IN_SIGINFO = 32
+_CHILD_TIMES_IN_SIGINFO, _NICE_ZERO = 32, 20
 
 
 @handles("exit_group")
@@ -87,6 +87,11 @@ def retry_with_timeout(thread: Thread, id_: int, operations: int, count: int, ti
 @handles("sched_getscheduler")
 def tell_policy(thread: Thread, *_: int) -> Result:
     return os.SCHED_OTHER
+
+
+@handles("getpriority")
+def tell_priority(thread: Thread, *_: int) -> Result:
+    return _NICE_ZERO
 
 
 @handles("sched_setaffinity", "sched_setscheduler", "sched_setparam", "sched_setattr", "setpriority")

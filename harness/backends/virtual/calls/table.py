@@ -23,7 +23,7 @@ PASSED = frozenset(
     modify_ldt
     getpid getppid gettid getuid getgid geteuid getegid setuid setgid setreuid setregid setresuid getresuid setresgid getresgid
     setfsuid setfsgid getgroups setgroups setpgid getpgid getpgrp setsid getsid capget capset umask uname sethostname
-    setdomainname getrlimit setrlimit prlimit64 getpriority sched_getparam sched_get_priority_max sched_get_priority_min
+    setdomainname getrlimit setrlimit prlimit64 sched_getparam sched_get_priority_max sched_get_priority_min
     sched_getattr sched_rr_get_interval ioprio_get ioprio_set personality pidfd_open pidfd_getfd
     pread64 preadv readahead fadvise64 sync_file_range access faccessat faccessat2 getdents getdents64 getcwd chdir fchdir
     readlink readlinkat chmod fchmod fchmodat fchmodat2 chown fchown lchown fchownat dup pipe pipe2 socketpair eventfd eventfd2

@@ -1,0 +1,69 @@
+"""Runs a real-time backend as a whole inside virtual time: its run loop, its nodes and its clients are all traced processes.
+
+That makes a backend deterministic that needs no disks or namespaces of its own, such as the one for Maelstrom programs.
+"""
+
+from __future__ import annotations
+
+import pickle
+import queue
+from pathlib import Path
+from pkgutil import resolve_name
+from typing import Any
+
+from harness.backends.contract import BackendError
+from harness.backends.registry import BACKENDS
+from harness.backends.virtual.fingerprint import hashes
+from harness.backends.virtual.launcher import Tracer
+from harness.backends.virtual.messages import BOOT_NS, Setup
+from harness.backends.virtual.nodes import inherited_environment
+from harness.backends.virtual.support import must_be_supported
+from harness.ipc.seq_queue import SeqQueue
+from harness.record import assertions
+from harness.record.rows import RowWriter
+from harness.systems.programs import search_path
+from harness.systems.resolve import profile_of, system_used
+from nemesis.plan import SECOND, Plan, decode_plan, encode_plan
+
+RUN_CLASS = "harness.runs.run:Run"
+
+
+def run_nested(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tuple[tuple[str, ...], dict[str, Any]]:
+    """Returns the failures of the harness, and the facts for env.json. Raises UserError as a run does."""
+    must_be_supported()
+    directory = directory.resolve()
+    for name in ("logs", assertions.FOLDER):
+        (directory / name).mkdir(exist_ok=True)
+    environment = inherited_environment() | {"PATH": search_path()}
+    near, far = SeqQueue.pair()
+    tracer = Tracer(("harness.runs.black_box", BACKENDS[backend].code.partition(":")[0]))
+    try:
+        tracer.begin(Setup(plan.seed, str(directory), str(Path.cwd()), (), {}, environment, ()))
+        call = pickle.dumps((_carry_out, (encode_plan(plan), backend, str(directory), adaptive)))
+        reply = tracer.call("start_helper", "harness", call, descriptor=far.fileno())
+        while not any(ended.first for ended in reply.ended):
+            reply = tracer.call("run", reply.now_ns + SECOND, frozenset())
+        facts = tracer.call("finish", str(directory / "data")).result
+        errors, refusal = pickle.loads(near.get(block=False))
+    except queue.Empty:
+        raise BackendError(f"the run has ended without a result; see {directory / 'logs' / 'harness.log'}") from None
+    finally:
+        tracer.close()
+        near.close()
+        far.close()
+    if refusal is not None:
+        raise refusal
+    programs = hashes([*facts["programs"], *system_used(plan).arguments])
+    return errors, facts | {"programs": programs, "virtual_s": round((reply.now_ns - BOOT_NS) / 1e9, 3)}
+
+
+def _carry_out(line: SeqQueue, plan_text: bytes, backend: str, place: str, adaptive: bool) -> None:
+    plan, directory = decode_plan(plan_text), Path(place)
+    faults = RowWriter(directory / "faults" / "nemesis.rows")
+    procedure = resolve_name(profile_of(plan).procedure)
+    run = resolve_name(RUN_CLASS)(
+        plan, BACKENDS[backend], procedure, directory, directory / "data", faults, None, adaptive
+    )
+    run.carry_out()
+    faults.close()
+    line.put(pickle.dumps((tuple(run.errors), run.refusal)))
