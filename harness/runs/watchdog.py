@@ -22,8 +22,8 @@ STALL_S = 10.0
 """A run that makes no progress for this long has stalled."""
 GRACE_S = 1.5
 """After Ctrl-C a run has this long to stop in an orderly way."""
-DEADLINE_S = 2.5
-"""After Ctrl-C, checks and reports get what is left of this time."""
+DEADLINE_S = 2.3
+"""After Ctrl-C, checks and reports get what is left of this time. The rest of 3 s is for the exit."""
 TICK_S = 0.1
 FRAMES_SHOWN = 4
 
