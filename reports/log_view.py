@@ -63,7 +63,8 @@ def log_view(model: RunModel, violation: Violation) -> LogView | None:
 
     nearest = sorted(range(len(lines)), key=lambda place: (weights[place] != "evidence", distance(place)))
     kept = [place for place in nearest if weights[place] != "routine"][:NOTABLE_AT_MOST]
-    kept += [place for place in nearest if weights[place] == "routine"][: LINES_AT_MOST - len(kept)]
+    first = set(kept)
+    kept += [place for place in nearest if place not in first][: LINES_AT_MOST - len(kept)]
     entries = [Entry(lines[at].time_ns, lines[at].source, lines[at].text, "log", weights[at]) for at in sorted(kept)]
     entries += [
         Entry(event["time_ns"], event["node"], event["text"], event["kind"], "evidence")

@@ -67,6 +67,7 @@ class OperationDiagram:
     left_out: int
     """Other operations on the key in that time that are not drawn."""
     context: tuple[ContextBar, ...] = ()
+    faults_left_out: int = 0
 
 
 def operation_diagram(model: RunModel, violation: Violation) -> OperationDiagram | None:
@@ -94,7 +95,7 @@ def operation_diagram(model: RunModel, violation: Violation) -> OperationDiagram
     def x(time_ns: int) -> float:
         return GUTTER + (WIDTH - GUTTER) * (min(max(time_ns, begin), end) - begin) / (end - begin)
 
-    lanes, context = _context(model, begin, end, x)
+    lanes, context = _context(model, violation, begin, end, x)
     bars = []
     for row in drawn:
         op, y = table.iloc[row], _y(len(lanes))
@@ -118,6 +119,7 @@ def operation_diagram(model: RunModel, violation: Violation) -> OperationDiagram
         ticks=tuple((x(time), label) for time, label in time_ticks(begin, end) if x(time) <= WIDTH - TICK_ROOM),
         left_out=max(0, len(others) - CONTEXT_AT_MOST),
         context=tuple(context),
+        faults_left_out=max(0, len(model.fault_spans(begin, end)) - FAULTS_AT_MOST),
     )
 
 
@@ -131,9 +133,9 @@ def _fitted(x: float, label: str) -> float:
 
 
 def _context(
-    model: RunModel, begin: int, end: int, x: Callable[[int], float]
+    model: RunModel, violation: Violation, begin: int, end: int, x: Callable[[int], float]
 ) -> tuple[list[tuple[str, float]], list[ContextBar]]:
-    """A row for the leader, if the system names one, and one for each fault in this time."""
+    """A row for the leader, if the system names one, and one for each fault in this time, the likely causes first."""
     lanes: list[tuple[str, float]] = []
     bars: list[ContextBar] = []
     terms = [bar for bar in leader_lane(model).bars if bar.begin_ns < end and bar.end_ns > begin]
@@ -142,7 +144,9 @@ def _context(
         label = name if width > LETTER_WIDTH * (len(name) + 1) else ""
         bars.append(ContextBar(left, _y(0), max(2.0, width - 1), label, left, f"{name} is the leader", "leader"))
     lanes += [("leader", _y(0))] if terms else []
-    for fault, start, until in model.fault_spans(begin, end)[:FAULTS_AT_MOST]:
+    named = {event["fault"]: event.get("suspect", False) for event in violation.events if event["kind"] == "fault"}
+    spans = sorted(model.fault_spans(begin, end), key=lambda span: -named.get(span[0].index, -1))
+    for fault, start, until in sorted(spans[:FAULTS_AT_MOST], key=lambda span: span[1]):
         y = _y(len(lanes))
         label = shown(f"{fault.kind} of {joined(fault.targets)}" if fault.targets else fault.kind, 60)
         left, width = x(start), max(3.0, x(until) - x(start))

@@ -67,7 +67,8 @@ def _draw(panel: Axes, found: Diagram) -> None:
         panel.add_patch(
             Rectangle((band.x, band.y), *size, fill=False, edgecolor=colour, linewidth=0.6, alpha=0.35, hatch="//")
         )
-        panel.text(band.x + 2, band.y - 3, ascii_shown(band.label, 14), color=colour, fontsize=8, fontweight="bold")
+        if band.label:
+            panel.text(band.x + 2, band.y - 3, ascii_shown(band.label, 14), color=colour, fontsize=8, fontweight="bold")
     for name, x in found.lanes:
         panel.plot([x, x], [34, found.height], color=GRID, linewidth=1.5, zorder=0.5)
         panel.text(x, 22, ascii_shown(name, 14), ha="center", fontweight="bold")

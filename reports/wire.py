@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 
 import msgspec
 
+from harness.record.log_lines import LogLine
 from harness.record.results import Violation
 from reports import spacetime
 from reports.log_view import mentions, weigh
@@ -30,7 +31,7 @@ WIDTH = 940
 LAST_LABEL = 260
 """Room to the right of the last lane."""
 NEAR_NS = 50_000_000
-"""How long before an event, or after an operation, other things count as near it."""
+"""How long before an event other things count as near it."""
 
 
 class _Message(msgspec.Struct, array_like=True, tag="message", gc=False):
@@ -72,6 +73,9 @@ class _Focus:
     end_ns: int
     node: str
 
+    def is_near(self, time_ns: int) -> bool:
+        return self.begin_ns - NEAR_NS <= time_ns <= self.end_ns
+
     def rank(self, item: _Item) -> tuple[bool, bool, bool, int]:
         """Lowest first: what mentions the violation, what happened during the event, what concerns its node."""
         gap = max(0, self.begin_ns - item.time_ns, item.time_ns - self.end_ns)
@@ -85,15 +89,16 @@ def wire_diagram(model: RunModel, violation: Violation) -> Diagram | None:
     own, foci = _own(model, violation)
 
     def near(time_ns: int) -> bool:
-        return any(focus.begin_ns - NEAR_NS <= time_ns <= focus.end_ns + NEAR_NS // 10 for focus in foci)
+        return any(focus.is_near(time_ns) for focus in foci)
 
+    own += _log_events(model, min(item.time_ns for item in own), violation.time_ns, near)
     others = [*_traffic(model, near, mentions(model, violation)), *_log_lines(model, violation, near)]
     share = max(2, (STEPS_AT_MOST - len(own)) // len(foci))
     chosen: dict[int, _Item] = {}
     for focus in foci:
-        around = [item for item in others if focus.begin_ns - NEAR_NS <= item.time_ns <= focus.end_ns + NEAR_NS // 10]
+        around = [item for item in others if focus.is_near(item.time_ns)]
         chosen |= {id(item): item for item in sorted(around, key=focus.rank)[:share]}
-    items = sorted([*own, *chosen.values()], key=lambda item: item.time_ns)
+    items = sorted([*chosen.values(), *own], key=lambda item: item.time_ns)
     return _laid_out(model, items, len(own) + len(others))
 
 
@@ -160,6 +165,17 @@ def _log_lines(model: RunModel, violation: Violation, near: Callable[[int], bool
             yield _Item(line.time_ns, line.node, "diamond", line.text, f"{line.source} logs: {line.text}", notable)
 
 
+def _log_events(model: RunModel, begin_ns: int, end_ns: int, near: Callable[[int], bool]) -> list[_Item]:
+    """The first lines that match ``log_events`` in the gaps between the violation's events."""
+    lines = (line for found in model.log_events.values() for line in found)
+    between = sorted({one for one in lines if begin_ns <= one.time_ns <= end_ns and not near(one.time_ns)}, key=_time)
+    return [_Item(one.time_ns, one.node, "diamond", one.text, f"{one.source} logs: {one.text}") for one in between[:6]]
+
+
+def _time(line: LogLine) -> tuple[int, str]:
+    return line.time_ns, line.source
+
+
 def _laid_out(model: RunModel, items: list[_Item], total: int) -> Diagram:
     items = [replace(item, lane=item.lane.partition(".")[0], target=item.target.partition(".")[0]) for item in items]
     names = {name for item in items for name in (item.lane, item.target) if name}
@@ -175,7 +191,7 @@ def _laid_out(model: RunModel, items: list[_Item], total: int) -> Diagram:
     steps, arrows = [], []
     for row, item in enumerate(items):
         x, room = xs[item.lane], int((width - xs[item.lane] - 24) / LETTER_WIDTH)
-        label = shown(item.label, 400)
+        label = shown(item.label.replace('"', "").replace("`", ""), 400)  # JSON is shorter without its quotes
         label = label if len(label) <= room else f"{label[: room - 1]}…"
         when, pause = f"{item.time_ns / 1e9:.6f}", spacetime.pause_before(times, row)
         steps.append(

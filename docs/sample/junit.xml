@@ -7,7 +7,7 @@
       <property name="seed" value="7" />
       <property name="world" value="simulated" />
       <property name="deployment" value="collapsed" />
-      <property name="reproduce" value="torture replay --world simulated docs/sample/plan.json" />
+      <property name="reproduce" value="torture replay --backend simulator docs/sample/plan.json" />
     </properties>
     <testcase name="record" classname="sample.simulated" time="0" />
     <testcase name="crashes" classname="sample.simulated" time="0" />
@@ -61,21 +61,21 @@ applied-order/not-chosen: r1 (incarnation 2) applied read key0 (client 4, operat
 applied-order/not-chosen: r1 (incarnation 2) applied open (client 5, operation 0) in slot 6, where cas key1 'v2..............' (client 2, operation 1) is chosen</failure>
     </testcase>
     <testcase name="durability" classname="sample.simulated" time="0">
-      <failure type="durability/acknowledged-not-chosen" message="cas key4 (client 5, operation 2) was acknowledged, but it was executed in no slot of the agreed log">cas key4 (client 5, operation 2) was acknowledged, but it was executed in no slot of the agreed log
-durability/acknowledged-not-chosen: cas key4 (client 5, operation 2) was acknowledged, but it was executed in no slot of the agreed log
-durability/acknowledged-not-chosen: write key3 (client 4, operation 5) was acknowledged, but it was executed in no slot of the agreed log
-durability/acknowledged-not-chosen: write key0 (client 5, operation 3) was acknowledged, but it was executed in no slot of the agreed log
-durability/acknowledged-not-chosen: write key4 (client 4, operation 7) was acknowledged, but it was executed in no slot of the agreed log
-durability/acknowledged-not-chosen: cas key3 (client 5, operation 6) was acknowledged, but it was executed in no slot of the agreed log
-durability/acknowledged-not-chosen: append list1 (client 6, operation 4) was acknowledged, but it was executed in no slot of the agreed log
-durability/acknowledged-not-chosen: write key2 (client 6, operation 5) was acknowledged, but it was executed in no slot of the agreed log
-durability/acknowledged-not-chosen: cas key0 (client 5, operation 8) was acknowledged, but it was executed in no slot of the agreed log
-durability/acknowledged-not-chosen: cas key2 (client 6, operation 7) was acknowledged, but it was executed in no slot of the agreed log
-durability/acknowledged-not-chosen: cas key3 (client 4, operation 12) was acknowledged, but it was executed in no slot of the agreed log
-durability/acknowledged-not-chosen: write key3 (client 5, operation 10) was acknowledged, but it was executed in no slot of the agreed log
-durability/acknowledged-not-chosen: write key2 (client 6, operation 8) was acknowledged, but it was executed in no slot of the agreed log
-durability/acknowledged-not-chosen: write key3 (client 4, operation 13) was acknowledged, but it was executed in no slot of the agreed log
-durability/acknowledged-not-chosen: delete key3 (client 5, operation 11) was acknowledged, but it was executed in no slot of the agreed log
+      <failure type="durability/acknowledged-not-chosen" message="cas key4 (client 5, operation 2) was acknowledged, but no slot of the agreed log executed it">cas key4 (client 5, operation 2) was acknowledged, but no slot of the agreed log executed it
+durability/acknowledged-not-chosen: cas key4 (client 5, operation 2) was acknowledged, but no slot of the agreed log executed it
+durability/acknowledged-not-chosen: write key3 (client 4, operation 5) was acknowledged, but no slot of the agreed log executed it
+durability/acknowledged-not-chosen: write key0 (client 5, operation 3) was acknowledged, but no slot of the agreed log executed it
+durability/acknowledged-not-chosen: write key4 (client 4, operation 7) was acknowledged, but no slot of the agreed log executed it
+durability/acknowledged-not-chosen: cas key3 (client 5, operation 6) was acknowledged, but no slot of the agreed log executed it
+durability/acknowledged-not-chosen: append list1 (client 6, operation 4) was acknowledged, but no slot of the agreed log executed it
+durability/acknowledged-not-chosen: write key2 (client 6, operation 5) was acknowledged, but no slot of the agreed log executed it
+durability/acknowledged-not-chosen: cas key0 (client 5, operation 8) was acknowledged, but no slot of the agreed log executed it
+durability/acknowledged-not-chosen: cas key2 (client 6, operation 7) was acknowledged, but no slot of the agreed log executed it
+durability/acknowledged-not-chosen: cas key3 (client 4, operation 12) was acknowledged, but no slot of the agreed log executed it
+durability/acknowledged-not-chosen: write key3 (client 5, operation 10) was acknowledged, but no slot of the agreed log executed it
+durability/acknowledged-not-chosen: write key2 (client 6, operation 8) was acknowledged, but no slot of the agreed log executed it
+durability/acknowledged-not-chosen: write key3 (client 4, operation 13) was acknowledged, but no slot of the agreed log executed it
+durability/acknowledged-not-chosen: delete key3 (client 5, operation 11) was acknowledged, but no slot of the agreed log executed it
 durability/acknowledged-lost: write key2 (client 1, operation 1) was acknowledged (slot 4), but at the end fewer than 2 learners hold it: r0 up to slot 0, r1 up to slot 0, r2 up to slot 0
 durability/acknowledged-lost: cas key1 (client 2, operation 1) was acknowledged (slot 6), but at the end fewer than 2 learners hold it: r0 up to slot 0, r1 up to slot 0, r2 up to slot 0
 durability/acknowledged-lost: write key4 (client 3, operation 1) was acknowledged (slot 5), but at the end fewer than 2 learners hold it: r0 up to slot 0, r1 up to slot 0, r2 up to slot 0
@@ -112,41 +112,41 @@ local-reads/value-differs: local-read key2 (client 4, operation 10) returned Non
 local-reads/value-differs: local-read key1 (client 4, operation 11) returned None; after slot 28 the agreed log gives 'v18.............'</failure>
     </testcase>
     <testcase name="linearizability" classname="sample.simulated" time="0">
-      <failure type="linearizability/chain-order" message="key key1: an operation on an earlier value of a chain of compare-and-sets began after one on a later value ended (cas key1 nothing to v2.............. by client 2; read key1 -&gt; nothing by client 6)">key key1: an operation on an earlier value of a chain of compare-and-sets began after one on a later value ended (cas key1 nothing to v2.............. by client 2; read key1 -&gt; nothing by client 6)
-linearizability/chain-order: key key1: an operation on an earlier value of a chain of compare-and-sets began after one on a later value ended (cas key1 nothing to v2.............. by client 2; read key1 -&gt; nothing by client 6)
-  because cas key1 nothing to v2.............. by client 2 comes before read key1 -&gt; nothing by client 6: it returned at 166.665 ms, the other was called at 1897.737 ms
-  because read key1 -&gt; nothing by client 6 comes before cas key1 nothing to v2.............. by client 2: the value of the second came out of that of the first by compare-and-set
+      <failure type="linearizability/chain-order" message="key key1: stale value: an operation saw a value after a compare-and-set had replaced it (cas key1 nothing to v2.............. by client 2; read key1 -&gt; nothing by client 6)">key key1: stale value: an operation saw a value after a compare-and-set had replaced it (cas key1 nothing to v2.............. by client 2; read key1 -&gt; nothing by client 6)
+linearizability/chain-order: key key1: stale value: an operation saw a value after a compare-and-set had replaced it (cas key1 nothing to v2.............. by client 2; read key1 -&gt; nothing by client 6)
+  because cas key1 nothing to v2.............. by client 2 comes before read key1 -&gt; nothing by client 6: the first returned at 166.665 ms, the second was called at 1897.737 ms
+  because read key1 -&gt; nothing by client 6 comes before cas key1 nothing to v2.............. by client 2: compare-and-sets lead from the first value to the second
   because but the chain of compare-and-sets leads from nothing back to before v2..............: impossible</failure>
     </testcase>
     <testcase name="invariants" classname="sample.simulated" time="0">
       <failure type="vote/not-durable" message="r0 sends a vote in slot 1 at ballot 1.2 before a sync has covered it">r0 sends a vote in slot 1 at ballot 1.2 before a sync has covered it
 vote/not-durable: r0 sends a vote in slot 1 at ballot 1.2 before a sync has covered it
 vote/not-durable: r1 sends a vote in slot 1 at ballot 1.2 before a sync has covered it
-decision/not-durable: r2 holds slot 1 chosen at ballot 1.2 while 0 votes are durable; a quorum is 2
-decision/not-heard: r2 takes open (client 1, operation 0) as chosen in slot 1 at ballot 1.2, but has received 1 vote for it; a quorum is 2
+decision/not-durable: r2 considers slot 1 chosen at ballot 1.2 while only 0 votes are durable; a quorum is 2
+decision/not-heard: r2 considers open (client 1, operation 0) chosen in slot 1 at ballot 1.2, but has received 1 vote for it; a quorum is 2
 vote/not-durable: r0 sends a vote in slot 2 at ballot 1.2 before a sync has covered it
 vote/not-durable: r1 sends a vote in slot 2 at ballot 1.2 before a sync has covered it
-decision/not-durable: r2 holds slot 2 chosen at ballot 1.2 while 0 votes are durable; a quorum is 2
-decision/not-heard: r2 takes open (client 3, operation 0) as chosen in slot 2 at ballot 1.2, but has received 1 vote for it; a quorum is 2
+decision/not-durable: r2 considers slot 2 chosen at ballot 1.2 while only 0 votes are durable; a quorum is 2
+decision/not-heard: r2 considers open (client 3, operation 0) chosen in slot 2 at ballot 1.2, but has received 1 vote for it; a quorum is 2
 vote/not-durable: r1 sends a vote in slot 4 at ballot 1.2 before a sync has covered it
 vote/not-durable: r0 sends a vote in slot 4 at ballot 1.2 before a sync has covered it
 vote/not-durable: r0 sends a vote in slot 3 at ballot 1.2 before a sync has covered it
 vote/not-durable: r1 sends a vote in slot 3 at ballot 1.2 before a sync has covered it
-decision/not-durable: r2 holds slot 4 chosen at ballot 1.2 while 0 votes are durable; a quorum is 2
-decision/not-heard: r2 takes write key2 'v1..............' (client 1, operation 1) as chosen in slot 4 at ballot 1.2, but has received 1 vote for it; a quorum is 2
-decision/not-durable: r2 holds slot 3 chosen at ballot 1.2 while 0 votes are durable; a quorum is 2
-decision/not-heard: r2 takes open (client 2, operation 0) as chosen in slot 3 at ballot 1.2, but has received 1 vote for it; a quorum is 2
+decision/not-durable: r2 considers slot 4 chosen at ballot 1.2 while only 0 votes are durable; a quorum is 2
+decision/not-heard: r2 considers write key2 'v1..............' (client 1, operation 1) chosen in slot 4 at ballot 1.2, but has received 1 vote for it; a quorum is 2
+decision/not-durable: r2 considers slot 3 chosen at ballot 1.2 while only 0 votes are durable; a quorum is 2
+decision/not-heard: r2 considers open (client 2, operation 0) chosen in slot 3 at ballot 1.2, but has received 1 vote for it; a quorum is 2
 vote/not-durable: r0 sends a vote in slot 5 at ballot 1.2 before a sync has covered it
 vote/not-durable: r1 sends a vote in slot 5 at ballot 1.2 before a sync has covered it
-decision/not-durable: r2 holds slot 5 chosen at ballot 1.2 while 0 votes are durable; a quorum is 2
-decision/not-heard: r2 takes write key4 'v3..............' (client 3, operation 1) as chosen in slot 5 at ballot 1.2, but has received 1 vote for it; a quorum is 2
+decision/not-durable: r2 considers slot 5 chosen at ballot 1.2 while only 0 votes are durable; a quorum is 2
+decision/not-heard: r2 considers write key4 'v3..............' (client 3, operation 1) chosen in slot 5 at ballot 1.2, but has received 1 vote for it; a quorum is 2
 and 12 more, in results.json</failure>
     </testcase>
     <testcase name="liveness" classname="sample.simulated" time="0">
-      <failure type="liveness/not-converged" message="learner r0 ended at slot 0, slot 102 was chosen before the heal or acknowledged">learner r0 ended at slot 0, slot 102 was chosen before the heal or acknowledged
-liveness/not-converged: learner r0 ended at slot 0, slot 102 was chosen before the heal or acknowledged
-liveness/not-converged: learner r1 ended at slot 0, slot 102 was chosen before the heal or acknowledged
-liveness/not-converged: learner r2 ended at slot 0, slot 102 was chosen before the heal or acknowledged</failure>
+      <failure type="liveness/not-converged" message="learner r0 ended at slot 0, but slot 102 was chosen before the heal or acknowledged">learner r0 ended at slot 0, but slot 102 was chosen before the heal or acknowledged
+liveness/not-converged: learner r0 ended at slot 0, but slot 102 was chosen before the heal or acknowledged
+liveness/not-converged: learner r1 ended at slot 0, but slot 102 was chosen before the heal or acknowledged
+liveness/not-converged: learner r2 ended at slot 0, but slot 102 was chosen before the heal or acknowledged</failure>
     </testcase>
     <testcase name="availability" classname="sample.simulated" time="0" />
     <testcase name="evidence" classname="sample.simulated" time="0" />

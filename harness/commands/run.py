@@ -175,7 +175,8 @@ def print_verdict(results: Results, directory: Path, warnings: list[str]) -> Non
 
     mark, colour = MARKS[results.verdict]
     click.secho(f"{mark} {results.verdict}  {shown(results.sentence, LONGEST_SENTENCE)}", fg=colour, bold=True)
-    explained = next((one for check in results.checks for one in check.violations[:1] if one.anomaly), None)
+    firsts = [one for check in results.checks for one in check.violations[:1]]
+    explained = min(firsts, key=lambda one: not one.anomaly, default=None)
     for event in explained.events if explained else ():
         click.echo(f"    {instant(event['time_ns']):>10}  {event['node']:4} {shown(event['text'], 160)}")
     for check in results.checks:

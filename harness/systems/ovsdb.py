@@ -9,6 +9,7 @@ from harness.systems.system import System
 class Ovsdb(System):
     name, about, missing = "ovsdb", "database of Open vSwitch in C (Raft)", "apt install openvswitch-switch"
     isolated, log_events, settings = True, {"elected": "elected leader"}, {"reads": ("writing", "local")}
+    agreement = {"leader of term": r"term (?P<key>\d+): elected leader"}  # noqa: RUF012
 
     def files(self, node, cluster):
         table = {"isRoot": True, "indexes": [["k"]], "columns": {"k": {"type": "string"}, "v": {"type": "string"}}}

@@ -86,6 +86,9 @@
     bar.hidden = false;
     bar.addEventListener("input", apply);
     apply();
+    const box = find(".scroll", figure);
+    const evidence = find(".quoted:is(.is-log, .is-operation, .is-exit)", figure);
+    box.scrollTop = evidence ? evidence.offsetTop - box.clientHeight * (evidence.matches(".is-exit") ? 0.9 : 0.4) : box.scrollHeight;
   }
 
   /* Expand collapsed sections for printing. */

@@ -48,6 +48,8 @@ _OTHERWISE = {
 """The same, for rules where a missed write is the better explanation if there is one."""
 _WITHOUT_OPERATIONS = {"recovery/no-progress": "Outage", "recovery/node-lost": "Outage", "recovery/node-ended": "Crash"}
 _OF_HISTORY = ("durability/", "linearizability/")
+_NO_MOMENT = ("protocol/", "agreement/states-differ")
+"""Rules whose time says when the harness looked, not when it went wrong, so no fault is named."""
 _FAILOVER_NOTICED_NS = 1_000_000_000
 MOST_EVENTS = 16
 
@@ -105,12 +107,10 @@ class Explainer:
             return self._with_faults(violation, events, found.faults, found.cause)
         if anomaly := _WITHOUT_OPERATIONS.get(violation.rule, ""):
             violation = replace(violation, anomaly=anomaly, sentence=f"{anomaly}: {violation.sentence}")
-        if not violation.time_ns or violation.rule.startswith("protocol/"):
+        if not violation.time_ns or violation.rule.startswith(_NO_MOMENT):
             return violation
         at_ns = violation.time_ns - self._case.started_ns
         since_ns = min((event["time_ns"] for event in violation.events), default=at_ns)
-        if violation.rule == "agreement/states-differ":
-            since_ns = 0
         named = {event["fault"] for event in violation.events if event["kind"] == "fault"}
         preferred = [fault for fault in self._run.faults if fault.index in named]
         faults, cause = causes.around(self._run, violation.agents, since_ns, at_ns, preferred)
@@ -135,7 +135,10 @@ class Explainer:
             for time_ns, node in self._run.leaders
             if first_ns <= time_ns <= until_ns
         ]
-        events += sorted(context, key=lambda event: event["time_ns"])[: max(0, MOST_EVENTS - len(events))]
+        room = max(0, MOST_EVENTS - len(events))
+        events += sorted(context, key=lambda event: event["time_ns"])[:room]
+        if len(context) > room:
+            violation = replace(violation, details=violation.details | {"events_left_out": len(context) - room})
         events.sort(key=lambda event: event["time_ns"])
         return replace(violation, sentence=f"{violation.sentence.rstrip('.')}. {cause}", events=tuple(events))
 

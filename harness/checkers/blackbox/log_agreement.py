@@ -162,7 +162,7 @@ def _digests(case: Case) -> tuple[list[Violation], str, str]:
         if len(holders) > 1 and row.evidence["stable"]:
             sides = sorted(holders.items(), key=lambda side: len(side[1]))
             told = ", ".join(f"`{shortened(digest, LONGEST_VALUE)}` on {listed(nodes)}" for digest, nodes in sides)
-            text = f"Divergence: the state digests still differ {row.evidence['waited_s']:.0f} s after the load stopped: {told}"
+            text = f"Divergence: the state digests still differ {row.evidence['waited_s']:.0f} s after the final reads: {told}"
             values = tuple(shortened(digest, LONGEST_VALUE) for digest, _ in sides)
             odd = tuple(sides[0][1])
             return (
