@@ -53,18 +53,25 @@ class BlackBoxTactics:
         return True
 
     def cut(self, best: Best) -> Iterator[Move]:
-        """No fault at all; one scenario alone; only the faults before the violation; then, since a violation is often seen
-        long after its cause, ever longer prefixes."""
+        """No fault at all; the faults up to the likely cause; one scenario alone; then ever longer prefixes, because a violation
+        is often seen long after its cause."""
         plan, suspects = best.plan, self.suspects(best)
+        scenarios = _scenarios(best, suspects)
         if plan.faults:
             yield "none", _early(best, ())
-        scenarios = _scenarios(plan, suspects)
+        count = len(suspects)
+        likely = [1 + max(map(suspects.index, scenario)) for scenario in scenarios[:2]]
+        yield from self._prefixes(best, [*sorted(likely), count])
         for step in range(SEEDS - 1 if self._deterministic else 1) if len(scenarios) > 1 else ():
-            for number, scenario in enumerate(scenarios[: SCENARIOS_TRIED if self._deterministic else 2]):
-                yield f"scenario {number}/{step}", replace(_early(best, scenario), seed=plan.seed + step)
-        count = len(suspects) if self._deterministic else 0
-        for keep in dict.fromkeys((count, *(count - (count >> shift) for shift in range(1, count.bit_length())))):
-            if 0 < keep < len(plan.faults):
+            for scenario in scenarios[: SCENARIOS_TRIED if self._deterministic else 2]:
+                name = f"scenario {plan.faults[scenario[0]].from_ns}/{step}"
+                yield name, replace(_early(best, scenario), seed=plan.seed + step)
+        yield from self._prefixes(best, [count - (count >> shift) for shift in range(1, count.bit_length())])
+
+    def _prefixes(self, best: Best, lengths: list[int]) -> Iterator[Move]:
+        suspects = self.suspects(best)
+        for keep in lengths if self._deterministic else ():
+            if 0 < keep < len(best.plan.faults):
                 yield f"first {keep}", _in_place(best, sorted(suspects[:keep]))
 
     def suspects(self, best: Best) -> list[int]:
@@ -96,13 +103,18 @@ class BlackBoxTactics:
         return (without_one_fault, _without_final_power_cut, _smaller_run, simpler_faults)
 
 
-def _scenarios(plan: Plan, indexes: list[int]) -> list[list[int]]:
-    """The faults that were generated together, the latest scenario first."""
+def _scenarios(best: Best, indexes: list[int]) -> list[list[int]]:
+    """The faults that were generated together, the scenario nearest to the likely cause first."""
     by_start: dict[int, list[int]] = {}
     for index in indexes:
-        if (from_ns := plan.faults[index].from_ns) is not None:
+        if (from_ns := best.plan.faults[index].from_ns) is not None:
             by_start.setdefault(from_ns, []).append(index)
-    return [sorted(by_start[start]) for start in sorted(by_start, reverse=True)]
+    cause_ns = best.last.cause_ns or best.plan.duration_ns
+
+    def distance_ns(start_ns: int) -> int:
+        return max(0, start_ns - cause_ns, cause_ns - max(_end_ns(best, index) for index in by_start[start_ns]))
+
+    return [sorted(by_start[start_ns]) for start_ns in sorted(by_start, key=distance_ns)]
 
 
 def _end_ns(best: Best, index: int) -> int:

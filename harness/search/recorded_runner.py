@@ -61,7 +61,7 @@ class RecordedRunner:
             found = list(self._wanted(results, directory))
         evident: dict[str, int] = {}
         for one in found:
-            time_ns = _evident_ns(one, results.started_ns)
+            time_ns = max([one.time_ns, *_ends_ns(one, results.started_ns)])
             evident[one.rule] = min(time_ns, evident.get(one.rule, time_ns))
         violations = tuple(replace(one, time_ns=evident[one.rule]) for one in first_of_each_rule(found))
         first = violations[0] if violations else Violation("", results.sentence)
@@ -80,6 +80,7 @@ class RecordedRunner:
             verdict=results.verdict,
             digest=str(results.environment.get("digest", "")),
             events=results.counts.get("operations", 0),
+            cause_ns=min(_ends_ns(found[0], results.started_ns), default=first.time_ns) if found else 0,
             reached=_reached(results),
             untested=tuple(f"{kind}: {why}" for kind, why in results.not_tested.items()),
         )
@@ -117,10 +118,9 @@ def kinds_of_rules(rules: Iterable[str]) -> frozenset[str]:
     return frozenset(kinds)
 
 
-def _evident_ns(violation: Violation, started_ns: int) -> int:
-    """When the last operation of its proof had ended."""
-    ends_ns = (times_ns(operation, started_ns)[1] or 0 for operation in violation.operations)
-    return max([violation.time_ns, *ends_ns])
+def _ends_ns(violation: Violation, started_ns: int) -> list[int]:
+    """When the operations of its proof ended."""
+    return [end_ns for operation in violation.operations if (end_ns := times_ns(operation, started_ns)[1])]
 
 
 def _reached(results: Results) -> dict[str, int]:

@@ -62,6 +62,8 @@ class Attempt(msgspec.Struct, frozen=True):
     """Coverage point -> how often the run reached it."""
     untested: tuple[str, ...] = ()
     """What the backend could not test."""
+    cause_ns: int = 0
+    """When the earliest operation in the first violation's proof ended. The cause is usually near."""
     plan: Plan | None = None
     """The plan as it was run, if the run can add to it."""
     directory: str = ""
