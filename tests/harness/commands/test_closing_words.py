@@ -51,7 +51,7 @@ def test_what_is_no_pass_is_not_called_one(store: Path) -> None:
 def test_an_interrupt_ends_both_halves(store: Path) -> None:
     assert words(store, 130, 0)[1:3] == [
         "  NOT DONE     Real processes: was interrupted",
-        "Reports (in a browser)",
+        "Reports",
     ]
 
 
