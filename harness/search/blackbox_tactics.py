@@ -53,8 +53,8 @@ class BlackBoxTactics:
         return True
 
     def cut(self, best: Best) -> Iterator[Move]:
-        """No fault at all; the faults up to the likely cause; one scenario alone; then ever longer prefixes, because a violation
-        is often seen long after its cause."""
+        """No fault at all; the faults up to the likely cause; one scenario alone; then ever longer prefixes, because a
+        violation is often seen long after its cause."""
         plan, suspects = best.plan, self.suspects(best)
         scenarios = _scenarios(best, suspects)
         if plan.faults:
