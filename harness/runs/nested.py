@@ -9,6 +9,7 @@ import pickle
 import queue
 from pathlib import Path
 from pkgutil import resolve_name
+from tempfile import TemporaryDirectory
 from typing import Any
 
 from harness.backends.contract import BackendError
@@ -21,9 +22,10 @@ from harness.backends.virtual.support import must_be_supported
 from harness.ipc.seq_queue import SeqQueue
 from harness.record import assertions
 from harness.record.rows import RowWriter
+from harness.record.store import write_plan
 from harness.systems.programs import search_path
 from harness.systems.resolve import profile_of, system_used
-from nemesis.plan import SECOND, Plan, decode_plan, encode_plan
+from nemesis.plan import SECOND, Plan, decode_plan, encode_plan, load_plan
 
 RUN_CLASS = "harness.runs.run:Run"
 
@@ -31,6 +33,17 @@ RUN_CLASS = "harness.runs.run:Run"
 def run_nested(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tuple[tuple[str, ...], dict[str, Any]]:
     """Returns the failures of the harness, and the facts for env.json. Raises UserError as a run does."""
     must_be_supported()
+    if (
+        adaptive
+    ):  # adapting makes calls of its own, so a trial settles the plan, and the run that is kept just follows it
+        with TemporaryDirectory(dir=directory) as trial:
+            write_plan(Path(trial), plan)
+            _run_once(plan, backend, Path(trial), adaptive=True)
+            write_plan(directory, plan := load_plan(Path(trial, "plan.json")))
+    return _run_once(plan, backend, directory, adaptive=False)
+
+
+def _run_once(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tuple[tuple[str, ...], dict[str, Any]]:
     directory = directory.resolve()
     for name in ("logs", assertions.FOLDER):
         (directory / name).mkdir(exist_ok=True)

@@ -44,7 +44,7 @@ def describe_frozen(tracer: int, processes: dict[str, list[int]], now_ns: int) -
         ids = Path(f"/proc/{process.pid}/status").read_text().partition("NSpid:")[2].partition("\n")[0].split()
         outside[int(ids[-1])] = process
     lines = [
-        f"The cluster is frozen at {now_ns / 1e9:.6f} s. Attach with gdb -p PID, dlv attach PID or py-spy dump --pid PID."
+        f"The cluster is frozen at {now_ns / 1e9:.6f} s. Use gdb -p PID, dlv attach PID or py-spy dump --nonblocking -p PID."
     ]
     for name, pids in processes.items():
         lines += [f"  {name}  {outside[pid].pid:>7}  {shlex.join(outside[pid].cmdline())[:100]}" for pid in pids]

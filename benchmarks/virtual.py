@@ -1,0 +1,107 @@
+"""Programs in virtual time: speed, exact replay, the cost of an intercepted call, and how runs scale."""
+
+from __future__ import annotations
+
+import os
+import statistics
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import harness
+from benchmarks.children import Children
+from benchmarks.measure import Report, Table
+from benchmarks.peers import PeerFailed
+from harness.backends.virtual.launcher import Tracer
+from harness.backends.virtual.messages import Program, Setup
+from harness.backends.virtual.support import why_not
+from harness.errors import UserError
+from harness.runs.execute import execute
+from harness.runs.system_plan import Asked, plan_for
+from nemesis.plan import SECOND, load_plan
+
+SYSTEMS = ("raft_kv", "etcd", "redis", "nats", "pysyncobj", "antietcd", "postgresql", "zookeeper")
+SEEDS = int(os.environ.get("SEEDS", "4"))
+RATE, SECONDS, CALLS = 40.0, 10, 200_000
+
+
+def report(quick: bool, say: Callable[[str], None]) -> Report:
+    if missing := why_not():
+        raise PeerFailed(missing)
+    rows, notes = [], []
+    for system in SYSTEMS[:1] if quick else SYSTEMS:
+        say(system)
+        try:
+            rows.append(_replays(system, 1 if quick else SEEDS))
+        except UserError as error:
+            notes.append(f"{system} was not measured: {error}")
+    notes.append(f"The default faults, {SECONDS} s of load at {RATE:g} operations a second. Speed is the median, with start-up.")
+    notes.append("Every second replay runs beside two busy processes. Set SEEDS for more runs.")
+    columns = ("system", "identical replays", "virtual s per processor s", "intercepted calls per run")
+    return Report((Table("speed and exact replay", columns, tuple(rows), tuple(notes)), _costs(quick, say)))
+
+
+def _run(system: str, seed: int, seconds: int, store: Path) -> tuple[Path, dict[str, Any]]:
+    plan = plan_for(Asked(system=system, seed=seed, duration_ns=seconds * SECOND, rate=RATE, virtual=True))
+    done = execute(plan, store, backend="virtual", adaptive=True, report=False)
+    return done.directory, dict(done.results.environment)
+
+
+def _replays(system: str, seeds: int) -> tuple[str, ...]:
+    runs, same = [], 0
+    for seed in range(seeds):
+        with tempfile.TemporaryDirectory() as store, Children() as busy:
+            directory, facts = _run(system, seed, SECONDS, Path(store))
+            for _ in range(2 * (seed % 2)):
+                busy.start([sys.executable, "-c", "while True: pass"], Path(os.devnull))
+            again = execute(load_plan(directory / "plan.json"), Path(store), backend="virtual", report=False)
+        same += again.results.environment["digest"] == facts["digest"]
+        runs.append(facts)
+    speed = statistics.median(facts["virtual_s"] / facts["processor_s"] for facts in runs)
+    return system, f"{same} of {seeds}", f"{speed:.1f}", f"{statistics.median(facts['calls'] for facts in runs):,.0f}"
+
+
+def _costs(quick: bool, say: Callable[[str], None]) -> Table:
+    say("one call, longer runs, two jobs")
+    rows = [("a call that the tracer answers", f"{_call_us(CALLS // (10 if quick else 1)):.1f} µs")]
+    if not quick:
+        with tempfile.TemporaryDirectory() as store:
+            short, long = (_timed("raft_kv", seconds, Path(store)) for seconds in (SECONDS, 10 * SECONDS))
+            one, two = (_campaign_s(jobs, Path(store)) for jobs in (1, 2))
+        rows.append(("ten times the duration (raft_kv)", f"{long[0] / short[0]:.1f} times the time; tracer {long[1]} MB"))
+        rows.append(("two jobs against one (raft_kv)", f"{one / two:.2f} times the runs"))
+    return Table("costs", ("what", "measured"), tuple(rows))
+
+
+def _timed(system: str, seconds: int, store: Path) -> tuple[float, int]:
+    began = time.perf_counter()
+    facts = _run(system, 0, seconds, store)[1]
+    return time.perf_counter() - began, facts["tracer_megabytes"]
+
+
+def _campaign_s(jobs: int, store: Path) -> float:
+    began = time.perf_counter()
+    harness.simulate("raft_kv", runs=12, seed=0, jobs=jobs, store=store)
+    return time.perf_counter() - began
+
+
+def _call_us(count: int) -> float:
+    """The processor time of tracer and program together, less that of the same loop around a call that is passed."""
+    used_s = []
+    for call in ("times", "getppid"):
+        with tempfile.TemporaryDirectory() as directory:
+            for name in ("logs", "assertions"):
+                Path(directory, name).mkdir()
+            tracer = Tracer(())
+            try:
+                tracer.begin(Setup(0, directory, "/", (("n1", "10.77.0.1"),), {}, {}, ()))
+                loop = f"import ctypes\ncall = ctypes.CDLL(None).{call}\nfor _ in range({count}): call(0)"
+                reply = tracer.call("start", 0, Program("", (sys.executable, "-S", "-c", loop), {}, "n1.1.log", 0, 0))
+                tracer.call("run", reply.now_ns + 1000 * SECOND, frozenset())
+                used_s.append(tracer.call("finish", f"{directory}/data").result["processor_s"])
+            finally:
+                tracer.close()
+    return float(used_s[0] - used_s[1]) / count * 1e6

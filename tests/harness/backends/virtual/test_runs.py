@@ -1,0 +1,105 @@
+"""Whole runs in virtual time, through the API and the command line."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import psutil
+import pytest
+
+import harness
+from harness.backends.contract import CannotRun
+from harness.backends.virtual.inspection import Frozen, Inspection, inspecting
+from harness.runs.execute import execute
+from harness.runs.system_plan import Asked, plan_for
+from nemesis.plan import SECOND, load_plan
+
+pytestmark = pytest.mark.usefixtures("virtual_time")
+STORE = Path(harness.__file__).parent / "examples" / "my_store.py"
+MAELSTROM_NODE = Path(__file__).parents[2] / "maelstrom" / "nodes" / "node.py"
+SYSTEM = """
+import sys
+from harness import System
+
+class Script(System):
+    nodes = 1
+
+    def command(self, node, cluster):
+        return [sys.executable, "-S", {script!r}]
+
+    def connect(self, node, cluster):
+        raise ConnectionError
+"""
+
+
+def plan(system=STORE, seconds=1, **asked):
+    return plan_for(Asked(system=str(system), seed=3, duration_ns=seconds * SECOND, rate=30.0, **asked))
+
+
+def run(one, store, **options):
+    return execute(one, store, backend="virtual", report=False, **options)
+
+
+def torture(*words):
+    command = [sys.executable, "-m", "harness", *map(str, words)]
+    return subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("strategy", ["storm", "outside"])
+def test_the_stored_plan_of_a_generated_run_replays_exactly_anywhere(strategy, tmp_path, monkeypatch):
+    first = run(plan(seconds=4, strategy=strategy), tmp_path, adaptive=True)
+    monkeypatch.setenv("SOME_OTHER_SHELL", "x" * 999)
+    again = run(load_plan(first.directory / "plan.json"), tmp_path / "a much longer path")
+    assert first.results.verdict == "PASS" and first.results.faults
+    assert again.results.environment["digest"] == first.results.environment["digest"]
+    assert str(STORE.with_name("small_store.py")) in first.results.environment["programs"]
+
+
+def test_a_program_that_stops_at_a_refused_call_is_no_failure(tmp_path):
+    (tmp_path / "server.py").write_text("import ctypes\nassert ctypes.CDLL(None).syscall(425, 1, 0) >= 0\n")
+    (tmp_path / "system.py").write_text(SYSTEM.format(script=str(tmp_path / "server.py")))
+    with pytest.raises(CannotRun, match=r"n1 .* io_uring_setup.* torture run"):
+        run(plan(tmp_path / "system.py", kinds=()), tmp_path / "store")
+
+
+@pytest.mark.slow
+def test_a_run_can_be_traced_and_frozen_for_a_debugger(tmp_path, capfd):
+    pids = []
+
+    def look(description):
+        pids.extend(int(line.split()[1]) for line in description.splitlines()[1:])
+        assert [psutil.Process(pid).name()[:6] for pid in pids] == ["python"] * 3
+        assert all("TracerPid:\t0\n" in Path(f"/proc/{pid}/status").read_text() for pid in pids)
+
+    with pytest.raises(Frozen), inspecting(Inspection(("n2",), SECOND // 2, look)):
+        run(plan(kinds=()), tmp_path)
+    assert pids and not any(map(psutil.pid_exists, pids))
+    lines = [line.split() for line in capfd.readouterr().out.splitlines()]
+    assert {words[1] for words in lines} == {"n2"}
+    assert any(words[3].startswith("fsync(") for words in lines)
+    assert 0.3 < float(lines[-1][0]) < 0.51
+
+
+@pytest.mark.slow
+def test_a_maelstrom_run_replays_exactly(tmp_path):
+    options = [
+        "-w",
+        "broadcast",
+        "--node-count",
+        2,
+        "--time-limit",
+        3,
+        "--nemesis",
+        "partition",
+        "--nemesis-interval",
+        1,
+    ]
+    ran = torture(
+        "maelstrom", "--bin", MAELSTROM_NODE, *options, "--backend", "virtual", "--no-report", "--store", tmp_path
+    )
+    assert ran.returncode == 0, ran.stdout + ran.stderr
+    assert torture("replay", tmp_path / "latest").returncode == 0
+    first, again = (json.loads((tmp_path / "latest" / name).read_text()) for name in ("env.json", "replay/env.json"))
+    assert first["digest"] == again["digest"]
