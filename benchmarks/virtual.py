@@ -38,7 +38,9 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
             rows.append(_replays(system, 1 if quick else SEEDS))
         except UserError as error:
             notes.append(f"{system} was not measured: {error}")
-    notes.append(f"The default faults, {SECONDS} s of load at {RATE:g} operations a second. Speed is the median, with start-up.")
+    notes.append(
+        f"The default faults, {SECONDS} s of load at {RATE:g} operations a second. Speed is the median, with start-up."
+    )
     notes.append("Every second replay runs beside two busy processes. Set SEEDS for more runs.")
     columns = ("system", "identical replays", "virtual s per processor s", "intercepted calls per run")
     return Report((Table("speed and exact replay", columns, tuple(rows), tuple(notes)), _costs(quick, say)))
@@ -71,7 +73,9 @@ def _costs(quick: bool, say: Callable[[str], None]) -> Table:
         with tempfile.TemporaryDirectory() as store:
             short, long = (_timed("raft_kv", seconds, Path(store)) for seconds in (SECONDS, 10 * SECONDS))
             one, two = (_campaign_s(jobs, Path(store)) for jobs in (1, 2))
-        rows.append(("ten times the duration (raft_kv)", f"{long[0] / short[0]:.1f} times the time; tracer {long[1]} MB"))
+        rows.append(
+            ("ten times the duration (raft_kv)", f"{long[0] / short[0]:.1f} times the time; tracer {long[1]} MB")
+        )
         rows.append(("two jobs against one (raft_kv)", f"{one / two:.2f} times the runs"))
     return Table("costs", ("what", "measured"), tuple(rows))
 
