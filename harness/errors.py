@@ -1,4 +1,4 @@
-"""Whose fault it is: the user's, the harness's, or the tested system's (that one is a Violation, not an exception).
+"""Errors by owner: the user's and the harness's. A failure of the system under test is a Violation, not an exception.
 
 Every message says what happened, where, and what to do next.
 """

@@ -52,7 +52,7 @@ def _load(path: Path) -> ModuleType:
     try:
         text = path.read_bytes()
     except OSError as error:
-        raise UserError(f"{path}: {error.strerror}; FILE.py:Class names a class of a file of your own") from error
+        raise UserError(f"{path}: {error.strerror}; FILE.py:Class names a class in one of your files") from error
     name = f"_own_{path.stem}_{hashlib.sha256(str(path.resolve()).encode() + text).hexdigest()[:16]}"
     if name in sys.modules:
         return sys.modules[name]

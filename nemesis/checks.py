@@ -1,6 +1,6 @@
-"""What makes a plan impossible to carry out: each rule a plan must keep, and the sentence that says it was broken.
+"""Validate a plan.
 
-Each problem is one line: where (a path such as ``faults[3].at_ns``), what is wrong, what is allowed.
+Each problem is one line with its location (a path such as ``faults[3].at_ns``), what is wrong, and what is allowed.
 """
 
 from __future__ import annotations
@@ -102,15 +102,15 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
         if not 0 <= share <= 1:
             yield f"workload.{name}: must be between 0 and 1, not {share}"
     if plan.workload.malformed and not plan.built_in:
-        yield "workload.malformed: only clients of our Paxos send such requests; leave it out"
+        yield "workload.malformed: only clients of the built-in Paxos send such requests; leave it out"
     yield from _costs(plan)
     yield from _mix(plan.workload.mix, list(functions))
     if plan.mutant is not None and not plan.mutant.id:
         yield "mutant.id: names no planted bug"
     if plan.built_in != (plan.cluster.deployment not in ("system", "maelstrom")):
-        yield 'system: goes together with cluster.deployment "system" or "maelstrom"; set both, or none for our Paxos'
+        yield 'system: goes together with cluster.deployment "system" or "maelstrom"; set both, or none for the built-in Paxos'
     elif not plan.built_in and plan.mutant is not None:
-        yield "mutant: planted bugs belong to our Paxos, and this plan names another system"
+        yield "mutant: planted bugs belong to the built-in Paxos, and this plan names another system"
     yield from _names(plan)
     yield from _members(plan)
     yield from _storm(plan)
@@ -182,7 +182,7 @@ def _names(plan: Plan) -> Iterator[str]:
 
 
 def _members(plan: Plan) -> Iterator[str]:
-    """Only replicas of our Paxos can be added and removed."""
+    """Only replicas of the built-in Paxos can be added and removed."""
     cluster = plan.cluster
     if cluster.spares and cluster.deployment != "collapsed":
         yield f'cluster.spares: only replicas can be added later; deployment is "{cluster.deployment}", not "collapsed"'
@@ -193,11 +193,11 @@ def _members(plan: Plan) -> Iterator[str]:
         return
     if cluster.deployment != "collapsed":
         yield (
-            f"faults[{asks}].kind: only the members of a collapsed cluster of our Paxos can be changed, not of deployment"
+            f"faults[{asks}].kind: only a collapsed cluster of the built-in Paxos can change its members, not deployment"
             f' "{cluster.deployment}"'
         )
     if plan.heal == "majority":
-        yield 'heal: must be "all" where members change, since it is not known who is needed for the slots before'
+        yield 'heal: must be "all" where members change, because earlier slots may need any of the old members'
 
 
 def is_name(text: str) -> bool:
@@ -227,7 +227,7 @@ def _mix(mix: dict[str, float], functions: list[str]) -> Iterator[str]:
         elif not 0 <= weight < math.inf:
             yield f"workload.mix.{name}: must be finite and not negative: {weight}"
     if not any(weight > 0 for weight in mix.values()):
-        yield "workload.mix: asks for nothing; give one function a positive weight"
+        yield "workload.mix: is empty; give one function a positive weight"
 
 
 def _fault(where: str, fault: Fault, plan_ns: int, members: list[tuple[str, str]], own_roles: bool) -> Iterator[str]:
@@ -322,11 +322,11 @@ def _seen_there(where: str, text: str | None, foreign: bool) -> Iterator[str]:
         return  # told already
     if foreign and kind in WATCHABLE and kind not in SEEN_FROM_OUTSIDE:
         seen = _list([*sorted(SEEN_FROM_OUTSIDE), "said:NAME"])
-        yield f"{where}: nobody sees {kind!r} in a program that is not ours; what can be seen: {seen}"
+        yield f"{where}: {kind!r} cannot be observed in a --system; observable events are: {seen}"
     elif not foreign and kind == FAILOVER:
         yield f"{where}: {kind!r} needs a plan with a system; for the built-in Paxos, use '2nd leader'"
     elif not foreign and kind.startswith(SAID):
-        yield f"{where}: {kind!r} waits for a line that another program prints, and this plan runs our Paxos"
+        yield f"{where}: {kind!r} waits for a log line of a --system, but this plan runs the built-in Paxos"
 
 
 def _role(where: str, role: str, members: list[tuple[str, str]]) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""What the evidence of a fault says: did it do something?"""
+"""Decide from a fault's evidence whether it had an effect."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Link faults in force: what happens to a message on each directed link. What a kind does stands in its file in ``faults/``.
+"""Active link faults: what happens to a message on each directed link. Each kind is defined in its file in ``faults/``.
 
 The simulated network and the switchboard of real processes use the same ``Links`` for this.
 

@@ -1,4 +1,4 @@
-"""Whom a fault hits: its target, resolved to agents at the moment when the fault begins.
+"""Resolve a fault's target to agents, at the moment when the fault begins.
 
 Rules
 -----

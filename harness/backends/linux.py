@@ -1,4 +1,4 @@
-"""Real processes need Linux: whoever has another system is told so before anything is started."""
+"""Real processes need Linux. On another operating system, say so before anything starts."""
 
 from __future__ import annotations
 

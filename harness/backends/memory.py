@@ -1,7 +1,7 @@
-"""Directories in memory, for logs that need not outlive their run: they are gone when it ends, or when the next one begins.
+"""In-memory directories for logs that need not outlive their run. They are removed when it ends, or when the next one starts.
 
-Whoever uses a directory holds a lock on it, which the kernel takes back when the last of its processes is gone. So what killed
-runs left behind is known for sure, also where containers share the memory: a process id tells nothing about another container.
+A run holds a lock on its directory, which the kernel releases when its last process exits. That identifies the leftovers of
+killed runs reliably, even across containers, where process ids mean nothing.
 """
 
 from __future__ import annotations

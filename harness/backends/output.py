@@ -1,7 +1,7 @@
-"""What a tested program prints: kept line by line with the time of the run, in a file that cannot fill the disk.
+"""Capture a tested program's output line by line, with timestamps, in a file of bounded size.
 
-``harness/record/log_lines.py`` says what the lines look like. A program that prints without end keeps its first lines and its
-newest ones. Where some are left out, a line says so.
+``harness/record/log_lines.py`` defines the format. If a program prints too much, its first and newest lines are kept, and a
+marker shows the gap.
 """
 
 from __future__ import annotations

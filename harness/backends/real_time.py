@@ -33,7 +33,7 @@ Step = Callable[[str, Callable[[], Evidence]], None]
 NO_OPERATOR = "only the members of this project's own Paxos can be changed"
 
 
-NO_MEMORY = "nobody can change an entry in the memory of a real process from outside; replay the plan in the simulator"
+NO_MEMORY = "the memory of a real process cannot be changed from outside; replay the plan in the simulator"
 
 
 STEP_S = 0.05

@@ -1,7 +1,7 @@
-"""Why a program does not serve its clients: looked at from outside, and told to who wrote its system's file.
+"""Diagnose why a program does not serve its clients.
 
-Beginners meet the same few things: a program that is not installed, ends at once, goes into the background, listens on
-localhost or ignores its folder. Each has a message that names it and says what to do.
+The usual causes are a program that is not installed, exits at once, daemonizes, listens on localhost or ignores its data
+folder. Each has a message that names it and says what to do.
 """
 
 from __future__ import annotations
@@ -125,7 +125,7 @@ class SetUp:
                 last = f"\n  its last error: {error}{self._advice(error)}" if error else ""
                 return f"{node} was {waited}: {state}{more}{last}"
         if not self.world.nodes:
-            return f"{waited}, and nobody could ask; see {self.logs}"
+            return f"{waited}, and no client could connect; see {self.logs}"
         return f"{waited}: every node refuses its clients; see {self.logs}"
 
     def _how_it_ended(self, source: str, how: Evidence) -> str:

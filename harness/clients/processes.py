@@ -104,7 +104,7 @@ class _Asked:
     """A node, asked until it is ready."""
 
     def __init__(self, system: System, node: Node, cluster: Cluster) -> None:
-        self._state = "nobody has asked it yet"
+        self._state = "no client has tried it yet"
         self._file = file_of(system)
         self.enough = False
         """Set when the cluster serves, so that a node that refuses is not asked for ever."""

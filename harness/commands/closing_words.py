@@ -1,7 +1,7 @@
-"""The last lines of `make torture`: the verdicts of its two halves, and their reports.
+"""The last lines of `make torture`: a summary of the real run and the simulation, and where their reports are.
 
-Run as ``python -m harness.commands.closing_words RUN SIMULATE`` with the exit codes of `torture run` and `torture simulate`. It
-exits with the worse of the two: a violation, then whatever kept a half from its end, then missing evidence.
+Run it as ``python -m harness.commands.closing_words RUN SIMULATE`` with the exit codes of `torture run` and `torture
+simulate`. It exits with the worse of the two: a violation, then an error, then missing evidence.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""`torture compare`: one version of the code against another, or what was recorded against what was recorded."""
+"""`torture compare`: compare two revisions of the code, or two sets of recorded runs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`torture costs`: what size costs on this machine, for the simulator."""
+"""`torture costs`: measure the cost of large messages and states on this machine, for the simulator."""
 
 from __future__ import annotations
 

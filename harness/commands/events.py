@@ -1,4 +1,4 @@
-"""`torture events`: what a run recorded, line by line."""
+"""`torture events`: print the record of a run, one event per line."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What `torture gate` and `torture compare` show and write of what they found."""
+"""The output and files of `torture gate` and `torture compare`."""
 
 from __future__ import annotations
 

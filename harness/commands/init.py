@@ -18,7 +18,7 @@ TEMPLATE = "my_store.py"
 @click.argument("file", type=click.Path(path_type=Path, dir_okay=False), default=Path(TEMPLATE))
 @json_option
 def command(file: Path, as_json: bool) -> int:
-    """Write a file that tells how your system starts and how clients ask it. It runs as it stands, on a small replicated
+    """Write a system file, which says how to start your nodes and connect to them. As written, it runs a small replicated
     store in Python; put your own program in its place."""
     if file.suffix != ".py":
         file = file.with_name(f"{file.name}.py")
@@ -27,16 +27,16 @@ def command(file: Path, as_json: bool) -> int:
         with file.open("x", encoding="utf-8") as out:
             out.write(text.replace(TEMPLATE, file.name))
     except FileExistsError:
-        raise UserError(f"{file} is there already and stays as it is; name another file") from None
+        raise UserError(f"{file} is there already and was not changed; name another file") from None
     except FileNotFoundError:
-        raise UserError(f"{file.parent} is no folder: make it first, or name a file elsewhere") from None
+        raise UserError(f"{file.parent} is not a folder: create it first, or name a file elsewhere") from None
     run = f"torture run --system {shlex.quote(str(file))}"
     if as_json:
         emit(
             {"verdict": None, "exit_code": 0, "run_directory": None, "file": str(file), "next": f"{run} --faults none"}
         )
         return 0
-    click.echo(f"{file} is written. It runs as it stands:")
-    click.echo(f"  {run} --faults none     is everything set up as it should be?")
-    click.echo(f"  {run}                   torture it: half a minute")
+    click.echo(f"Wrote {file}, a working example. Try it:")
+    click.echo(f"  {run} --faults none     check the setup")
+    click.echo(f"  {run}                   test it with faults for 30 s")
     return 0

@@ -1,7 +1,7 @@
-"""What this machine can do: each thing the harness needs or can use, tried out, not looked up.
+"""Probe this machine for everything that the harness needs or can use, by trying it.
 
-Every probe cleans up after itself. What is required and missing makes real runs impossible; what is optional and missing makes
-a fault unsupported (the run says so) or a report poorer.
+Every probe cleans up after itself. A missing requirement makes real runs impossible. A missing option makes a fault
+unsupported, which the run reports, or removes part of the report.
 """
 
 from __future__ import annotations
@@ -202,7 +202,7 @@ def _boxes() -> str:
     found = abilities()
     if found.boxes:
         raise Missing(f"no system can run in boxes: {found.boxes}")
-    return "namespaces: each node runs in a box of its own"
+    return "namespaces: each node runs in its own box"
 
 
 def _box_files() -> str:

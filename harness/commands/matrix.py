@@ -88,11 +88,13 @@ class Options(msgspec.Struct, frozen=True):
     multiple=True,
     help="May be given more than once.  [default: portfolio]",
 )
-@click.option("--budget", type=click.IntRange(1), default=5000, show_default=True, help="Most schedules of a trial.")
+@click.option(
+    "--budget", type=click.IntRange(1), default=5000, show_default=True, help="Maximum number of runs per trial."
+)
 @click.option(
     "--trials",
     type=click.IntRange(1),
-    help="Trials each: one tells what dies, more are for figures.  [default: 1 with --mutants; otherwise, and with --power, "
+    help="Trials per bug. More than one gives statistics.  [default: 1 with --mutants; otherwise, and with --power, "
     "20 of the portfolio, 5 of any other]",
 )
 @jobs_option(2)
@@ -101,29 +103,29 @@ class Options(msgspec.Struct, frozen=True):
     type=click.Path(path_type=Path, dir_okay=False),
     default=Path("store/matrix.jsonl"),
     show_default=True,
-    help="What was reached of each trial; an interrupted matrix goes on from here.",
+    help="File that records each trial's progress; an interrupted matrix resumes from it.",
 )
 @click.option(
     "--gate",
     "as_gate",
     is_flag=True,
-    help="Kill every recorded bug again, within 13 times the schedules its record lets expect.",
+    help="Find every recorded bug again, within 13 times as many runs as it usually takes.",
 )
 @click.option("--deep", is_flag=True, help="With --gate: also those that take more than 20 schedules.")
 @click.option(
     "--systems",
     is_flag=True,
-    help="Instead: known bugs of real systems, found again from outside. Goes on with docs/real-bugs.jsonl, one run after the "
+    help="Reproduce known bugs of real systems instead. Resumes from docs/real-bugs.jsonl, one run after the "
     "other without --jobs; with --gate the few quick ones that are installed.",
 )
 @click.option("--power", is_flag=True, help="Compare the portfolio with a Jepsen-style nemesis.")
-@click.option("--confirm", is_flag=True, help="Shrink what killed, and run it in lockstep and on free processes.")
+@click.option("--confirm", is_flag=True, help="Shrink each failing plan, and run it in lockstep and in real time.")
 @click.option(
     "--tries",
     type=click.IntRange(0),
     default=20,
     show_default=True,
-    help="With --confirm: most runs on free processes.",
+    help="With --confirm: maximum number of real-time runs.",
 )
 @click.option(
     "--write",
@@ -154,7 +156,7 @@ def command(**given: Any) -> int:
         return _gate(options, names, watch)
     result = _measure(options, names, watch)
     if result.interrupted and (options.power or options.confirm or options.write):
-        click.echo("interrupted: from a part of the trials nothing is compared, confirmed or written down", err=True)
+        click.echo("interrupted: the trials are incomplete, so nothing is compared, confirmed or written", err=True)
         options = msgspec.structs.replace(options, power=False, confirm=False, write=False)
     if options.power:
         return _compare(result, options)
@@ -172,7 +174,7 @@ def _systems(
     if meant := asked_for(*(name for name in others if name != "jobs")):
         raise click.UsageError(f"{', '.join(meant)}: not with --systems, whose rows say how they are run")
     if as_gate and (meant := asked_for("trials", "state", "write")):
-        raise click.UsageError(f"{', '.join(meant)}: not with --systems --gate, which writes nothing down")
+        raise click.UsageError(f"{', '.join(meant)}: not with --systems --gate, which writes no results")
     jobs = others["jobs"] if asked_for("jobs") else 1
     return matrix_systems(ids, trials, state if asked_for("state") else None, as_gate, write, as_json, jobs)
 
@@ -224,7 +226,8 @@ def _measure(options: Options, names: list[str] | None, watch: Watch | None) -> 
     others = [one for one in matrix.versions(result.trials) if one != matrix.short_code()]
     if others:
         click.echo(
-            f"warning: some trials in {state} were run with other code; for figures of this code move it away", err=True
+            f"warning: some trials in {state} were run with other code; delete that file to measure the current code",
+            err=True,
         )
     return result
 

@@ -140,7 +140,7 @@ def print_matrix(result: MatrixResult, own: Path | None) -> None:
     for trial in slips:
         click.secho(f"a slip in its own code? {short(trial.mutant, own)}: {trial.sentence}", fg="yellow")
     if slips:
-        click.echo("  if so, the kill tells nothing of the rule that the bug is to break; mend it and measure again")
+        click.echo("  if so, the kill says nothing about the rule that the bug should break; fix it and measure again")
     mark = {0: "✔ PASS", 1: "✘ FAIL"}.get(result.exit_code, "? INCONCLUSIVE")
     click.secho(f"{mark}  {sentence_of(result)}", bold=True)
     if shown is not None:
@@ -193,7 +193,7 @@ def sentence_of(result: MatrixResult) -> str:
     counts = (
         (len(result.survivors), "outlived the budget"),
         (len(result.unfinished), "survived so far"),
-        (len(result.unsteady), "told nothing that can be repeated"),
+        (len(result.unsteady), "gave no repeatable result"),
         (result.planned - len(result.trials) - len(result.unfinished), "told nothing yet"),
         (len(result.killed_equivalents), "killed an equivalent mutant"),
     )
@@ -212,7 +212,7 @@ def state_line(result: MatrixResult) -> str:
         told += f", {result.known} of them before"
     if result.interrupted:
         return f"{told}; resume: the same command"
-    return told + ("; a larger --budget goes on with the survivors" if result.survivors else "")
+    return told + ("; a larger --budget continues with the survivors" if result.survivors else "")
 
 
 def figure(value: float | None) -> str:

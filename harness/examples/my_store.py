@@ -1,7 +1,7 @@
-"""A system for `torture run --system my_store.py`. It runs as it stands, on a small store in Python; put yours in its place.
+"""A system for `torture run --system my_store.py`. As written, it runs a small example store; put yours in its place.
 
-torture run --system my_store.py --faults none     is everything set up as it should be?
-torture run --system my_store.py                   torture it: half a minute
+torture run --system my_store.py --faults none     check the setup
+torture run --system my_store.py                   test it with faults for 30 s
 torture run --system "my_store.py --no-sync"       the same store with a bug
 """
 
@@ -28,10 +28,10 @@ class MyStore(System):
 
 class Client:
     # Its methods are what the store offers; they may block. Leave out what yours cannot do, and add what it can:
-    # cas(key, expected, new), append(key, value), enqueue(queue, value), … (`torture list workloads` tells who needs what).
+    # cas(key, expected, new), append(key, value), enqueue(queue, value), … (`torture list workloads` lists the methods).
     #
-    # What a method raises decides what becomes of the operation:
-    #   Refused (from harness.systems.system): it surely did nothing;
+    # The exception that a method raises decides how the operation is recorded:
+    #   Refused (from harness.systems.system): it definitely did not happen;
     #   anything else, a timeout for instance: it may have happened, or not. When in doubt, let the exception through.
 
     def __init__(self, address):

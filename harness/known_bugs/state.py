@@ -1,6 +1,6 @@
-"""What was measured so far, a line of JSON each: trials of rows, and the smallest plans that show them.
+"""The results measured so far, one JSON line each: trials of rows, and the smallest plans that reproduce them.
 
-A line counts as long as its row is run with the same command. So a row that is changed is measured anew.
+A line is valid while its row has the same command, so a changed row is measured again.
 """
 
 from __future__ import annotations
@@ -95,4 +95,4 @@ def read_lines(path: Path) -> list[Trial | Smallest]:
     try:
         return [decoder.decode(line) for line in lines[:-1] if line]
     except msgspec.DecodeError as error:
-        raise UserError(f"{path} is no record of real bugs: {error}; name another file with --state") from None
+        raise UserError(f"{path} is not a record of real bugs: {error}; name another file with --state") from None

@@ -1,4 +1,4 @@
-"""Who is told to be whose neighbour. Only advice: every node reaches every other one."""
+"""The neighbours suggested to broadcast nodes. They are only advice: every node can reach every other."""
 
 from __future__ import annotations
 

@@ -159,7 +159,7 @@ def _agent(snapshot_every: int) -> Iterator[_Agent]:
         try:
             yield _Agent(pid, near, directory)
         except EOFError:
-            raise HarnessFault("the agent that was measured ended by itself; see what it printed above") from None
+            raise HarnessFault("the agent that was measured exited; see what it printed above") from None
         finally:
             near.close()
             os.waitpid(pid, 0)

@@ -113,7 +113,7 @@ def _load(given: Given) -> Workload | None:
     """None if no option concerns the load."""
     fields = {name: given[name] for name in LOAD if name in given}
     if "workload" in given and "mix" in given:
-        raise UserError("--workload and --mix both say what clients ask for; leave one out")
+        raise UserError("--workload and --mix both choose the clients' operations; leave one out")
     if "workload" in given:
         fields["mix"] = _mix_of(given["workload"])
     if "mix" in given:

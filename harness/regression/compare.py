@@ -266,4 +266,4 @@ def read_runs(kept: Path) -> list[WallFigures]:
     try:
         return [msgspec.json.decode(line, type=WallFigures) for line in kept.read_bytes().splitlines()]
     except (OSError, msgspec.DecodeError) as error:
-        raise UserError(f"{kept} is no file of runs ({error}); name another one, or remove it") from error
+        raise UserError(f"{kept} is not a file of runs ({error}); name another one, or remove it") from error

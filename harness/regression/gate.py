@@ -135,7 +135,7 @@ def read_baseline(path: Path) -> Baseline:
     except OSError as error:
         raise UserError(f"{path} cannot be read ({error.strerror}); --write-baseline writes it") from error
     except msgspec.DecodeError as error:
-        raise UserError(f"{path} is no baseline ({error}); write it again with --write-baseline") from error
+        raise UserError(f"{path} is not a baseline ({error}); write it again with --write-baseline") from error
     if found.schema_version != SCHEMA_VERSION:
         raise UserError(f"{path} is a baseline of version {found.schema_version}; write it again with --write-baseline")
     return found

@@ -81,7 +81,7 @@ def _check_import_path(revision: Revision) -> None:
     """An installed copy must not be run in place of the tree."""
     ended = _python(revision.tree, ["-c", PROBE], ANSWER_S)
     if ended.returncode:
-        raise UserError(f"{revision.name} ({revision.commit}) is no version of this project that can be run")
+        raise UserError(f"{revision.name} ({revision.commit}) is not a runnable version of this project")
     found = ended.stdout.strip()
     if found != str(revision.tree.resolve()):
         raise HarnessFault(f"{revision.name} would run the code in {found}, not its own in {revision.tree}")

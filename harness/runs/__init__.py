@@ -1,1 +1,1 @@
-"""One run of a plan: on real processes, simulated, or again; and its judgement."""
+"""One run of a plan, from its start to its verdict."""

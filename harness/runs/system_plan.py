@@ -1,4 +1,4 @@
-"""The plan of a run of a program that is not ours, from what was asked for."""
+"""Generate the plan for a run of a user's system from the options."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Campaigns on a Dask cluster: its scheduler behind the interface of ``concurrent.futures``.
+"""Run campaigns on a Dask cluster, through the interface of ``concurrent.futures``.
 
-The workers need this package installed in the same version (a batch carries the hash of our code and refuses to run with
-another). Planted bugs of the registry are there then; those of a file of one's own travel by their text.
+Workers need the same version of this package: each batch carries a hash of the code and refuses to run with another. Planted
+bugs from a user's file are sent as source text.
 """
 
 from __future__ import annotations

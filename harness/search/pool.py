@@ -2,10 +2,10 @@
 
 Rules
 * Whatever has the interface of ``concurrent.futures`` may do the work: processes of this machine, or a Dask cluster.
-* A worker that dies breaks its executor. The calls that were under way come back as lost, each once, since nobody knows which
+* A worker that dies breaks its executor. The calls that were under way come back as lost, each once, since it is unknown which
   of them killed it; the next calls go to a new executor.
-* After an interrupt nothing is waited for, and what has ended by then can still be taken.
-* What the machine refuses (memory, processes, open files) is the harness's trouble and never a finding about the tested code.
+* After an interrupt the pool does not wait, but finished results can still be collected.
+* Running out of memory, processes or open files is a harness error, never a finding about the tested code.
 """
 
 from __future__ import annotations

@@ -195,7 +195,7 @@ def run_alone(
     if plan.mutant is not None and _can_be_run(replace(plan, mutant=None), hang_s, make):
         return _row(task, plan, Attempt("harness/worker", why))
     raise HarnessFault(
-        f"strategy {task.strategy} seed {task.seed} cannot be run, not even alone: {why}; this is no finding about the tested "
+        f"strategy {task.strategy} seed {task.seed} cannot be run, not even alone: {why}; this says nothing about the tested "
         f"code; {LITTLE_MEMORY}"
     )
 

@@ -1,4 +1,4 @@
-"""A limit in real time on work that should end by itself: a schedule that loops for ever must become a finding."""
+"""A real-time limit on work that should terminate, so that a run that loops forever becomes a finding."""
 
 from __future__ import annotations
 

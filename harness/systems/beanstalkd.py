@@ -14,7 +14,7 @@ FILE_BYTES = {"half-full": 1_000_000, "full": 100_000, "tiny": 4096}
 
 class Beanstalkd(System):
     name = "beanstalkd"
-    about = "work queue in C, one server (by itself it keeps jobs in memory only)"
+    about = "work queue in C, one server (by default it keeps jobs in memory only)"
     isolated = True
     missing = "apt install beanstalkd"
     nodes = 1

@@ -74,14 +74,14 @@ def parse_settings(settings: Sequence[str]) -> dict[str, str]:
 def _named(text: str) -> SystemUsed:
     words = [text] if Path(text.rpartition(":")[0] or text).is_file() else _words(text)
     if not words:
-        raise SystemMistake("--system names nothing; `torture list systems` tells those there are")
+        raise SystemMistake("--system is empty; `torture list systems` lists the bundled ones")
     name, *arguments = words
     path, _, class_name = name.partition(".py:")
     if name.endswith(".py") or class_name:
         file = Path(path + ".py" if class_name else name)
         return SystemUsed(name, tuple(arguments), _text_of(file))
     if name not in SHIPPED:
-        here = f"; for a file of your own write ./{name}.py" if Path(f"{name}.py").is_file() else ""
+        here = f"; for your own file, write ./{name}.py" if Path(f"{name}.py").is_file() else ""
         there_are = (OURS, *SHIPPED)
         raise SystemMistake(
             f"unknown system {name!r}{did_you_mean(name, there_are)}{here}; there are {', '.join(there_are)}, and any file of "

@@ -16,7 +16,7 @@ ECHO_REQ, ECHO_RES = 16, 17
 
 class Gearmand(System):
     name = "gearmand"
-    about = "job server in C (by itself it keeps jobs in memory only)"
+    about = "job server in C (by default it keeps jobs in memory only)"
     isolated = True
     missing = "apt install gearman-job-server"
     nodes = 1

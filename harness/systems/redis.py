@@ -204,7 +204,9 @@ class RepeatingClient(Client):
         import redis
 
         if int(redis.__version__.partition(".")[0]) < REPEATS_SINCE:
-            raise RuntimeError(f"redis-py {redis.__version__} repeats nothing by itself: pip install --upgrade redis")
+            raise RuntimeError(
+                f"redis-py {redis.__version__} does not retry automatically: pip install --upgrade redis"
+            )
         super().__init__(master, master)
         self._redis = redis.Redis(master, PORT, socket_timeout=0.5)
 

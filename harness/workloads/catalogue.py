@@ -58,7 +58,7 @@ def find_workload(name: str) -> type[Workload]:
         return load_class(name, Workload, "a workload")
     if name in WORKLOADS:
         return WORKLOADS[name]
-    there = f"there are {', '.join(WORKLOADS)}, or FILE.py:Class of your own"
+    there = f"there are {', '.join(WORKLOADS)}, or your own FILE.py:Class"
     raise UserError(f"unknown workload {name!r}{did_you_mean(name, WORKLOADS)}; {there}")
 
 
@@ -125,5 +125,5 @@ def _changed(found: type[Workload], words: list[str]) -> type[Workload]:
             mix = f"its mix has {', '.join(mixable)}" if mixable else "its mix is fixed"
             raise UserError(f"workload {found.name}, setting {word!r}: {settings}; {mix}")
     if "mix" in changes and not any(changes["mix"].values()):
-        raise UserError(f"workload {found.name}: the mix asks for nothing; give one function a positive share")
+        raise UserError(f"workload {found.name}: the mix is empty; give one function a positive share")
     return type(found.__name__, (found,), changes)

@@ -1,4 +1,4 @@
-"""What is said must come back."""
+"""Echo: each reply must equal its request."""
 
 from __future__ import annotations
 

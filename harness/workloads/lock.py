@@ -1,6 +1,6 @@
-"""Clients take a lock and give it back: never two at once.
+"""Clients acquire and release a lock, which only one may hold at a time.
 
-Nothing is asked at the end: the last questions come from new clients, and only its holder may release a lock.
+There are no final requests: they would come from new clients, and only the holder may release a lock.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Identities are asked for: none may come twice."""
+"""Clients generate ids, which must all differ."""
 
 from __future__ import annotations
 

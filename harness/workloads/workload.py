@@ -1,6 +1,6 @@
-"""What a workload is: what clients ask a system for, and the model that judges the answers.
+"""A workload: the requests that clients send, and the model that checks the replies.
 
-A workload is a small class, one file of ``harness/workloads/`` or of a user's own::
+A workload is a small class, one file of ``harness/workloads/`` or a user's file::
 
     class Votes(Workload):
         name = "votes"
@@ -11,7 +11,7 @@ A workload is a small class, one file of ``harness/workloads/`` or of a user's o
             return Request("add", "votes", (self.unique(),)) if self.draw() < 0.5 else Request("members", "votes")
 
 The client object that a system gives has plain methods, which may block. ``ask`` calls them. An exception named ``Refused``
-means that the operation surely did nothing; with any other one it may have happened.
+means that the operation definitely did not happen; with any other one it may have happened.
 """
 
 from __future__ import annotations

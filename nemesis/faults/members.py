@@ -34,19 +34,16 @@ class ChangeMembers(Steps):
 KIND = Kind(
     "members",
     "members",
-    "An operator asks the cluster for a change of its members, until it is in force or the fault ends. Nobody undoes it. For"
-    " this project's own Paxos, collapsed; `cluster.spares` are agents that are no members at first.",
+    "An operator requests a membership change until it takes effect or the fault ends. It is not undone. Only for"
+    " replicas of the built-in Paxos; `cluster.spares` are agents that start outside the membership.",
     "{change} {targets} as a member",
     {
         "change": ParameterSpec(
             "replace",
             choices=("add", "remove", "replace"),
-            about="add: the target is an agent that is no member; remove: a member; replace: a member whose place another agent"
-            " takes",
+            about="add: the target is a spare; remove: a member; replace: a member whose place another agent takes",
         ),
-        "by": ParameterSpec(
-            "", about="replace: the agent that takes its place; empty: one that is no member, at random"
-        ),
+        "by": ParameterSpec("", about="replace: the agent that takes its place; empty: a random spare"),
     },
     steps=ChangeMembers(),
 )

@@ -68,7 +68,7 @@ KIND = Kind(
         "direction": ParameterSpec(
             "deaf",
             choices=("deaf", "mute"),
-            about="one_way. deaf: the target hears nothing; mute: nobody hears it",
+            about="one_way. deaf: the target hears nothing; mute: no other node hears it",
         ),
         "share": ParameterSpec(0.3, 0.0, 1.0, about="holes: share of the links that are cut"),
     },

@@ -16,8 +16,8 @@ class Rot(Steps):
 KIND = Kind(
     "rot",
     "memory",
-    "One entry of the state changes in memory while the agent runs; its disk stays as it is. Only with `checksum_every` it is"
-    " noticed. In the simulator and in lockstep.",
+    "One entry of the state changes in memory while the agent runs; its disk stays as it is. Only `checksum_every` detects"
+    " that. In the simulator and in lockstep.",
     "damage the memory of {targets} ({part})",
     {
         "part": ParameterSpec(

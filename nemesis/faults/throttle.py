@@ -54,10 +54,10 @@ class _Steps(OnLinks):
 KIND = Kind(
     "throttle",
     "link",
-    "Limits the messages a second on each link of the target. The others wait, or are lost if too many wait.",
+    "Limits the messages per second on each link of the target. The others wait, or are lost if too many wait.",
     "throttle the links of {targets} to {per_second} messages/s",
     {
-        "per_second": ParameterSpec(200, 1, 1_000_000, about="messages a second on each link"),
+        "per_second": ParameterSpec(200, 1, 1_000_000, about="messages per second on each link"),
         "queue_ns": ParameterSpec(
             200_000_000, 0, LONGEST_NS, about="longest wait, ns; messages that would wait longer are lost"
         ),

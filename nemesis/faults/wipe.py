@@ -8,8 +8,8 @@ from nemesis.faults.kind import Kind
 KIND = Kind(
     "wipe",
     "disk",
-    "The power fails and the disk comes back empty; restarted when it ends. A replica of this project's own Paxos then takes no"
-    " part until a decree makes it a new member; an acceptor or proposer of its own takes no part any more.",
+    "Cuts the power and empties the disk; the node restarts when the fault ends. A replica of the built-in Paxos then does not"
+    " vote until it is readmitted by decree; a separate acceptor or proposer never returns.",
     "wipe the disk of {targets}",
     lasts=False,
     leaves="down",

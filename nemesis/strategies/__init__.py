@@ -35,7 +35,7 @@ def _module_of(name: str) -> str:
 STRATEGIES: dict[str, Strategy] = {
     name: Strategy(name, about, _module_of(name), weight)
     for name, about, weight in (
-        ("calm", "no fault at all: what fails here fails by itself", 0.02),
+        ("calm", "no faults, to check the setup", 0.02),
         ("fast_uniform", "any kind of fault on any target, one about every election timeout", 0.1),
         ("swarm", "like fast_uniform, but each plan uses only some kinds, at its own pace", 0.1),
         ("aimed", "faults at critical steps: at the leader, with a bare quorum left, between append and sync", 0.2),
@@ -51,7 +51,7 @@ STRATEGIES: dict[str, Strategy] = {
         ("brink", "a bare quorum with slow disks crashes, and crashes again during recovery", 0.12),
         ("relapse", "an agent crashes again while it recovers from a crash", 0.08),
         ("laggard", "an agent falls so far behind that it needs a snapshot, and is disturbed while it gets one", 0.1),
-        ("castaway", "a leader that is cut off goes on voting alone, and returns to a log that has other values", 0.12),
+        ("castaway", "a leader that is cut off keeps voting alone, and returns to a log that has other values", 0.12),
         ("molasses", "long trouble on all links and disks until the heal; then the cluster must recover", 0.1),
         ("untimely", "single messages are lost, held back for long, or repeated much later", 0.08),
         ("pct", "links have random priorities: messages on fast links overtake those on slow ones", 0.03),
@@ -61,11 +61,11 @@ STRATEGIES: dict[str, Strategy] = {
             0.15,
         ),
         ("doubt", "clients lose their answers and give up; their requests arrive again later, at other agents", 0.1),
-        ("echo", "what an agent was told while it caught up arrives a second time, much later", 0.06),
+        ("echo", "catch-up messages arrive a second time, much later", 0.06),
         ("palimpsest", "an agent restarts and loses power again before its first sync, several times in a row", 0.1),
-        ("coup", "one drawn leader after another, elected by a drawn quorum and heard by few", 0.08),
+        ("coup", "a series of random leaders, each elected by a random quorum and heard by few", 0.08),
         ("twins", "two leaders with ballots of the same round, each heard by other agents", 0.12),
-        ("legacy", "one agent alone knows what is chosen, tells others a part of it, and never comes back", 0.06),
+        ("legacy", "only one agent knows what is chosen, passes on part of it, and never returns", 0.06),
         ("gaps", "a leader's value reaches nobody and its next one few: later leaders must close the gap", 0.12),
         ("schism", "two leaders leave different values in one slot; the third must choose the right one", 0.12),
         (
@@ -89,10 +89,10 @@ STRATEGIES: dict[str, Strategy] = {
         ),
         ("members", "a plan of the portfolio in which members are added, removed and replaced at bad moments", 0.0),
         ("checksums", "a plan of the portfolio in which replicas compare their states, and memory is damaged", 0.0),
-        ("epochs", "a plan of the portfolio whose clients want no operation that waited for another leader", 0.0),
+        ("epochs", "a plan of the portfolio whose commands are refused after a leader change", 0.0),
         ("multi_ops", "a plan of the portfolio with transactions, transfers, and guards and lists of any shape", 0.0),
         ("together", "a plan of the portfolio with several of: members, lost disks, leases, checksums, epochs", 0.0),
-        ("second_try", "a candidate goes on with the pages of a failed phase 1, though another has led since", 0.0),
+        ("second_try", "a candidate reuses the pages of a failed phase 1, though another has led since", 0.0),
         ("long_promise", "a candidate needs many pages from a bare quorum, and is interrupted between them", 0.0),
         ("heavy", "a few values so long that every bound in bytes is reached, with faults between the pieces", 0.0),
         ("malformed", "a plan of the portfolio whose clients also send requests that must be refused", 0.0),
@@ -110,17 +110,17 @@ STRATEGIES: dict[str, Strategy] = {
             " Paxos, the same as outside",
             0.0,
         ),
-        ("outside", "for programs that are not ours: crashes, pauses, poor links, partitions, lost power", 0.0),
+        ("outside", "for a system file: crashes, pauses, poor links, partitions, lost power", 0.0),
         (
             "boundaries",
-            "for programs that are not ours: all power fails at the 1st write of a node's life, at the 2nd one of a later"
-            " life, and so on; with odd seeds at syncs",
+            "for a system file: all nodes lose power at the 1st write after a start, at the 2nd write after a later"
+            " start, and so on; with odd seeds at syncs",
             0.0,
         ),
         ("rolling_upgrade", "for a system file: the default faults, while one node after the other is upgraded", 0.0),
         (
             "lost_disks",
-            "for programs that are not ours: one node after the other loses its disk, and a new one takes its place",
+            "for a system file: one node after the other loses its disk, and a new one takes its place",
             0.0,
         ),
     )

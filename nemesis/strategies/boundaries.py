@@ -1,9 +1,9 @@
-"""The power fails at every write and every sync of the first moments of a node's life, once each.
+"""Cut the power once at each write and each sync that follows a node's start.
 
-A life ends at the first boundary that has not had its cut yet: the first life at the first write, the next one at the first
-sync, then at the second write, and so on. So lives get longer, from recovery into serving clients. At writes (with odd seeds:
-at syncs) all nodes lose their power; at the others that node alone, while the others go on serving. A write is cut off before
-its sync, a sync before the program hears of it. Which node is counted is drawn.
+Each incarnation ends at the next boundary that has not been tried: the first write, then the first sync, the second write,
+and so on. Incarnations therefore grow longer, from recovery into serving clients. At writes (with odd seeds, at syncs) all
+nodes lose power; at the other boundaries only the counted node does. A write is cut before its sync, and a sync before it
+returns. The seed chooses the counted node.
 """
 
 from __future__ import annotations

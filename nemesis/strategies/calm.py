@@ -1,4 +1,4 @@
-"""Calm: no fault at all. Clients ask at an ordinary rate, or as fast as they are answered."""
+"""No faults. Clients run at an ordinary rate, or as fast as they are answered."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""For programs that are not ours: one node after the other loses its disk, and a new one takes its place.
+"""For a system file: one node after the other loses its disk and is replaced.
 
-One at a time, with quiet behind it in which the new node may learn what the others know: then nothing that was acknowledged may
-be missing, in whatever order the nodes were replaced. Every second time it is the leader.
+A quiet period follows each loss, so that the new node can catch up. No acknowledged write may then be missing, whatever the
+order of replacements. Every second target is the leader.
 """
 
 from __future__ import annotations

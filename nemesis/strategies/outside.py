@@ -1,20 +1,20 @@
-"""For programs that are not ours: crashes, pauses, partitions, poor links and power cuts, aimed at what shows from outside.
+"""For a system file: a fixed sequence of crashes, pauses, partitions, poor links and power cuts.
 
-Nothing is known of the program but who leads (if its system tells) and when it writes to its disk. The run is a row of *blows*,
-each followed by quiet in which the program may recover. Every plan that is long enough has each blow at least once:
+It knows only the leader (if the system reports one) and the disk writes. The run is a sequence of *fault scenarios*,
+each followed by quiet in which the program may recover. Every plan that is long enough has each scenario at least once:
 
 * ``laggards``  one node after the other hears the others late: finds reads that a node answers from what it has. Each round of
-  blows begins with it. It takes nobody down, so no quiet follows.
+  scenarios begins with it. It takes nobody down, so no quiet follows.
 * ``blackout``  the power of all nodes fails, unsynced bytes are lost: finds what is acknowledged before it is synced.
 * ``outcast``   the leader is cut off with its clients' last writes and dies there: finds what is acknowledged before it is
   replicated.
 * ``massacre``  all are killed at once: finds what is kept in memory only.
-* ``usurper``   the leader stands still until another one has taken over, then goes on.
+* ``usurper``   the leader is paused until another node has taken over.
 * ``torn``      the power of one node fails between a write and its sync.
 * ``poor``      links delay, lose, double and reorder packets, or let few pass, while one node is killed.
 * ``islands``   a partition in one of its shapes, with a pause or a crash in it.
 
-A single node has no links to others: it gets the blows that need none.
+A single node has no links to others: it gets the scenarios that need none.
 """
 
 from __future__ import annotations

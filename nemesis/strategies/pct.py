@@ -3,7 +3,7 @@
 Every directed link has a random priority; the lower, the slower. At a few random moments the priorities of one agent's
 links change. Few changes are enough for a bug that needs few orderings, and the fewer moments there are to choose from,
 the more likely they are hit, so such plans are short. (After probabilistic concurrency testing, Burckhardt et al.,
-ASPLOS 2010. Priorities are expressed as delays of links, because a plan is data that every world can carry out.)
+ASPLOS 2010. Priorities are expressed as delays of links, because a plan is data that every backend can execute.)
 """
 
 from __future__ import annotations

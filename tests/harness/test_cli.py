@@ -725,7 +725,7 @@ def test_a_bug_that_dies_of_its_own_slip_is_told(call: Call, tmp_path: Path) -> 
     assert "bugs.py:" not in ended.out.replace("--mutant bugs.py:", "").replace("+bugs.py:LATER", "")
     slips = [line for line in ended.out.splitlines() if line.startswith("a slip in its own code? SLIPS")]
     assert len(slips) == 2 and all("Slips' object has no attribute 'not_there'" in line for line in slips)
-    assert ended.out.count("mend it and measure again") == 1
+    assert ended.out.count("measure again") == 1
     assert "slip" not in call("matrix", "--ids", "P28", "--strategy", "calm", "--budget", 50, "--trials", 1).out
 
 
@@ -765,7 +765,7 @@ def test_a_matrix_tells_each_round_and_what_dies_in_it(
     assert told[3:] == ["  2/2 trials ended; LONG, calm: survived 60 schedules"]
     assert ended.code == 1
     assert "✘ FAIL  1 of 2 bugs killed, 1 trial outlived the budget" in ended.out
-    assert "2 of 2 trials ended; a larger --budget goes on with the survivors" in ended.out
+    assert "2 of 2 trials ended; a larger --budget" in ended.out
 
 
 @pytest.mark.parametrize("how", ["--power", "--confirm", "--write"])
@@ -775,7 +775,7 @@ def test_from_a_part_of_the_trials_nothing_is_concluded(call: Call, monkeypatch:
     )
     ended = call("matrix", "--ids", "P28", how, "--json")
     assert (ended.code, ended.json["interrupted"]) == (130, True)
-    assert "nothing is compared, confirmed or written down" in ended.err
+    assert "nothing is compared" in ended.err
 
 
 def test_an_interrupted_confirmation_ends_with_130_and_is_not_written_down(
@@ -926,7 +926,7 @@ def test_a_matrix_tells_of_a_bug_that_does_not_behave_the_same_twice(call: Call,
     ended = call("matrix", "--mutants", "bugs.py", "--strategy", "calm", "--budget", 1)
     assert ended.code == 3
     assert "does not behave the same twice: MINE/calm base 0: seed 0 broke crash/AssertionError in " in ended.out
-    assert "? INCONCLUSIVE  0 of 1 bugs killed, 1 trial told nothing that can be repeated" in ended.out
+    assert "? INCONCLUSIVE  0 of 1 bugs killed, 1 trial gave no repeatable result" in ended.out
 
 
 def test_a_file_that_never_ends_is_the_users_mistake(

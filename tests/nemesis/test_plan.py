@@ -101,7 +101,7 @@ def test_a_plan_comes_back_as_it_was_written(tmp_path: Path) -> None:
         ({"timing": {"scale": 1e308}}, "timing.scale: must be at most 10000"),
         ({"workload": {"clients": 10**7}}, "workload.clients: must be at most 10000"),
         ({"workload": {"mix": {"reed": 1.0}}}, r"workload\.mix: unknown function 'reed' \(did you mean 'read'"),
-        ({"workload": {"mix": {"read": 0.0}}}, "asks for nothing"),
+        ({"workload": {"mix": {"read": 0.0}}}, "is empty"),
         ({"workload": {"clints": 3}}, r"workload: unknown field 'clints' \(did you mean 'clients'"),
         ({"timing": {"heartbeat_ns": 200_000_000}}, "timing.heartbeat_ns: .* less than election_timeout_ns"),
         ({"version": 2}, "version: this is version 2"),

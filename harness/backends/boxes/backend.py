@@ -1,4 +1,4 @@
-"""The boxed world together with its clients: those that carry the load, and one that asks who is ready and who leads."""
+"""The boxes backend: the cluster, the clients that generate load, and one that polls readiness and leadership."""
 
 from __future__ import annotations
 

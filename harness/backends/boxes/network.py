@@ -1,9 +1,9 @@
-"""Boxes and the network between them: a hub that the kernel runs, and a detour over us for what link faults touch.
+"""Boxes and the network between them: a hub that the kernel runs, and a detour through the harness for link faults.
 
     box n1 (net0) ──cable── hub ──cables── n2, n3, clients
-                             └─ detour: a TUN device whose other end is a descriptor of ours
+                             └─ detour: a TUN device whose other end the switch holds
 
-While no link fault is on, the kernel passes packets from cable to cable, and we have no work with them. Else one rule sends
+While no link fault is active, the kernel forwards packets without the harness. Otherwise one routing rule sends
 all packets into the detour, where the switch reads them, decides their fate, and writes them back.
 
 No packet leaves the machine: the hub is a network namespace without any other device.

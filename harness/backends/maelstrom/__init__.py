@@ -1,4 +1,5 @@
-"""Where Maelstrom nodes run: ordinary processes whose messages all pass one process of ours. It needs no rights and no boxes.
+"""The backend for Maelstrom nodes: ordinary processes whose messages all pass through one host process. It needs no
+privileges.
 
-``world`` stands behind the nemesis's port, ``host`` carries the messages, ``program`` is a node.
+``backend`` implements the contract, ``host`` delivers the messages, and ``program`` is one node.
 """

@@ -1,14 +1,14 @@
 """The dependency graph: which transaction must come before which other, and why.
 
 Edges
-* ``ww``: the second one overwrote, or appended right behind, what the first one wrote.
+* ``ww``: the second one overwrote, or appended directly after, what the first one wrote.
 * ``wr``: the second one saw what the first one wrote.
 * ``rw``: the first one did not see what the second one wrote (an *anti-dependency*).
 * ``next``: the first one had seen what the second one replaced, and replaced it itself. Where writers of a key must not overlap
   (from snapshot isolation on) it came first.
 * ``process``: one client, one after the other. ``time``: the first had returned before the second was called.
 
-Transactions have the numbers 0 to n-1. Nodes above are *joints*: where every one of many comes before every one of many
+Transactions have the numbers 0 to n-1. Higher nodes are *joints*: if each of many transactions precedes each of many
 others, all lead to a joint, which leads on by edges of the kind ``on``. So the graph stays as small as the history.
 """
 

@@ -72,7 +72,7 @@ def confirm(
     whole = killing_plan(trial)
     shrunk = shrink(whole, budget=SHRINK_BUDGET)
     if shrunk.rule is None:
-        raise UserError(f"{trial.mutant}: seed {trial.seed} does not kill it any more; run the matrix anew")
+        raise UserError(f"{trial.mutant}: seed {trial.seed} does not kill it any more; run the matrix again")
     here, there = simulated(shrunk.plan), in_lockstep(shrunk.plan)
     why_not = not_free(trial.mutant)
     made, rule = (0, "") if why_not or not tries else _freely(*plan_for_free(trial, shrunk), tries, freely)

@@ -39,4 +39,6 @@ def read_recorded(path: Path) -> Recorded:
             "`torture matrix --write`"
         ) from error
     except msgspec.DecodeError as error:
-        raise UserError(f"{path} is no recorded matrix ({error}); record one with `torture matrix --write`") from error
+        raise UserError(
+            f"{path} is not a recorded matrix ({error}); record one with `torture matrix --write`"
+        ) from error

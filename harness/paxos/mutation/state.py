@@ -103,6 +103,6 @@ def read_trials(state: Path) -> list[Trial]:
         except msgspec.DecodeError as error:
             if number == len(lines):
                 break
-            raise UserError(f"{state}, line {number} is no trial ({error}); remove the line, or the file") from error
+            raise UserError(f"{state}, line {number} is not a trial ({error}); remove the line, or the file") from error
         trials[_key(trial)] = trial
     return list(trials.values())

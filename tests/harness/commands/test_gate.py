@@ -122,7 +122,7 @@ def test_plans_can_be_drawn_anew(torture: Torture, tmp_path: Path) -> None:
         (("compare", "a", "b", "--no-virtual", "--no-wall"), "nothing to compare"),
         (("compare", "a", "b", "--calibrate", "60"), "leave BASE and HEAD out"),
         (("compare", "HEAD", "HEAD~1"), "not a git repository"),
-        (("compare", "plans.jsonl", "plans.jsonl"), "is no baseline"),
+        (("compare", "plans.jsonl", "plans.jsonl"), "not a baseline"),
     ],
 )
 def test_a_mistake_of_the_user_ends_with_2_and_says_what_to_do(

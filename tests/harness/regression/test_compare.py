@@ -167,7 +167,7 @@ def test_what_a_path_holds(tmp_path: Path, plans: Path) -> None:
     assert recorded(one) == recorded(one / "results.json") == [many[1]]
     assert recorded(tmp_path / "nothing") is None
     assert recorded(Path()) is None, "a dot is the working tree"
-    with pytest.raises(UserError, match="is no baseline"):
+    with pytest.raises(UserError, match="not a baseline"):
         recorded(plans)
 
 
@@ -221,7 +221,7 @@ def test_runs_to_calibrate_with_are_kept_and_go_on(fake: Fake, tmp_path: Path) -
     assert (len(fake.asked), again[:3]) == (5, first)
     assert isinstance(again[4], WallFigures)
     kept.write_text("nothing\n")
-    with pytest.raises(UserError, match="no file of runs"):
+    with pytest.raises(UserError, match="file of runs"):
         repeated_runs(tmp_path, 5, SECOND, lambda text: None, kept)
     fake.fails = {(".", "run"): Answer(3, {"sentence": "No evidence."}, "")}
     with pytest.raises(HarnessFault, match="No evidence"):

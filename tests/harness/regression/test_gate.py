@@ -117,7 +117,7 @@ def test_a_bad_file_of_plans_says_where(tmp_path: Path, text: str, words: str) -
     ("text", "words"),
     [
         (None, "--write-baseline"),
-        ("{}", "is no baseline"),
+        ("{}", "not a baseline"),
         ('{"schema_version":9,"plans_hash":"","salts":1,"figures":[]}', "of version 9"),
     ],
 )

@@ -124,9 +124,9 @@ def test_a_plan_waits_only_for_what_can_be_seen(write) -> None:
     plan = Plan(
         cluster=Cluster("system", 3), system=SystemUsed("etcd"), faults=(Fault("kill", trigger="first promised"),)
     )
-    with pytest.raises(PlanError, match="nobody sees 'promised'"):
+    with pytest.raises(PlanError, match="'promised' cannot be observed"):
         validate(plan)
-    with pytest.raises(PlanError, match="another program"):
+    with pytest.raises(PlanError, match="log line"):
         validate(Plan(faults=(Fault("kill", trigger="2nd said:elected"),)))
 
 

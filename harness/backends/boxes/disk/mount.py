@@ -1,6 +1,6 @@
-"""Mount a disk of ours on a folder, with nothing but mount(2): no libfuse, no fusermount, no root.
+"""Mount a simulated disk on a folder with mount(2) alone, without libfuse or fusermount.
 
-The caller is root, or stands in a user and mount namespace of its own. The mount goes with the namespace.
+The caller must be root or in its own user and mount namespace. The mount disappears with the namespace.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A disk begins as a plain folder and ends as one: whoever looks at it afterwards finds the program's own names."""
+"""Import a plain folder into a disk, and export it afterwards, so that users find the program's files under their names."""
 
 from __future__ import annotations
 

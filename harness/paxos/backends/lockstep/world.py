@@ -257,7 +257,7 @@ class LockstepProcess(SimulatedProcess):
         except (EOFError, OSError) as error:
             if self.parts is not CORRECT:
                 raise self._ended_by_itself() from error
-            raise HarnessFault(f"the process of {self.name} ended although nobody killed it") from error
+            raise HarnessFault(f"the process of {self.name} exited although it was not killed") from error
 
     def _ended_by_itself(self) -> Exception:
         """With a bug planted it is the bug that ended the process. What it last did to its files, of which nobody was told, is

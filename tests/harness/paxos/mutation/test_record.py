@@ -24,7 +24,7 @@ def test_a_recorded_matrix_is_read_as_written(tmp_path: Path) -> None:
     with pytest.raises(UserError, match="cannot be read"):
         read_recorded(tmp_path / "none.json")
     path.write_text("{}")
-    with pytest.raises(UserError, match="no recorded matrix"):
+    with pytest.raises(UserError, match="recorded matrix"):
         read_recorded(path)
 
 

@@ -181,7 +181,7 @@ def test_the_new_incarnation_recovers_from_the_real_file(tmp_path: Path) -> None
 def test_a_process_that_ends_by_itself_is_a_fault_of_the_harness(tmp_path: Path) -> None:
     world = LockstepWorld(plan_of(), tmp_path)
     world.loop.at(200 * MS, lambda *_: os.kill(world.lockstep_processes()[0].pid, signal.SIGKILL))
-    with pytest.raises(HarnessFault, match="the process of r0 ended although nobody killed it"):
+    with pytest.raises(HarnessFault, match="the process of r0 exited"):
         world.run()
 
 
