@@ -47,8 +47,8 @@ class Disk:
         self._sync_ns = machine.scheduler.stream("disks").choice(SYNC_TIMES_NS)
         self._inodes = {self.files.stat().st_ino: self.volume.top}
         """The model's inodes by the numbers of the real ones."""
-        self._mapped: dict[Inode, tuple[int, int, dict[int, bytes]]] = {}
-        """Files with a writable shared mapping: when they were last synced, their size and their pages then."""
+        self._mapped: dict[Inode, tuple[int, dict[int, bytes]]] = {}
+        """Files with a writable shared mapping: when they were last synced, and their pages then."""
 
     def inode(self, number: int) -> Inode | None:
         """None for a file that has no name, now or after a power cut."""
@@ -149,7 +149,7 @@ class Disk:
     def _remember_pages(self, inode: Inode) -> None:
         self._mapped.pop(inode, None)
         if (pages := self._pages(inode)) is not None:
-            self._mapped[inode] = (self.machine.scheduler.now, inode.size, pages)
+            self._mapped[inode] = (self.machine.scheduler.now, pages)
 
     def _pages(self, inode: Inode) -> dict[int, bytes] | None:
         if not (inode.links or inode.held):
@@ -163,7 +163,7 @@ class Disk:
     def _journal_mapped_writes(self) -> None:
         """Turn each page that differs from its synced state into an unsynced write."""
         full, self.volume.full = self.volume.full, False
-        for inode, (synced_ns, _, before) in self._mapped.items():
+        for inode, (synced_ns, before) in self._mapped.items():
             if self.machine.scheduler.now - synced_ns < EXPIRE_NS and (pages := self._pages(inode)):
                 journaled = {at for one in inode.unsynced for at in _pages_between(one.offset, one.offset + one.length)}
                 with self.volume.path(inode).open("r+b", buffering=0) as file:

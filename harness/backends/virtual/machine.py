@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from harness.backends.virtual.descriptors import Description
     from harness.backends.virtual.disk import Disk
     from harness.backends.virtual.network import Network
+    from harness.backends.virtual.scheduler import Scheduler
     from harness.backends.virtual.supervisor import Supervisor
 
 TIME_SLICE_NS = 3_000_000
@@ -28,7 +29,7 @@ class Machine:
         self.name = name
         self.address = address
         self.supervisor = supervisor
-        self.scheduler = supervisor.scheduler
+        self.scheduler: Scheduler = supervisor.scheduler
         self.network = network
         self.clock = NodeClock()
         self.entropy: Random = self.scheduler.stream(f"{name}/entropy")
@@ -36,7 +37,7 @@ class Machine:
         self.disk: Disk | None = None
         self.processes: list[Process] = []
         self.powered = True
-        self.boots = 0
+        self.boots: int = 0
         self.interfaces = -1
         """A real socket in the node's network namespace, which answers questions about its interfaces."""
         self.calls_per_turn = 10**9

@@ -27,11 +27,17 @@ INHERITED = re.compile(
 )
 """The harness's variables that nodes get. Every other one would make a replay depend on the shell that it runs in."""
 FIXED = {"LANG": "C.UTF-8", "TZ": "UTC", **x86_64.HIDE_RDRAND_FROM_OPENSSL}
+PATH_STEP = 1024
 SAID_LINES, BUG_LINES = 5, 100
 
 
 def inherited_environment() -> dict[str, str]:
     return {name: value for name, value in sorted(os.environ.items()) if INHERITED.fullmatch(name)} | FIXED
+
+
+def _padded(path: str) -> str:
+    """A longer PATH would move a program's memory, which can change the run. A directory that does not exist fills it up."""
+    return f"{path}:/nonexistent".ljust((len(path) // PATH_STEP + 1) * PATH_STEP + 16, "/")
 
 
 class Part:
@@ -96,6 +102,7 @@ class VirtualNode:
             part.alive, part.expected_to_die, part.kept_down, part.exit_code = True, False, False, None
             file = Path(assertions.environment(self._directory, source, part.starts)[assertions.VARIABLE])
             environment = process.environment | {assertions.VARIABLE: str(FOLDERS / assertions.FOLDER / file.name)}
+            environment["PATH"] = _padded(environment["PATH"])
             log = f"{source}.{part.starts}.log"
             self.named_files |= dict.fromkeys(part for word in process.command for part in re.split("[=:]", word))
             self._call(

@@ -41,7 +41,7 @@ EXAMINED_PER_S = 4000
 """The longer a thread computes, the longer the loops that are looked for."""
 KILLED = "was killed from outside the simulation, perhaps for lack of memory"
 CANNOT_RUN = 127
-_NO_ADDRESS_RANDOMIZATION = 0x40000
+_NO_ADDRESS_RANDOMIZATION, _PIDFD_THREAD = 0x40000, os.O_EXCL
 
 
 class Supervisor:
@@ -180,10 +180,16 @@ class Supervisor:
             os.waitpid(thread.tid, ALL_CHILDREN)
         process.threads.remove(thread)
         thread.alive = False
+        if process.threads[0].tid != process.pid:  # descriptors can only be borrowed through a thread that lives
+            os.close(process.handle)
+            try:
+                process.handle = os.pidfd_open(process.threads[0].tid, _PIDFD_THREAD)
+            except OSError:
+                self.watchdog.give_up(process.threads[0], "outlives its main thread, which needs Linux 6.9 or newer")
         wake_all_shared(thread.machine)
 
-    def execute(self, thread: Thread) -> None:
-        """It has called exec."""
+    def execute(self, thread: Thread) -> bool:
+        """It has called exec. Returns whether that succeeded."""
         process = thread.process
         thread.interrupt()
         thread.respond(None)
@@ -191,7 +197,7 @@ class Supervisor:
             if found[0] == process.pid:
                 self.watchdog.give_up(thread, "was killed by the kernel while it called exec")
         if found[1] >> 16 != tracee.EXECUTED:
-            return
+            return False
         for other in [one for one in process.threads if one is not thread]:
             self._forget(other)
         thread.tid, process.threads = process.pid, [thread]
@@ -205,6 +211,7 @@ class Supervisor:
         os.waitpid(thread.tid, ALL_CHILDREN)
         self.pages.install(thread, self._until_stop, self.instructions.traps_cpuid)
         self._release_vfork_parent(process)
+        return True
 
     def note_files(self, process: Process) -> None:
         """Remember which programs and libraries it has loaded."""

@@ -86,7 +86,6 @@ class Process:
         """By SIGSTOP from another process of the node."""
         self.parent_death_signal = 0
         self.vfork_parent: Thread | None = None
-        self.leader_exited = False
 
     def borrow(self, fd: int) -> int:
         """The same open file as a descriptor of ours; negative if there is none."""

@@ -7,7 +7,7 @@ import os
 
 from harness.backends.virtual.calls.refusal import refuse
 from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.descriptors import Result
+from harness.backends.virtual.descriptors import UNSEEN, Result
 from harness.backends.virtual.seccomp import When
 from harness.backends.virtual.tracee import WOULD_BLOCK, Thread, Waiting, signed
 from harness.backends.virtual.waiting import retry_in_kernel, takes_signal
@@ -37,7 +37,8 @@ def end_thread(thread: Thread, *_: int) -> Result:
 
 @handles("execve", "execveat")
 def execute(thread: Thread, *_: int) -> Result:
-    thread.machine.supervisor.execute(thread)
+    """A failure leaves no trace, so that a run does not depend on how long the search of PATH is."""
+    return 0 if thread.machine.supervisor.execute(thread) else UNSEEN
 
 
 @handles("wait4", "waitid")

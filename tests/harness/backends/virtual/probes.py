@@ -223,6 +223,14 @@ def like_linux_exec_from_a_thread():
     assert code_of(in_child(run)) == 5
 
 
+def like_linux_main_thread_ends_first():
+    def run():
+        threading.Thread(target=lambda: os._exit(time.sleep(0.01) or connected()[0].send(b"four"))).start()
+        libc.syscall(60, 0)
+
+    assert code_of(in_child(run)) == 4
+
+
 def like_linux_full_pipe():
     reading, writing = os.pipe()
     pid = in_child(lambda: os.write(writing, bytes(300_000)) != 300_000)

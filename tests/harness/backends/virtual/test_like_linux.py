@@ -13,7 +13,7 @@ NAMES = re.findall(r"^def (like_linux_\w+)", PROBES.read_text(), re.MULTILINE)
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
-def test_on_linux(name, tmp_path):
+def test_on_linux(name, tmp_path, virtual_time):
     ended = subprocess.run(
         [sys.executable, "-S", PROBES, name], cwd=tmp_path, capture_output=True, text=True, timeout=60
     )

@@ -51,6 +51,7 @@ def torture(*words):
 def test_the_stored_plan_of_a_generated_run_replays_exactly_anywhere(strategy, tmp_path, monkeypatch):
     first = run(plan(seconds=4, strategy=strategy), tmp_path, adaptive=True)
     monkeypatch.setenv("SOME_OTHER_SHELL", "x" * 999)
+    monkeypatch.setenv("PATH", "/another/bin", prepend=":")
     again = run(load_plan(first.directory / "plan.json"), tmp_path / "a much longer path")
     assert first.results.verdict == "PASS" and first.results.faults
     assert again.results.environment["digest"] == first.results.environment["digest"]
