@@ -51,7 +51,7 @@ def log_view(model: RunModel, violation: Violation) -> LogView | None:
     """None if the violation has no time, or the nodes printed nothing then."""
     if not model.is_black_box or not violation.time_ns:
         return None
-    times = [violation.time_ns, *(event["time_ns"] for event in violation.events)]
+    times: list[int] = [violation.time_ns, *(event["time_ns"] for event in violation.events)]
     begin, end = min(times) - BEFORE_NS, max(times) + AFTER_NS
     lines = [line for line in model.logs.lines if begin <= line.time_ns <= end]
     if not lines:

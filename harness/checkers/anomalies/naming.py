@@ -175,9 +175,9 @@ class Explainer:
         run, newer, read, seen = self._run, miss.newer.op, miss.read.op, miss.last_seen
         split = self._split(newer, read)
         if seen and self._is_final(seen.op) and self._is_final(read) and seen.op.node != read.node:
-            if miss.write and miss.write.op.type == "ok":
-                miss, newer = replace(miss, newer=miss.write), miss.write.op
             write = miss.write.op if miss.write else newer
+            if miss.write and write.type == "ok":
+                miss, newer = replace(miss, newer=miss.write), write
             faults, cause = causes.of_lost_write(run, write, write.start_ns, read)
             more = f", while {seen.op.node} had the newer value after all faults were healed"
             return Explanation(
