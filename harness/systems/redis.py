@@ -69,6 +69,8 @@ class Redis(System):
             f"sentinel monitor {MASTER} {first.address} {PORT} {len(cluster.nodes) // 2 + 1}",
             f"sentinel down-after-milliseconds {MASTER} 1000",
             f"sentinel failover-timeout {MASTER} 3000",
+            # Otherwise a Sentinel learns of them after ten seconds, and cannot fail over before.
+            *(f"sentinel known-replica {MASTER} {one.address} {PORT}" for one in cluster.nodes[1:]),
         ]
         return {"redis.conf": "\n".join(server) + "\n", "sentinel.conf": "\n".join(sentinel) + "\n"}
 
