@@ -1,0 +1,49 @@
+"""The verdict counts failovers, and says so if a system that names its leader had none."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from harness.checkers.blackbox import failovers
+from harness.record.results import CheckResult, Verdict
+from tests.harness.checkers.blackbox.recordings import Run
+
+
+def checked(run: Run) -> CheckResult:
+    result = failovers.check(run.case())
+    assert result is not None and result.verdict is Verdict.PASS
+    return result
+
+
+def test_only_changes_of_the_leader_under_faults_count(tmp_path: Path) -> None:
+    run = Run(tmp_path)
+    run.fault("partition", 2, 6, "n2")
+    for at, name in ((-2, "n1"), (-1, "n2"), (1, "n2"), (5, "n3"), (22, "n1")):
+        run.note(at, "leader", name)
+    stats = checked(run).stats
+    assert (stats["failovers"], stats["median_failover_ns"]) == (1, 3 * 10**9)
+
+
+def test_a_pass_without_a_failover_says_how_to_get_one(tmp_path: Path) -> None:
+    run = Run(tmp_path)
+    run.fault("partition", 2, 3, "n1")
+    run.note(-1, "leader", "n1")
+    result = checked(run)
+    assert result.stats["reached"]["failover"] == 0
+    assert failovers.NONE in failovers.mention([result])
+    assert "until" in failovers.mention([result])
+
+
+def test_a_system_that_names_no_leader_is_not_checked(tmp_path: Path) -> None:
+    run = Run(tmp_path)
+    run.fault("kill", 2, 3, "n1")
+    assert failovers.check(run.case()) is None
+
+
+def test_a_crash_counts_as_during_catch_up_only_before_the_node_has_served(tmp_path: Path) -> None:
+    run = Run(tmp_path)
+    run.note(-1, "leader", "n1")
+    for start in (2, 4, 6):
+        run.fault("kill", start, start + 1, "n2")
+    run.op(5.5, "n2", "read")
+    assert checked(run).stats["reached"]["restart during catch-up"] == 1
