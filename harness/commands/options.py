@@ -94,13 +94,11 @@ class StrategyName(Name):
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
         from nemesis.strategies.names import descriptive, released
-        from nemesis.suggest import did_you_mean
 
         known = self.names()
-        if released(value) not in known:
-            hint = did_you_mean(str(value), [*map(descriptive, known), *known])
-            self.fail(f"unknown strategy {value!r}{hint}; `torture list strategies` lists them", param, ctx)
-        return released(value)
+        if released(value) in known:
+            return released(value)
+        return Name(self.what, lambda: [descriptive(name) for name in known]).convert(value, param, ctx)
 
 
 def backend_names() -> list[str]:

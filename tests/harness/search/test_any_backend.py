@@ -175,3 +175,26 @@ def test_an_interrupted_shrink_saves_the_best_plan_so_far(tmp_path: Path, monkey
     assert result.faults_after < 24 and not result.minimal
     assert load_plan(Path(result.plan_file)) == result.plan
     assert {path.name for path in tmp_path.iterdir()} == {"shrunk.json", "test_shrunk.py", "shrunk"}
+
+
+def test_the_faults_of_a_scenario_move_to_the_start_together() -> None:
+    def scenario(start_s: int, kind: str) -> tuple[Fault, Fault]:
+        times = {"from_ns": start_s * SECOND, "duration_ns": SECOND}
+        return (
+            Fault("partition", "agent:@leader", at_ns=start_s * SECOND, **times),
+            Fault(kind, "agent:@leader", at_ns=start_s * SECOND + 300, **times),
+        )
+
+    plan = replace(BASE, faults=(*scenario(5, "kill"), *scenario(20, "power"), *scenario(40, "kill")))
+
+    def same_scenario(plan: Plan) -> str:
+        cuts = {(fault.from_ns, fault.at_ns) for fault in plan.faults if fault.kind == "partition"}
+        return (
+            LOST
+            if any(one.kind == "power" and (one.from_ns, one.at_ns - 300) in cuts for one in plan.faults)
+            else "PASS"
+        )
+
+    result = Shrinker(plan, 400, runner=StandIn(same_scenario)).shrink()
+    assert [fault.from_ns for fault in result.plan.faults] == [SECOND, SECOND]
+    assert result.plan.duration_ns <= 5 * SECOND
