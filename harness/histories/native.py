@@ -101,14 +101,14 @@ def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
             block = Block([event for number, event in enumerate(found, line) if cleaner.clean(event, number)])
         else:  # an empty or a bad line is among them
             block = Block(list(_one_by_one(piece, line, decoder, cleaner)))
-        _expect_regular(block.events)
+        _expect_regular(block.events, errors=fields.names["error"].encode() in piece)
         yield block
         line += lines
 
 
-def _expect_regular(events: list[Event]) -> None:
+def _expect_regular(events: list[Event], *, errors: bool) -> None:
     """Raise Irregular if a successful completion carries an error, a status as its value, or a map that may hold one."""
-    if any(event.error and event.type == "ok" for event in events):
+    if errors and any(event.error and event.type == "ok" for event in events):
         raise Irregular
     asked = None
     for value in {event.value for event in events if event.type == "ok" and type(event.value) is not int}:
