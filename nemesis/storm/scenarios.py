@@ -209,13 +209,17 @@ def lagging_reads(scene: Scene) -> None:
 
 
 def operator_action(scene: Scene) -> None:
-    """An operator acts on a node, which may crash or lose its peers during the action or just after it."""
-    node = scene.node()
-    scene.add("action", node, scene.span(1, 2))
-    if scene.chance(0.7):
-        scene.crash(node, on=scene.moment(node, 40) if scene.chance(0.5) else None, at_ns=scene.span(0.005, 1))
+    """An operator acts on a busy node, which may crash or lose its peers during the action or just after it."""
+    node, at_ns = scene.node(), scene.unit_ns // 10
+    if scene.chance(0.6):
+        scene.surge(LEADER, scene.unit_ns // 2)
+    scene.add("action", node, scene.span(0.5, 1), at_ns=at_ns)
+    if scene.chance(0.3):
+        scene.crash(node, on=scene.moment(node, 100), at_ns=at_ns + scene.span(0.02, 0.5))
+    elif scene.chance(0.7):
+        scene.crash(node, at_ns=at_ns + scene.span(0.02, 0.5))
     elif scene.followers and scene.chance(0.6):
-        scene.depose(scene.span(0.1, 1), at_ns=scene.span(0.005, 0.5))
+        scene.depose(scene.span(0.1, 1), at_ns=at_ns + scene.span(0.005, 0.5))
 
 
 def client_trouble(scene: Scene) -> None:
@@ -291,7 +295,7 @@ SCENARIOS = (
     Scenario(stale_connection, 1.0, ("delay", "hold")),
     Scenario(partial_partition, 0.7, ("partition",)),
     Scenario(lagging_reads, 0.4, ("delay",)),
-    Scenario(operator_action, 2.0, ("action",), nodes=1),
+    Scenario(operator_action, 6.0, ("action",), nodes=1),
     Scenario(client_trouble, 0.4, ("client_pause", "client_partition"), nodes=1),
     Scenario(burst, 2.0, nodes=1),
     Scenario(process_trouble, 4.0, ("kill", "pause", "terminate"), nodes=1),
