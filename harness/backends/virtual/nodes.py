@@ -23,10 +23,11 @@ from nemesis.faults.disks import Conditions
 from nemesis.port import Evidence
 
 INHERITED = re.compile(
-    r"HOME|USER|LD_LIBRARY_PATH|PYTHONPATH|PYTHONHOME|JAVA_HOME|CLASSPATH|NODE_PATH|(A|T|UB|L|M)SAN_OPTIONS"
+    r"HOME|USER|LD_LIBRARY_PATH|PYTHONPATH|PYTHONHOME|JAVA_HOME|CLASSPATH|NODE_PATH|(A|T|UB|M)SAN_OPTIONS"
 )
 """The harness's variables that nodes get. Every other one would make a replay depend on the shell that it runs in."""
-FIXED = {"LANG": "C.UTF-8", "TZ": "UTC", **x86_64.HIDE_RDRAND_FROM_OPENSSL}
+FIXED = {"LANG": "C.UTF-8", "TZ": "UTC", "LSAN_OPTIONS": "detect_leaks=0", **x86_64.HIDE_RDRAND_FROM_OPENSSL}
+"""LeakSanitizer needs ptrace for itself."""
 PATH_STEP = 1024
 SAID_LINES, BUG_LINES = 5, 100
 

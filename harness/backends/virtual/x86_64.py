@@ -71,8 +71,9 @@ def general_registers(registers: Any) -> list[int]:
 
 # -- the clock ------------------------------------------------------------------------------------------------------------
 
-CLOCK_CODE = 0x7000_0000_0000
-"""Where every process maps the clock: one page of code, then one page of data."""
+CLOCK_CODE = 0x7FFF_F810_0000
+"""Where every process maps the clock: one page of code, then one of data. It lies between the libraries and the stack, which
+the sanitizers accept as program memory."""
 PAGE = 4096
 CLOCK_DATA = CLOCK_CODE + PAGE
 NOW, MONOTONIC_OFFSET, WALL_OFFSET, SLICE_END = range(4)

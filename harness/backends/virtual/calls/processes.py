@@ -15,7 +15,7 @@ from harness.backends.virtual.x86_64 import NUMBERS
 
 RUSAGE_BYTES = 144
 _SET_DEATH_SIGNAL, _SET_SECCOMP, _SET_TSC = 1, 22, 26
-_NEW_PID_NETWORK_OR_TIME = 0x20000000 | 0x40000000 | 0x80
+_NEW_PID_OR_NETWORK, _NEW_TIME, _UNTRACED = 0x60000000, 0x80, 0x800000
 _CHILD_TIMES_IN_SIGINFO, _NICE_ZERO = 32, 20
 
 
@@ -70,9 +70,14 @@ def configure(thread: Thread, option: int, value: int, *_: int) -> Result:
     return refuse(thread, detail="seccomp" if signed(option) == _SET_SECCOMP else "rdtsc", error=errno.EINVAL)
 
 
-@handles("unshare", when=When(0, mask=_NEW_PID_NETWORK_OR_TIME))
+@handles("unshare", when=When(0, mask=_NEW_PID_OR_NETWORK | _NEW_TIME))
 def unshare(thread: Thread, *_: int) -> Result:
     return refuse(thread, detail="a PID, network or time namespace", error=errno.EPERM)
+
+
+@handles("clone", when=When(0, mask=_NEW_PID_OR_NETWORK | _UNTRACED))
+def clone(thread: Thread, *_: int) -> Result:
+    return refuse(thread, detail="an untraced process, or a PID or network namespace", error=errno.EPERM)
 
 
 @handles("flock", "semop", "msgsnd", "msgrcv")

@@ -19,7 +19,7 @@ PASSED = frozenset(
     set_mempolicy get_mempolicy migrate_pages move_pages set_mempolicy_home_node pkey_mprotect pkey_alloc pkey_free membarrier
     remap_file_pages memfd_create process_vm_readv process_vm_writev kcmp
     rt_sigaction rt_sigprocmask rt_sigreturn rt_sigpending sigaltstack restart_syscall
-    clone clone3 fork vfork set_tid_address set_robust_list get_robust_list arch_prctl set_thread_area get_thread_area
+    fork vfork set_tid_address set_robust_list get_robust_list arch_prctl set_thread_area get_thread_area
     modify_ldt
     getpid getppid gettid getuid getgid geteuid getegid setuid setgid setreuid setregid setresuid getresuid setresgid getresgid
     setfsuid setfsgid getgroups setgroups setpgid getpgid getpgrp setsid getsid capget capset umask uname sethostname
@@ -34,7 +34,7 @@ PASSED = frozenset(
     """.split()  # noqa: SIM905
 )
 """The kernel executes them without the tracer. They cannot block, and their results depend on nothing outside the run."""
-ABSENT = frozenset({"rseq", "openat2", "copy_file_range", "futex_waitv", "cachestat", "statmount", "listmount"})
+ABSENT = frozenset({"clone3", "rseq", "openat2", "copy_file_range", "futex_waitv", "cachestat", "statmount", "listmount"})
 """They fail with ENOSYS as on an older kernel, which every runtime and library handles."""
 HANDLERS: dict[int, Handler] = {}
 """The modelled calls. All calls that are not listed anywhere are refused: they fail with ENOSYS, and the run remembers them."""
