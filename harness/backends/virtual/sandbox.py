@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 import shutil
 import socket
+import time
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from harness.backends.boxes.namespaces import Mount, Space, enter, mount, unshare
-from harness.backends.boxes.network import make_shared_network
+from harness.backends.boxes.network import DEVICE, make_box
 from harness.backends.boxes.private_files import VOLATILE, make_private, mount_scratch
 from harness.backends.virtual import host_facts
 from harness.backends.virtual.messages import FOLDERS
@@ -19,6 +21,7 @@ from harness.record import assertions
 CLOCK = FOLDERS / ".clock" / "pages"
 ASSERTIONS = FOLDERS / assertions.FOLDER
 _SCRATCH = FOLDERS / ".scratch"
+_GET_FLAGS, _RUNNING = 0x8913, 0x40
 _NAMESPACES = {"net": Space.NETWORK, "uts": Space.HOST_NAME, "ipc": Space.IPC, "mnt": Space.MOUNTS}
 
 
@@ -79,15 +82,16 @@ def _home(name: str) -> Path:
 
 
 class Box:
-    """The namespaces of one node. Its network has no link to anything; it only shows the node's address."""
+    """The namespaces of one node. No packet passes its network interface, which only shows the node's address."""
 
     def __init__(self, name: str, address: str) -> None:
         """Call it after ``make_disk``, and before ``show_disk`` for any node."""
         self.name = name
-        self._namespaces = {"net": make_shared_network([address])}
+        self._namespaces = {"net": make_box(address)}
         with _returning():
             enter(self._namespaces["net"], Space.NETWORK)
             self.interfaces = socket.socket(socket.AF_INET, socket.SOCK_DGRAM).detach()
+            _settle_interface(self.interfaces)
             unshare(Space.MOUNTS | Space.HOST_NAME | Space.IPC)
             socket.sethostname(name)
             self._namespaces |= {kind: os.open(f"/proc/self/ns/{kind}", os.O_RDONLY) for kind in ("uts", "ipc", "mnt")}
@@ -121,6 +125,15 @@ class Box:
         for name, space in _NAMESPACES.items():
             enter(self._namespaces[name], space)
         os.chdir(FOLDERS / self.name)
+
+
+def _settle_interface(any_socket: int) -> None:
+    """The kernel notices the link, and then adds an IPv6 address, a moment later. No program may see that happen."""
+    with suppress(FileNotFoundError):
+        Path(f"/proc/sys/net/ipv6/conf/{DEVICE}/disable_ipv6").write_text("1")
+    question = DEVICE.encode().ljust(40, b"\0")
+    while not fcntl.ioctl(any_socket, _GET_FLAGS, question)[16] & _RUNNING:
+        time.sleep(0.001)
 
 
 def _hide_leftovers() -> None:

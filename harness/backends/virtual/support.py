@@ -43,6 +43,7 @@ def _try_in_a_child() -> str:
 
 def _probe() -> str:
     from harness.backends.boxes.namespaces import leave_the_machine, mount
+    from harness.backends.boxes.network import make_box, node_address
     from harness.backends.virtual import seccomp, tracee
 
     try:
@@ -58,6 +59,10 @@ def _probe() -> str:
         mount("proc", Path("/proc"), "proc")
     except OSError as error:
         return f"/proc cannot be mounted ({error.strerror}). In Docker, add --security-opt systempaths=unconfined"
+    try:
+        make_box(node_address(0))
+    except OSError as error:
+        return f"network interfaces cannot be created ({error.strerror}). Load the kernel module: modprobe veth"
     if (child := os.fork()) == 0:
         signal.pause()
     if tracee.ptrace(tracee.SEIZE, child, None, tracee.OPTIONS):

@@ -10,6 +10,7 @@ import socket
 import struct
 import termios
 
+from harness.backends.boxes.network import DEVICE
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import UNSEEN, Emulated, Output, Result, Stream, describe
 from harness.backends.virtual.disk import DiskFile
@@ -162,7 +163,7 @@ def control_device(thread: Thread, fd: int, request: int, address: int, *_: int)
 
 def _list_interfaces(thread: Thread, address: int) -> None:
     size, buffer = struct.unpack("i4xq", thread.read(address, 16))
-    interfaces = {b"lo": "127.0.0.1", b"lo:0": thread.machine.address}
+    interfaces = {b"lo": "127.0.0.1", DEVICE.encode(): thread.machine.address}
     data = b"".join(
         struct.pack("16sH2x4s16x", name, socket.AF_INET, socket.inet_aton(ip)) for name, ip in interfaces.items()
     )

@@ -158,6 +158,14 @@ def test_a_node_changes_nothing_on_the_host_or_on_another_node(cluster, tmp_path
     ) == ([], [])
 
 
+def test_a_node_finds_its_own_address_by_name_and_by_interface(cluster):
+    by_interface = "socket.inet_ntoa(fcntl.ioctl(socket.socket(), 0x8915, b'net0'.ljust(40, bytes(1)))[20:24])"
+    assert value(cluster, f"socket.gethostbyname(socket.gethostname()), {by_interface}", 1) == (
+        "10.77.0.2",
+        "10.77.0.2",
+    )
+
+
 def test_a_refused_call_fails_and_is_remembered(cluster):
     assert value(cluster, f"libc.syscall({x86_64.NUMBERS['io_uring_setup']}, 1, 0), ctypes.get_errno()") == (-1, 38)
     assert cluster.refused == ["io_uring_setup"]
