@@ -24,7 +24,7 @@ from urllib.parse import quote
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup, escape
 
-from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, FaultResult, Results, Violation
+from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, FaultResult, Results, Violation, leading_violation
 from reports import wording
 from reports.agreement import leaders, logged, slots
 from reports.baseline import compare_runs
@@ -234,7 +234,8 @@ def _findings(
     for check, violation in violations(model.results) if model.results else ():
         groups.setdefault((check, violation.rule), []).append(violation)
     made = []
-    wanted = model.shrink.rule if model.shrink else ""
+    leading = leading_violation(model.results.checks) if model.results else None
+    wanted = model.shrink.rule if model.shrink else leading.rule if leading else ""
     ordered = sorted(groups.items(), key=lambda item: item[0][1] != wanted)
     drawn_slots: dict[int, str] = {}
     for place, ((check, _), group) in enumerate(ordered[:rules]):

@@ -10,6 +10,7 @@ from matplotlib.axes import Axes
 from matplotlib.patches import Rectangle
 from matplotlib.patheffects import withStroke
 
+from harness.record.results import leading_violation
 from reports.model import RunModel
 from reports.palette import DEVICE_COLOURS, GRID, INK, LETTER_COLOURS, OUTAGE, QUIET
 from reports.plots import DPI, STYLE, WIDTH_INCHES, figure_with_header, png_bytes
@@ -38,7 +39,7 @@ _HOLLOW = frozenset({"triangle", "diamond", "ring"})
 def spacetime_png(model: RunModel) -> bytes | None:
     """None if no violation of the run can be drawn."""
     checks = model.results.checks if model.results else ()
-    first = next((check.violations[0] for check in checks if check.violations), None)
+    first = leading_violation(checks)
     found = wire_diagram(model, first) if first and model.is_black_box else first_diagram(model)
     if found is None:
         return None

@@ -28,6 +28,7 @@ from harness.record.results import (
     FaultResult,
     Results,
     Verdict,
+    leading_violation,
     worst,
 )
 from harness.record.rows import RecordedRun
@@ -144,8 +145,8 @@ def sentence(
         return f"All {len(checks)} checks hold: {ok:,} operations succeeded through {through}."
     if not worst_checks:
         return "The run was interrupted; what was recorded shows no violation."
-    named = next((one for check in worst_checks for one in check.violations[:1] if one.anomaly), None)
-    if named is not None:
+    named = leading_violation(worst_checks)
+    if named is not None and named.anomaly:
         return ("Interrupted; " if interrupted else "") + named.sentence.rstrip(".") + "."
     first = worst_checks[0]
     others = "" if len(worst_checks) == 1 else f" ({', '.join(check.name for check in worst_checks[1:])} too)"

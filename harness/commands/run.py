@@ -171,12 +171,12 @@ def summary(results: Results, directory: Path) -> dict[str, Any]:
 
 def print_verdict(results: Results, directory: Path, warnings: list[str]) -> None:
     """Print the verdict, the events that led to it, each check, and where to go from here."""
+    from harness.record.results import leading_violation
     from reports.wording import instant, shown
 
     mark, colour = MARKS[results.verdict]
     click.secho(f"{mark} {results.verdict}  {shown(results.sentence, LONGEST_SENTENCE)}", fg=colour, bold=True)
-    firsts = [one for check in results.checks for one in check.violations[:1]]
-    explained = min(firsts, key=lambda one: not one.anomaly, default=None)
+    explained = leading_violation(results.checks)
     for event in explained.events if explained else ():
         click.echo(f"    {instant(event['time_ns']):>10}  {event['node']:4} {shown(event['text'], 160)}")
     for check in results.checks:

@@ -5,6 +5,7 @@ Verdicts are ranked: FAIL outranks ERROR, then INCONCLUSIVE, then PASS.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from enum import StrEnum
 from pathlib import Path
 from typing import Any
@@ -78,6 +79,12 @@ class CheckResult(msgspec.Struct, frozen=True, omit_defaults=True):
     """One sentence: the property this checker verifies."""
     not_tested: bool = False
     """It is INCONCLUSIVE only because a kind of fault was unavailable, and does not count for the run's verdict."""
+
+
+def leading_violation(checks: Iterable[CheckResult]) -> Violation | None:
+    """The violation that a summary starts with: the first of some check, preferably with a name and a clear cause."""
+    firsts = (check.violations[0] for check in checks if check.violations)
+    return min(firsts, key=lambda one: (not one.anomaly, "cause_unclear" in one.details), default=None)
 
 
 class FaultResult(msgspec.Struct, frozen=True):

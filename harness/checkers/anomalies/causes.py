@@ -14,6 +14,7 @@ from harness.checkers.recording import InjectedFault, Op, Recording, seconds
 CRASHES = {"wipe": 3, "corrupt": 3, "power": 3, "sync_error": 2, "kill": 1, "terminate": 1, "upgrade": 1}
 """Faults that can destroy a write, by how likely they are to."""
 SEPARATES = ("partition", "pause")
+UNCLEAR = "No single fault explains it"
 RECENT_NS = 2_000_000_000
 """The effects of a fault often show only while the cluster recovers from it."""
 
@@ -37,8 +38,13 @@ def of_lost_write(run: Recording, write: Op, since_ns: int, read: Op) -> tuple[l
     suspects = (
         [one for one in later if one.start_ns <= survivor_ns]
         or [one for one in deposing if one.start_ns <= survivor_ns and not cut_off]
-        or later
+        or (later if cut_off else [])
     )
+    if later and not suspects:
+        return (
+            [],
+            f"{UNCLEAR}: {_lasted(max(later, key=lambda one: CRASHES[one.kind]))}, but newer writes survived that.",
+        )
     if not suspects:
         until_ns = max((one.end_ns for one in cut_off), default=read.time_ns)
         return around(run, holders, write.start_ns, min(until_ns, read.time_ns), cut_off)

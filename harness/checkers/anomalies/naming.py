@@ -140,6 +140,8 @@ class Explainer:
         if len(context) > room:
             violation = replace(violation, details=violation.details | {"events_left_out": len(context) - room})
         events.sort(key=lambda event: event["time_ns"])
+        if cause.startswith(causes.UNCLEAR):
+            violation = replace(violation, details=violation.details | {"cause_unclear": True})
         return replace(violation, sentence=f"{violation.sentence.rstrip('.')}. {cause}", events=tuple(events))
 
     def _of_history(self, violation: Violation, ops: list[Op]) -> Explanation:

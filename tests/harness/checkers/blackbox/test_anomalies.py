@@ -47,6 +47,14 @@ def test_a_fault_that_later_writes_survived_is_not_blamed(run: Run, kind: str) -
     assert facts(run.violation("durability")) == ("Lost write", ("n2", "n1"), [0])
 
 
+def test_no_fault_is_blamed_if_newer_writes_survived_them_all(run: Run) -> None:
+    run.op(6, "n1", "write", "kept", key="other")
+    run.fault("power", 19, 19.5, *NODES)
+    run.op(21.9, "n1", "read", result="kept", key="other")
+    run.op(22, "n1", "read", result="old")
+    assert facts(run.violation("durability")) == ("Lost write", ("n2", "n1"), [])
+
+
 def test_a_kill_is_not_blamed_if_everything_up_to_a_power_loss_is_gone(run: Run) -> None:
     run.fault("kill", 4.2, 5, "n2")
     run.op(6, "n1", "write", "gone", key="other")
