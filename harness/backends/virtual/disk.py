@@ -44,6 +44,8 @@ class Disk:
         self.counts = Counter(dict.fromkeys(COUNTS, 0))
         self.slow_sync_ns = 0
         self.fail_next_sync = False
+        self.failed: list[Inode] = []
+        """Files whose writeback has failed, and which may still be open."""
         self._sync_ns = machine.scheduler.stream("disks").choice(SYNC_TIMES_NS)
         self._inodes = {self.files.stat().st_ino: self.volume.top}
         """The model's inodes by the numbers of the real ones."""
@@ -136,9 +138,18 @@ class Disk:
         self.counts["syncs_failed"] += 1
         for inode in inodes:
             self.volume.fail_sync(inode)
+        self.failed += inodes
         for file in self.machine.supervisor.open_files(self.machine):
             if isinstance(file, DiskFile) and self.inode(file.number) in inodes:
                 file.owes_error = True
+
+    def evict_closed_files(self) -> None:
+        """Before a program can see one of ``failed`` again: if nobody has it open, it has the size that is on the disk."""
+        files = self.machine.supervisor.open_files(self.machine)
+        still_open = {self.inode(file.number) for file in files if isinstance(file, DiskFile)}
+        for inode in (one for one in self.failed if one not in still_open and one.links):
+            self.volume.evict(inode)
+        self.failed = [inode for inode in self.failed if inode in still_open]
 
     # -- shared mappings: the tracer does not see their writes, so it compares pages
 

@@ -41,7 +41,7 @@ CALLS_PER_TURN = (10**9, 10**9, 40, 5)
 """Each run has one of these: threads run until they wait, or are preempted after so many calls on average."""
 RECENT_CALLS = 300
 """A program that ends within so many calls of a refused one has probably ended because of it."""
-OPEN_FILES = 8192
+OPEN_FILES = 16_384
 FLUSH_ROWS = 20_000
 
 

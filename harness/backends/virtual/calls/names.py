@@ -73,6 +73,8 @@ def _create(thread: Thread, place: Place | None) -> Result:
 @handles("openat")
 def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -> Result:
     path, disk = thread.read_path(address), thread.machine.disk
+    if disk is not None and disk.failed:
+        disk.evict_closed_files()
     whole = path if path.startswith(b"/") or signed(directory) == AT_CWD else _below(thread, directory, path)
     if whole.startswith(host_facts.PREFIXES) and (text := host_facts.content(thread, whole)) is not None:
         return _open_text(thread, text, flags)

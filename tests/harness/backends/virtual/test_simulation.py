@@ -133,6 +133,11 @@ def test_a_failed_sync_is_reported_once_to_each_descriptor_and_a_full_disk_refus
     cluster.call("change_disk", 0, "sync_error", 1)
     opened = "[os.open('f', os.O_CREAT | os.O_RDWR) for _ in 'ab']"
     assert value(cluster, f"[os.write(fd, b'x') and error_of(os.fsync, fd) for fd in {opened} * 2]") == [5, 5, 0, 0]
+    cluster.call("change_disk", 0, "sync_error", 1)
+    assert (
+        value(cluster, "os.write(fd := os.open('g', os.O_CREAT | os.O_RDWR), b'lost') and error_of(os.fsync, fd)") == 5
+    )
+    assert value(cluster, "open('g', 'rb').read()") == b""
     cluster.call("change_disk", 0, "set_full", 1)
     assert value(cluster, "error_of(os.mkdir, 'd'), error_of(os.write, os.open('f', os.O_WRONLY), bytes(99))") == (
         28,
