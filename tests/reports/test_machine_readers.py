@@ -111,4 +111,5 @@ def test_the_committed_schema_is_not_stale(make_run: MakeRun) -> None:
         "run `python -m reports.schema` and commit its output"
     )
     required = json.loads(results_schema())["$defs"]["Results"]["required"]
-    assert set(required) == set(json.loads((make_run("pass", operations=40) / "results.json").read_bytes()))
+    written = set(json.loads((make_run("pass", operations=40) / "results.json").read_bytes()))
+    assert set(required) <= written == set(json.loads(results_schema())["$defs"]["Results"]["properties"])
