@@ -145,7 +145,7 @@ class Disk:
 
     def evict_closed_files(self) -> None:
         """Before a program can see one of ``failed`` again: if nobody has it open, it has the size that is on the disk."""
-        files = self.machine.supervisor.open_files(self.machine)
+        files = self.machine.supervisor.open_files(self.machine) if self.failed else ()
         still_open = {self.inode(file.number) for file in files if isinstance(file, DiskFile)}
         for inode in (one for one in self.failed if one not in still_open and one.links):
             self.volume.evict(inode)
@@ -216,6 +216,7 @@ class Disk:
                 if (inode := self._inodes.get((status := path.lstat()).st_ino)) is not None:
                     inode.mode = status.st_mode
         evidence = change(self.volume)
+        self.failed.clear()
         for entry in self.files.iterdir():
             shutil.rmtree(entry) if entry.is_dir() and not entry.is_symlink() else entry.unlink()
         self._inodes = {self.files.stat().st_ino: self.volume.top}

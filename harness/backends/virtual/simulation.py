@@ -221,6 +221,7 @@ class Simulation:
     def cut_power(self, node: int, unsynced: str, seed: str) -> Evidence:
         machine = self.nodes[node]
         self.network.cut_power(machine)
+        self.disk(node).evict_closed_files()
         self.kill(node)
         self._reboot(node)
         return self.disk(node).treat(lambda volume: volume.cut_power(unsynced, stream(seed)))
