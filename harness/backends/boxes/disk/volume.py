@@ -80,7 +80,7 @@ class Inode:
         "unsynced",
     )
 
-    def __init__(self, number: int, mode: int, uid: int, gid: int, now_ns: int) -> None:
+    def __init__(self, number: int, mode: int, uid: int, gid: int, now_ns: int = 0) -> None:
         self.number = number
         self.mode = mode
         self.uid = uid
