@@ -33,7 +33,7 @@ from harness.runs.progress import Progress as Progress
 from harness.runs.progress import ServedDuringFaults
 from harness.runs.progress import Status as Status
 from harness.runs.scheduling import must_be_possible, scheduler_for
-from harness.runs.watchdog import STALL_S, Aborted, Watchdog
+from harness.runs.watchdog import Aborted, Watchdog
 from harness.systems.resolve import profile_of
 from nemesis.plan import MILLISECOND, SECOND, Plan, scaled, validate
 from nemesis.port import Evidence
@@ -292,7 +292,7 @@ class Run:
 
     def _note_abort(self) -> None:
         if where := self.watchdog.stalled_at:
-            self._fail(f"it stalled for {STALL_S:g} s in phase {self.phase!r}, in {where}")
+            self._fail(f"it stalled for {self.watchdog.stall_s:g} s in phase {self.phase!r}, in {where}")
             self.note("aborted", (), {"why": "the harness stalled"})
         else:
             self.note("cut_short", (), {"error": f"interrupted in phase {self.phase!r}"})
@@ -307,6 +307,7 @@ class Run:
     def _torture(self) -> None:
         backend, scheduler = self.backend, self.scheduler
         self.phase = "torture"
+        self.watchdog.load_begins()
         backend.watch(scheduler.watched_kinds)
         backend.start_clock()
         self.note("load", (), {"began_ns": backend.started_ns})

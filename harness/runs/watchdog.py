@@ -20,6 +20,8 @@ from harness.backends.contract import Backend
 
 STALL_S = 10.0
 """A run that makes no progress for this long has stalled."""
+START_STALL_S = 60.0
+"""The same before the load begins: on a busy machine, starting a backend's processes can take that long."""
 GRACE_S = 1.5
 """After Ctrl-C a run has this long to stop in an orderly way."""
 DEADLINE_S = 2.3
@@ -41,6 +43,7 @@ class Watchdog:
         self.interrupted_s: float | None = None
         """``time.monotonic()`` at the first interrupt."""
         self.aborted = False
+        self.stall_s = START_STALL_S
         self.stalled_at = ""
         """Where the run was when it stalled; empty if it did not."""
         self._backend = backend
@@ -64,6 +67,10 @@ class Watchdog:
         self._thread.join()
         for number, handler in self._handlers.items():
             signal.signal(number, handler)
+
+    def load_begins(self) -> None:
+        self._beats += 1
+        self.stall_s = STALL_S
 
     def beat(self) -> None:
         """The run has made progress. Raises Aborted if it is too late."""
@@ -96,9 +103,10 @@ class Watchdog:
         """Counts ticks instead of reading the clock, so the time in which the process is suspended is not a stall."""
         seen, idle_ticks = None, 0
         while not self._done.wait(TICK_S):
+            stall_s = self.stall_s  # read first: a lower limit comes with a beat
             progress = (self._beats, self._backend.heartbeats)
             seen, idle_ticks = progress, idle_ticks + 1 if progress == seen else 0
-            if idle_ticks * TICK_S >= STALL_S:
+            if idle_ticks * TICK_S >= stall_s:
                 self.stalled_at = _describe(sys._current_frames()[self._run_thread])
             overdue = self.interrupted_s is not None and time.monotonic() - self.interrupted_s > GRACE_S
             if self.stalled_at or overdue:

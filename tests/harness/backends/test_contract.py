@@ -142,10 +142,10 @@ def test_a_frozen_backend_is_an_error_of_the_harness(
 
     def freeze(status: Status) -> None:
         if status.operations.get("ok"):
-            monkeypatch.setattr(watchdog, "STALL_S", 1.0)
             for process in set(psutil.Process().children(recursive=True)) - set(before):
                 process.suspend()
 
+    monkeypatch.setattr(watchdog, "STALL_S", 2.0)
     monkeypatch.setattr(real_time, "PROBE_NS", SECOND // 2)
     plan = plan_for(entry, duration_ns=60 * SECOND)
     results = execute(plan, tmp_path, backend=entry.name, report=False, progress=freeze).results

@@ -111,6 +111,12 @@ def test_a_long_call_with_heartbeats_is_no_stall(run: Run, monkeypatch: pytest.M
     assert run().results.verdict == "PASS"
 
 
+def test_a_slow_start_is_no_stall(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(watchdog, "STALL_S", 1.0)
+    monkeypatch.setattr(Toy, "start", lambda self: threading.Event().wait(1.5))
+    assert run().results.verdict == "PASS"
+
+
 def test_an_interrupt_ends_a_run_that_is_blocked(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupted(*_: Any) -> None:
         os.kill(os.getpid(), signal.SIGINT)
