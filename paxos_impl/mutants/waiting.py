@@ -34,13 +34,7 @@ WAITING: tuple[Waiting, ...] = (
         "a second file of state: one log holds both",
     ),
     Waiting("L06", "recovery replays the log over live state", "etcd PR 13967", "a store that keeps its state on disk"),
-    Waiting("E03", "read index served before the quorum round", "d-engine #381", READ_INDEX),
-    Waiting("E05", "read index taken, answer from state not yet applied", "tikv PR 9239", READ_INDEX),
-    Waiting("E06", "lease counted from the acknowledgement, not from the send", "contrast yugabyte #16", LEASES),
-    Waiting("E08", "lease without drift margin", "etcd #6005; tikv PR 1127", LEASES),
-    Waiting("E09", "grantor accepts a Prepare during its lease", "Paxos Made Live, 5.2", LEASES),
-    Waiting("E10", "grantor forgets its grant at a restart", "Paxos Made Live", LEASES),
-    Waiting("E12", "step-down timer coarser than the lease", "sofa-jraft PR 34", LEASES),
+    Waiting("E12", "step-down timer coarser than the lease", "sofa-jraft PR 34", f"a planted version: {LEASES} exist"),
     Waiting("C08", "a restarted client uses its number again", "own", "faults that restart client processes"),
     Waiting(
         "S01",
@@ -54,7 +48,9 @@ WAITING: tuple[Waiting, ...] = (
         "ROCm/spur PR 635",
         "a state file: only logs and renamed checkpoints here",
     ),
-    Waiting("M03", "several members swapped at once", "own", MEMBERS),
+    Waiting(
+        "M03", "several members swapped at once", "own", "a decree that swaps several members: here each changes one"
+    ),
     Waiting(
         "M05", "members changed before an entry of the own ballot is chosen", "raft-dev 2015; baidu/braft #182", AT_ONCE
     ),

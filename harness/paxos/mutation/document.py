@@ -25,15 +25,15 @@ def document(recorded: Recorded) -> str:
         "# The kill matrix",
         "",
         "Generated from `docs/kill-matrix.json`; do not edit. A *kill* counts only if the same plan passes on the unmodified",
-        "code. *Clients*: share of the kills that the history alone, without traces and logs, shows as well.",
+        "code. *Clients* is the share of kills that the history alone shows, without traces and logs.",
         "A bug in an optional rule gets most of its plans from [the strategy for that rule](mutants.md#measure-many).",
         "",
         f"{len(real)} planted bugs and pairs measured with the portfolio, {len(killed)} of them killed in every trial; "
         f"median of the medians: {typical} schedules. {_within(real)}{_outlived(real)}",
         "",
-        "It is a score on known bugs, no forecast: strategies were widened with those that survived in view (the rule behind",
-        "them, not the row), and few trials say little of a single row. Bugs without a row have no recorded figure. A forecast",
-        "for bugs that nobody had in view: [measured](../measured.md#blind-planted-bugs).",
+        "This is a score after tuning: strategies were improved with the surviving bugs in view. A few trials say little",
+        "about a single row, and bugs without a row have not been measured. For a forecast, see the",
+        "[blind scores](../measured.md#blind-planted-bugs).",
         *_measured_with(recorded),
         "",
         "| id | bug | family | trials | killed | schedules: median | p95 | events: median | p95 | fired first | clients |",
@@ -48,7 +48,7 @@ def document(recorded: Recorded) -> str:
             survived = row.trials * row.most_schedules
             lines.append(f"| {one.id} | {one.about} | {one.equivalent} | {survived} | {row.killed} |")
     lines += ["", "## Single strategies", "", *_strategies(recorded.rows)]
-    lines += ["", "## Bugs that wait for a feature", "", "| id | bug | source | waits for |", "|---|---|---|---|"]
+    lines += ["", "## Known bugs that are not planted", "", "| id | bug | source | needs |", "|---|---|---|---|"]
     lines += [f"| {one.id} | {one.about} | {origin(one.source)} | {one.waits_for} |" for one in WAITING]
     return "\n".join(lines) + "\n"
 
