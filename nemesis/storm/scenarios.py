@@ -6,6 +6,7 @@ A scenario leaves out the faults whose kinds the run does not have. To add one, 
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Any
 
 import msgspec
 
@@ -56,7 +57,11 @@ def flapping_leaders(scene: Scene) -> None:
     silent = scene.chance(0.7)
     for number in range(1, leaders):
         after_ns = 0 if silent else int(8 * hop_ns * scene.draw()) or scene.instant()
-        when = {"on": f"{ordinal(number)} {election}", "after_ns": after_ns, "at_ns": 2 * number * scene.unit_ns}
+        when: dict[str, Any] = {
+            "on": f"{ordinal(number)} {election}",
+            "after_ns": after_ns,
+            "at_ns": 2 * number * scene.unit_ns,
+        }
         scene.take_away("it", bound_ns, kind, until=election, **when)
         silent = scene.chance(0.2 if silent else 0.6)
 
@@ -82,9 +87,11 @@ def bare_quorum(scene: Scene) -> None:
 def followers_crash(scene: Scene) -> None:
     """All followers crash at once, and must go on without the leader from what is on their disks."""
     trigger = scene.moment(scene.followers[0], 10) if scene.chance(0.6) else None  # while a write is under way
-    after_ns = scene.instant() // 4
-    scene.crash(FOLLOWERS, scene.span(0.02, 1), on=trigger, after_ns=after_ns)
-    scene.depose(scene.span(0.1, 1), on=trigger, after_ns=after_ns)
+    busy_ns = min(scene.unit_ns // 4, 200 * MILLISECOND)
+    when: dict[str, Any] = {"on": trigger, "after_ns": scene.instant() // 4, "at_ns": busy_ns}
+    scene.surge(LEADER, busy_ns)
+    scene.crash(FOLLOWERS, scene.span(0.02, 1), **when)
+    scene.depose(scene.span(0.1, 1), **when)
 
 
 def blackout(scene: Scene) -> None:
@@ -282,10 +289,10 @@ class Scenario(msgspec.Struct, frozen=True):
 
 SCENARIOS = (
     Scenario(isolated_leader, 1.0, OUTAGES),
-    Scenario(paused_leader, 1.3, ("pause",)),
+    Scenario(paused_leader, 2.5, ("pause",)),
     Scenario(flapping_leaders, 3.0, OUTAGES),
     Scenario(bare_quorum, 1.2, OUTAGES),
-    Scenario(followers_crash, 1.0, CRASHES),
+    Scenario(followers_crash, 1.8, CRASHES),
     Scenario(blackout, 1.2, CRASHES, nodes=1),
     Scenario(crash_at_event, 1.0, CRASHES, nodes=1),
     Scenario(crash_in_recovery, 1.0, CRASHES, nodes=1),
