@@ -13,7 +13,17 @@ from nemesis.aliases import bound, in_order
 from nemesis.faults import ALL_CLIENTS, KINDS, KINDS_ON_PROCESS, TARGETS, Fault, Parameter, ParameterSpec
 from nemesis.plan_data import Plan
 from nemesis.suggest import did_you_mean
-from nemesis.triggers import FAILOVER, ROLES, SAID, SEEN_FROM_OUTSIDE, SERVED, WATCHABLE, TriggerError, parse_trigger
+from nemesis.triggers import (
+    FAILOVER,
+    NOT_BUILT_IN,
+    ROLES,
+    SAID,
+    SEEN_FROM_OUTSIDE,
+    SERVED,
+    WATCHABLE,
+    TriggerError,
+    parse_trigger,
+)
 
 HIGHEST_NODES = 25
 LONGEST_NS = 7 * 24 * 3600 * 1_000_000_000
@@ -325,6 +335,8 @@ def _seen_there(where: str, text: str | None, foreign: bool) -> Iterator[str]:
         yield f"{where}: {kind!r} cannot be observed in a --system; observable events are: {seen}"
     elif not foreign and kind == FAILOVER:
         yield f"{where}: {kind!r} needs a plan with a system; for the built-in Paxos, use '2nd leader'"
+    elif not foreign and kind in NOT_BUILT_IN:
+        yield f"{where}: {kind!r} needs a plan with a system; the built-in Paxos names its steps, such as 'sent_accept'"
     elif not foreign and kind.startswith(SAID):
         yield f"{where}: {kind!r} waits for a log line of a --system, but this plan runs the built-in Paxos"
 

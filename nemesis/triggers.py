@@ -83,7 +83,9 @@ SAID = "said:"
 """``said:NAME``: a node of a program that we did not write printed a line that its system calls NAME."""
 FAILOVER, SERVED = "failover", "served"
 """Derived by the scheduler: another node than before leads; a change has succeeded (only as ``until``)."""
-SEEN_FROM_OUTSIDE = frozenset({"started", "leader", "appended", "synced", "renamed", "sent"})
+NOT_BUILT_IN = frozenset({"renamed", "sent"})
+"""Events that only the nodes of a system file report."""
+SEEN_FROM_OUTSIDE = frozenset({"started", "leader", "appended", "synced"}) | NOT_BUILT_IN
 """Of the kinds above, those that come from such a program too. There ``appended`` is a write to the disk, ``synced`` a sync."""
 
 _IN_A_LIFE = ["in", "a", "life"]

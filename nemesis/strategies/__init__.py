@@ -117,7 +117,12 @@ STRATEGIES: dict[str, Strategy] = {
             " start, and so on; with odd seeds at syncs",
             0.0,
         ),
-        ("rolling_upgrade", "for a system file: the default faults, while one node after the other is upgraded", 0.0),
+        (
+            "rolling_upgrade",
+            "for a system file: the default faults, while one node after the other is upgraded. The built-in Paxos has one"
+            " version, and gets only the faults",
+            0.0,
+        ),
         (
             "lost_disks",
             "for a system file: one node after the other loses its disk, and a new one takes its place",

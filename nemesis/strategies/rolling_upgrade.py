@@ -10,4 +10,5 @@ from nemesis.strategies.frame import Frame
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    return replace(storm.generate(seed, frame), strategy="rolling_upgrade", storm=Storm(rolling_upgrade=True))
+    plan = replace(storm.generate(seed, frame), strategy="rolling_upgrade")
+    return plan if plan.built_in else replace(plan, storm=Storm(rolling_upgrade=True))

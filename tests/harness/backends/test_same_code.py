@@ -19,4 +19,4 @@ def test_a_folder_of_the_same_name_where_it_was_started_is_not_taken_for_it(tmp_
     ours = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert (ours.returncode, ours.stderr) == (0, "")
     assert "agreement" in ours.stdout
-    assert Path(ROOT, "harness", "worlds", "same_code.py").exists()
+    assert Path(ROOT, "harness", "backends", "same_code.py").exists()

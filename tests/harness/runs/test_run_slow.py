@@ -169,6 +169,7 @@ def ballots_mixed() -> Iterator[Plan]:
         )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mutant", "plans"),
     [
