@@ -6,6 +6,7 @@ from pathlib import Path
 
 from harness.backends.registry import backends_for, find_backend, recorded_backend
 from harness.errors import UserError
+from harness.record.results import SHRUNK_RUN
 from harness.record.store import read_environment
 from nemesis.plan import Plan
 
@@ -20,11 +21,12 @@ def named_backend(plan: Plan, name: str | None) -> str:
 
 def search_backend(plan: Plan, record: Path | None = None, asked: str | None = None) -> str:
     """For replay and shrinking: the backend asked for; else the system's own simulator; else the backend of the run that is
-    recorded in the directory ``record``; else the real-time one."""
+    recorded in the directory ``record``, or that a shrink has left there; else the real-time one."""
     if asked is not None:
         return named_backend(plan, asked)
     simulator = next((entry for entry in backends_for(plan) if entry.own_loop), None)
-    return (simulator or recorded_backend(plan, {} if record is None else read_environment(record))).name
+    facts = {} if record is None else read_environment(record) or read_environment(record / SHRUNK_RUN)
+    return (simulator or recorded_backend(plan, facts)).name
 
 
 def deterministic_backend(plan: Plan) -> str:

@@ -33,7 +33,7 @@ class DaskExecutor(Executor):
         try:
             from distributed import Client
         except ImportError as error:
-            raise UserError("--cluster needs Dask: pip install 'paxos-torture[cluster]'") from error
+            raise UserError("--cluster needs Dask: pip install distributed") from error
         # It logs whole tracebacks of what is said here in a sentence.
         logging.getLogger("distributed").setLevel(logging.CRITICAL)
         logging.getLogger("distributed.client").setLevel(logging.CRITICAL)

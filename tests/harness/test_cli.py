@@ -488,7 +488,7 @@ def test_check_refuses_options_that_say_nothing_there(call: Call, failed_run: Pa
     history.write_text("{:type :invoke, :process 0, :f :read}\n", encoding="utf-8")
     ended = call("check", history, "--export", tmp_path / "other.edn")
     assert ended.code == 2
-    assert "is a history already" in ended.err
+    assert "--export" in ended.err
 
 
 def test_a_run_on_real_processes(call: Call, good: Path) -> None:

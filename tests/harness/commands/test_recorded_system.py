@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import json
+import shutil
 import sys
 from pathlib import Path
 from typing import Any, NoReturn
 
 import pytest
 
-from harness.backends.registry import BACKENDS, find_backend
+from harness.backends.registry import find_backend
 from harness.cli import main
 from harness.errors import UserError
 from harness.examples import my_store
@@ -36,6 +37,7 @@ TABLE = {
     "replay RUN --world free": ("processes", "processes", "boxes", "boxes", "maelstrom"),
     "replay RUN --backend boxes": (REFUSED, REFUSED, "boxes", "boxes", REFUSED),
     "replay RUN --mutant P01": ("simulator", "simulator", REFUSED, REFUSED, REFUSED),
+    "replay OUT/shrunk.json": ("simulator", "simulator", "boxes", "virtual", "maelstrom"),
     "shrink RUN --jobs 1": ("simulator", "simulator", "boxes", "virtual", "maelstrom"),
     "shrink RUN/plan.json --jobs 1": ("simulator", "simulator", "boxes", "virtual", "maelstrom"),
     "shrink RUN --mutant P01": ("simulator", "simulator", REFUSED, REFUSED, REFUSED),
@@ -73,12 +75,12 @@ def _nothing_really_runs(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Non
 def test_command_against_kind_of_run(
     command: str, kind: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    if kind == "virtual" and kind not in BACKENDS:
-        pytest.skip("no such backend")
     plan, environment = RUNS[kind]
     (run := tmp_path / "RUN").mkdir()
     write_plan(run, plan)
     write_environment(run, environment)
+    shutil.copytree(run, tmp_path / "OUT" / "shrunk")
+    shutil.copy(run / "plan.json", tmp_path / "OUT" / "shrunk.json")
     with pytest.raises(SystemExit) as ended:
         main([*command.split(), "--json"])
     error = json.loads(capsys.readouterr().out)["error"]
