@@ -11,8 +11,11 @@ import pytest
 import harness
 from harness.backends.contract import CannotRun
 from harness.backends.virtual.inspection import Frozen, Inspection, inspecting
+from harness.errors import UserError
+from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
 from harness.runs.system_plan import Asked, plan_for
+from harness.systems.find import SHIPPED
 from nemesis.plan import SECOND, load_plan
 
 pytestmark = pytest.mark.usefixtures("virtual_time")
@@ -104,3 +107,17 @@ def test_a_maelstrom_run_replays_exactly(tmp_path):
     assert torture("replay", tmp_path / "latest").returncode == 0
     first, again = (json.loads((tmp_path / "latest" / name).read_text()) for name in ("env.json", "replay/env.json"))
     assert first["digest"] == again["digest"]
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("name", [name for name in SHIPPED if name != "maelstrom"])
+def test_a_bundled_system_runs_and_replays_exactly(name, tmp_path):
+    try:
+        first = run(plan(name, seconds=3), tmp_path, adaptive=True)
+    except UserError as error:
+        if "install" not in str(error):
+            raise
+        pytest.skip(str(error))
+    again = run(load_plan(first.directory / "plan.json"), tmp_path)
+    assert first.results.verdict != "ERROR" and RecordedRun(first.directory).history()
+    assert again.results.environment["digest"] == first.results.environment["digest"]
