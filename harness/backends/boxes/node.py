@@ -45,18 +45,24 @@ Tell = Callable[[Notice], None]
 
 
 def run_node(
-    setup: Setup, order: Start, network: int, outputs: Sequence[int], channel: socket.socket, tell: Tell
+    setup: Setup,
+    order: Start,
+    network: int,
+    output: int | Sequence[int],
+    tell: Tell,
+    channel: socket.socket | None = None,
 ) -> int:
     """In a child of the supervisor that begins a process namespace: run the node until nothing of it is left.
 
-    ``outputs``: where each program prints. ``channel``: to the supervisor, about named programs. ``tell``: to the harness."""
+    ``output``: where each program prints. ``tell``: to the harness. ``channel``: to the supervisor, about named programs."""
+    outputs = [output] if isinstance(output, int) else output
     try:
         _make_machine(setup, order, network)
     except OSError as error:
         name = setup.nodes[order.node].name
         tell(Failed(f"the box of {name} cannot be made: {error}"))
         return CANNOT_RUN
-    if order.programs[0].name:
+    if order.programs[0].name and channel is not None:
         return _NamedPrograms(order, channel, tell).run(outputs)
     pid = _spawn(order, order.programs[0], outputs[0], tell)
     return CANNOT_RUN if pid is None else _wait_for_all(order, "", pid, tell)

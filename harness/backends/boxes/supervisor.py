@@ -251,7 +251,7 @@ class _Server:
                 order.node,
                 order.incarnation,
                 {network, *outputs, far.fileno(), self.control.fileno()},
-                lambda: run_node(setup, order, network, outputs, far, self._tell),
+                lambda: run_node(setup, order, network, outputs, self._tell, far),
             )
         finally:
             enter(self.processes, Space.PROCESSES)
