@@ -27,6 +27,7 @@ from harness.systems.programs import search_path
 from harness.systems.resolve import profile_of, system_used
 from nemesis.plan import SECOND, Plan, decode_plan, encode_plan, load_plan
 
+PRELOADED = (__name__, "harness.runs.black_box", "harness.backends.maelstrom.host")
 RUN_CLASS = "harness.runs.run:Run"
 
 
@@ -49,7 +50,7 @@ def _run_once(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tupl
         (directory / name).mkdir(exist_ok=True)
     environment = inherited_environment() | {"PATH": search_path()}
     near, far = SeqQueue.pair()
-    tracer = Tracer(("harness.runs.black_box", BACKENDS[backend].code.partition(":")[0]))
+    tracer = Tracer((*PRELOADED, BACKENDS[backend].code.partition(":")[0]))
     try:
         tracer.begin(Setup(plan.seed, str(directory), str(Path.cwd()), (), {}, environment, ()))
         call = pickle.dumps((_carry_out, (encode_plan(plan), backend, str(directory), adaptive)))

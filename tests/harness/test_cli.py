@@ -360,7 +360,7 @@ def test_a_planted_bug_of_a_file_works_everywhere(
     assert load_plan(Path(shrunk.json["plan"])).mutant == plant
     (tmp_path / "bugs.py").write_text(BUGS.replace("return True", "return super().is_quorum(*args)"))
     changed = call("replay", shrunk.json["plan"])
-    assert changed.code == 1 and "note: bugs.py is not what it was" in changed.err
+    assert changed.code == 1 and "note: bugs.py has changed" in changed.err
     anew = call("replay", shrunk.json["plan"], "--mutant", "bugs.py:MINE")
     assert (anew.code, anew.err) == (0, "")
     (tmp_path / "elsewhere").mkdir()

@@ -1,7 +1,7 @@
 """The record of every system call that mattered in a run. Two runs are the same if their records are.
 
 A row holds the virtual time, the node, the thread, the call and its result. Each write and send adds a row with the checksum
-of its bytes. Reading the host's files leaves no row, so a warm or cold bytecode cache does not change the record.
+of its bytes. Reading the host's files leaves no row.
 """
 
 from __future__ import annotations

@@ -127,7 +127,8 @@ class Simulation:
             os.dup2(line, 3)
             os.closerange(4, 2**31 - 1)
             self.supervisor.pages.adopt(shared=True)
-            os.environ.update(self.setup.environment)
+            os.environ.update(self.setup.environment, PYTHONDONTWRITEBYTECODE="1")
+            sys.dont_write_bytecode = True  # the next run would import differently
             sys.stdout, sys.stderr = (os.fdopen(fd, "w", buffering=1, closefd=False) for fd in (1, 2))
 
         def run() -> None:

@@ -118,7 +118,7 @@ class Supervisor:
 
     def kill(self, process: Process) -> None:
         if process.threads:
-            self.note_files(process)
+            self.before_death(process)
             os.kill(process.pid, signal.SIGKILL)
             self.reap(process)
 
@@ -133,8 +133,8 @@ class Supervisor:
             self._forget(thread)
         process.forget_descriptors(list(process.files))
         process.timers.clear()
-        os.close(process.handle)
-        os.close(process.memory)
+        for fd in (*process.last_files, process.handle, process.memory):
+            os.close(fd)
         machine.processes.remove(process)
         if not any(other.listener == process.listener for other in machine.processes):
             os.close(process.listener)
@@ -213,8 +213,12 @@ class Supervisor:
         self._release_vfork_parent(process)
         return True
 
-    def note_files(self, process: Process) -> None:
-        """Remember which programs and libraries it has loaded."""
+    def before_death(self, process: Process) -> None:
+        """Remember which programs and libraries it has loaded. If it has threads, keep its files open until ``reap``: the
+        kernel ends threads in any order, so an epoll would see the files close before the process ends, or after."""
+        if len(process.threads) > 1:
+            fds = sorted(map(int, os.listdir(f"/proc/{process.threads[0].tid}/fd")))  # noqa: PTH208
+            process.last_files = [ours for fd in fds if (ours := process.borrow(fd)) >= 0]
         if process.machine.number >= 0 or process.parent is not None:
             for line in Path(f"/proc/{process.threads[0].tid}/maps").read_bytes().splitlines():
                 if b" r-xp " in line and b"/" in line:
@@ -396,6 +400,6 @@ class Supervisor:
             self.scheduler.runnable.append(thread)
             yield
         else:
-            self.note_files(thread.process)
+            self.before_death(thread.process)
             ptrace(CONT, thread.tid, None, number)
             self.reap(thread.process)

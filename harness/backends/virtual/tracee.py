@@ -79,6 +79,8 @@ class Process:
         self.memory = os.open(f"/proc/{pid}/mem", os.O_RDWR)
         self.files: dict[int, Description] = {}
         """Descriptors that it has used since they were opened."""
+        self.last_files: list[int] = []
+        """Our copies of its descriptors while it dies."""
         self.futexes: dict[int, list[Thread]] = {}
         self.signal_files: list[Any] = []
         self.timers: dict[int, Any] = {}

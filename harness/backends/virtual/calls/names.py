@@ -75,6 +75,8 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
     path, disk = thread.read_path(address), thread.machine.disk
     if disk is not None and disk.failed:
         disk.evict_closed_files()
+    if disk is not None and _is_project_bytecode(path):
+        return -errno.ENOENT
     whole = path if path.startswith(b"/") or signed(directory) == AT_CWD else _below(thread, directory, path)
     if whole.startswith(host_facts.PREFIXES) and (text := host_facts.content(thread, whole)) is not None:
         return _open_text(thread, text, flags)
@@ -88,6 +90,11 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
     if flags & os.O_TRUNC and not flags & os.O_EXCL and inode.size:
         disk.volume.resize(inode, 0)
     return None
+
+
+def _is_project_bytecode(path: bytes) -> bool:
+    """Python reads its clock more often when it has to compile a module, and a project's cache comes and goes between runs."""
+    return path.endswith(b".pyc") and b"/__pycache__/" in path and b"/lib/python" not in path and b"/lib64/" not in path
 
 
 def _below(thread: Thread, directory: int, path: bytes) -> bytes:

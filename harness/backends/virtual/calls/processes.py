@@ -22,7 +22,7 @@ _CHILD_TIMES_IN_SIGINFO, _NICE_ZERO = 32, 20
 @handles("exit_group")
 def end_process(thread: Thread, *_: int) -> Result:
     supervisor = thread.machine.supervisor
-    supervisor.note_files(thread.process)
+    supervisor.before_death(thread.process)
     thread.respond(None)
     supervisor.reap(thread.process)
 

@@ -1,6 +1,7 @@
 """What only virtual time offers: determinism, faults of network, disk and clocks, isolation, and honest refusals."""
 
 import ast
+import py_compile
 from pathlib import Path
 
 import pytest
@@ -38,6 +39,17 @@ def test_nothing_of_the_host_leaks_into_a_run(new_cluster):
     assert digest(first) == digest(again) != digest(other)
     assert first_difference(first.directory, again.directory) == ""
     assert "n1" in first_difference(first.directory, other.directory)
+
+
+def test_a_warm_bytecode_cache_changes_nothing(new_cluster, tmp_path):
+    (tmp_path / "module.py").write_text("VALUE = 1")
+    digests = []
+    for _ in ("cold", "warm"):
+        cluster = new_cluster()
+        cluster.run(0, "execute", f"sys.path.append({str(tmp_path)!r})", "import module", "print(time.time_ns())")
+        digests.append(digest(cluster))
+        py_compile.compile(str(tmp_path / "module.py"))
+    assert digests[0] == digests[1]
 
 
 def test_a_run_does_not_depend_on_the_steps_in_which_it_is_made(new_cluster):
