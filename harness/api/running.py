@@ -116,7 +116,9 @@ def simulate(
     backend = deterministic_backend(make(seed).make_plan())
     in_memory = runner_for(backend).in_memory
     if hang is not None and not in_memory:
-        raise UserError("--hang: only for the built-in Paxos; other runs have a watchdog")
+        raise UserError(
+            "--hang works only with the built-in Paxos; remove it, since other runs detect hangs by themselves"
+        )
     if runs is None and time_limit is None:
         runs = IN_MEMORY_RUNS if in_memory else RUNS
     hang_s = HANG_S if hang is None else nanoseconds("hang", hang) / 1e9

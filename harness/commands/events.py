@@ -42,7 +42,7 @@ def command(run: Path, since: int | None, until: int | None, who: str | None, sl
         if unknown:
             others = sorted({event.who for event in events if not event.who.startswith("client ")})
             raise UserError(
-                f"{unknown[0]!r} did nothing in this run; there are clients such as 1, and {', '.join(others)}"
+                f"{unknown[0]!r} has no events in this run; use a client's number, or one of: {', '.join(others)}"
             )
         events = [event for event in events if event.who.removeprefix("client ") in names]
     chosen = [

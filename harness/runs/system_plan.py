@@ -124,7 +124,7 @@ def _with_only(plan: Plan, wanted: set[str], asked: Asked) -> Plan:
     faults = tuple(fault for fault in plan.faults if fault.kind in wanted)
     if wanted and not faults:
         raise UserError(
-            f"strategy {asked.strategy} with seed {plan.seed} plans no {' or '.join(sorted(wanted))} in this time; "
+            f"strategy {asked.strategy} with seed {plan.seed} generates no {' or '.join(sorted(wanted))} in this run; "
             "leave out --strategy: the default one generates every kind"
         )
     short_ns = plan.duration_ns if wanted or asked.duration_ns else SET_UP_NS

@@ -609,7 +609,9 @@ def must_protect_host(system: System) -> None:
     if found.boxes:
         raise BackendError(f"this machine has no boxes: {found.boxes}")
     if found.private:
-        raise UserError(f"nothing was started, because the nodes could overwrite this machine's files: {found.private}")
+        raise UserError(
+            f"nothing was started, because nodes could overwrite this machine's files. The cause: {found.private}"
+        )
     if system.isolated is True and found.isolation:
         raise UserError(f"nothing was started, because this machine cannot give full isolation: {found.isolation}")
 

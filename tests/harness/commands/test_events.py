@@ -43,5 +43,5 @@ def test_it_can_be_narrowed_down(run: Path) -> None:
     assert all(1 <= float(line.split()[0]) <= 1.3 for line in lines)
     told = json.loads(events(run, "--slot", 1, "--json"))
     assert told["events"] and {event["slot"] for event in told["events"]} == {1}
-    with pytest.raises(UserError, match="'r9' did nothing in this run"):
+    with pytest.raises(UserError, match="'r9' has no events"):
         events(run, "--who", "r9")
