@@ -82,7 +82,7 @@ def _real_time_plan(strategy: str, seed: int | None, frame: Frame, kinds: tuple[
         ("", "another --strategy, such as fast_uniform,") if seed is None else (f" with seed {seed}", "another seed")
     )
     raise UserError(
-        f"strategy {strategy}{named} plans no {' or '.join(sorted(kinds or ()))} in this time; choose {other} or a longer "
+        f"strategy {strategy}{named} generates no {' or '.join(sorted(kinds or ()))} in this run; choose {other} or a longer "
         "--duration"
     )
 

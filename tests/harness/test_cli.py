@@ -173,7 +173,7 @@ def test_every_option_has_a_help_text() -> None:
         (["run", "--mix", "read=inf"], "workload.mix.read: must be finite"),
         (["run", "--faults", "kill,none"], "'none' means no fault; give it alone"),
         (["run", "--faults", "disk_full"], "choose another --strategy"),
-        (["run", "--faults", "disk_full", "--seed", "1"], "with seed 1 plans no disk_full"),
+        (["run", "--faults", "disk_full", "--seed", "1"], "with seed 1 generates no disk_full"),
         (["run", "--duration", "999999999h"], "is more than a week"),
         (["simulate", "--rate", "inf"], "'inf' is not a finite number"),
         (["simulate", "--jobs", "9999"], "9999 is not in the range 1<=x<=1024"),
@@ -736,6 +736,7 @@ def test_a_bug_that_dies_of_its_own_slip_is_told(call: Call, tmp_path: Path) -> 
         (["--ids", "P28", "--strategy", "scatter"], "--strategy scatter --mutant P28"),
     ],
 )
+@pytest.mark.slow
 def test_the_kill_that_a_matrix_tells_happens_again(call: Call, given: list[str], options_: str) -> None:
     measured = call("matrix", *given, "--budget", 50, "--trials", 1, "--jobs", 1)
     told = measured.out.splitlines()

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
+import pytest
+
 from reports.baseline import compare_runs
 from reports.model import load
 from reports.render import render_run
@@ -20,6 +22,7 @@ def test_a_run_beside_itself_is_equal_in_everything(make_run: MakeRun) -> None:
     assert found.chart is not None and all(row.before_x == row.after_x for row in found.chart.rows)
 
 
+@pytest.mark.slow
 def test_another_plan_is_said_and_ratios_are_those_of_the_figures(make_run: MakeRun) -> None:
     run, base = make_run("pass", operations=400), make_run("agreement", operations=200, seed=8)
     found = compare_runs(load(run), load(base))

@@ -160,6 +160,7 @@ def test_a_directory_with_nothing_in_it_still_makes_a_page(tmp_path: Path) -> No
     assert "Not checked" in text and "No operations were recorded" in text
 
 
+@pytest.mark.slow
 def test_everything_is_written_and_a_second_time_is_the_same(make_run: MakeRun) -> None:
     run = make_run("agreement", operations=200)
     names = [

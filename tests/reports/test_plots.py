@@ -66,6 +66,7 @@ def test_a_run_with_nothing_on_record_can_be_drawn(tmp_path: Path) -> None:
     assert warnings == [] and len(written) == 3
 
 
+@pytest.mark.slow
 def test_a_counterexample_is_drawn_and_goes_when_there_is_none(make_run: MakeRun) -> None:
     run = make_run("agreement", operations=120)
     written, _ = draw_all(load(run))

@@ -86,6 +86,7 @@ def test_code_that_waits_twice_as_long_for_a_leader_ends_with_4(torture: Torture
     assert (tmp_path / "out" / "compare.png").is_file()
 
 
+@pytest.mark.slow
 def test_a_planted_bug_ends_with_1_and_makes_no_baseline(torture: Torture, tmp_path: Path) -> None:
     assert torture(*GATE, "--write-baseline", "--salts", 1) == 0
     before = (tmp_path / "b.json").read_bytes()

@@ -49,6 +49,7 @@ def extended(tmp_path: Path) -> Path:
     return tmp_path
 
 
+@pytest.mark.slow
 def test_the_new_fault_and_the_new_checker_work(extended: Path) -> None:
     check_examples(PAGE, extended, code=extended)
     assert "every_second" in run_python(["-m", "harness", "list", "faults"], extended, extended)

@@ -131,6 +131,7 @@ def test_what_was_only_in_memory_is_missed_after_a_crash(tmp_path: Path) -> None
     assert "in memory only" in said(results, "set-up")
 
 
+@pytest.mark.slow
 def test_no_more_faults_hit_a_program_that_has_not_come_back(tmp_path: Path) -> None:
     once = "import pathlib, sys\npathlib.Path(sys.argv[2], 'began').touch(exist_ok=False)\n"
     faults = (
@@ -244,6 +245,7 @@ def test_a_client_that_hangs_from_the_start_is_told_with_the_line_where_it_waits
     assert "mine.py, line 12" in told
 
 
+@pytest.mark.slow
 def test_clients_that_always_fail_make_no_verdict(tmp_path: Path) -> None:
     raises = "def read(self, key):\n        raise KeyError('token')"
     file = FILE.replace("def read(self, key):", raises).replace(

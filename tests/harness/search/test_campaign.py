@@ -153,6 +153,7 @@ def test_a_campaign_counts_in_how_many_schedules_a_situation_came_up(tmp_path: P
     assert all(not row.situations for row in rows_of(result.directory))
 
 
+@pytest.mark.slow
 def test_rows_and_digest_do_not_depend_on_the_number_of_jobs(tmp_path: Path) -> None:
     alone, together = (run_campaign(seeds("calm", 0, 4), store=tmp_path, jobs=jobs) for jobs in (1, 2))
     rows = [sorted(rows_of(one.directory), key=lambda row: row.seed) for one in (alone, together)]

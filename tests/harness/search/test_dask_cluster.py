@@ -170,6 +170,7 @@ def test_workers_with_other_code_are_refused(address: str, tmp_path: Path, monke
         run_campaign(iter([small(0)]), store=tmp_path, jobs=2, make_executor=lambda: DaskExecutor(address))
 
 
+@pytest.mark.slow
 def test_no_scheduler_is_the_users_mistake() -> None:
     with pytest.raises(UserError, match=r"no Dask scheduler answers at tcp://127.0.0.1:1: .*`dask scheduler`"):
         DaskExecutor("tcp://127.0.0.1:1")
