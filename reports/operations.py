@@ -99,7 +99,7 @@ def operation_diagram(model: RunModel, violation: Violation) -> OperationDiagram
     bars = []
     for row in drawn:
         op, y = table.iloc[row], _y(len(lanes))
-        text = operation_text(op["f"], op["key"], op["value"])
+        text = operation_text(op["f"], op["key"], op["value"], answered=outcome[row] == "ok")
         client, node = f"client {client_name(int(op['process']))}", model.node_name(int(op["node"]))
         lanes.append((f"{client} → {shown(node, 6)}" if node else client, y))
         right = float(WIDTH) if outcome[row] == "info" else x(ended[row])
@@ -184,11 +184,11 @@ def operation_rows(model: RunModel, violation: Violation) -> dict[int, int]:
     return numbers
 
 
-def operation_text(f: object, key: object, value: object) -> str:
+def operation_text(f: object, key: object, value: object, answered: bool = True) -> str:
     """``write k1 = v7``, ``read k1 → v7``, ``cas k1: a → b``."""
     name = f"{shown(f, 16)} {shown(key, 24)}" if key != "" else shown(f, 16)
     if f == "read":
-        return f"{name} → {shown(value, 32)}"
+        return f"{name} → {shown(value, 32)}" if answered else name
     if f == "cas" and isinstance(value, list | tuple) and len(value) == 2:
         return f"{name}: {shown(value[0], 24)} → {shown(value[1], 24)}"
     return name if value is None else f"{name} = {shown(value, 32)}"

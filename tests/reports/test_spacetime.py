@@ -228,6 +228,7 @@ def test_operations_that_the_history_lacks_cannot_be_drawn(make_run: MakeRun) ->
 def test_operations_read_as_words() -> None:
     assert operation_text("cas", "k", ["a", "b"]) == "cas k: a → b"
     assert operation_text("read", "k", None) == "read k → nothing"
+    assert operation_text("read", "k", None, answered=False) == "read k"
     assert operation_text("write", "k", "\x00") == "write k = \\x00"
 
 
