@@ -315,7 +315,7 @@ class Run:
         scheduler.start()
         try:
             while (now_ns := backend.now_ns()) < (planned_ns := scheduler.plan.duration_ns) or (
-                scheduler.owes() and now_ns < planned_ns + PATIENCE_NS
+                (scheduler.owes() or self._is_behind()) and now_ns < planned_ns + PATIENCE_NS
             ):
                 next_ns = scheduler.next_time_ns()
                 until_ns = planned_ns if now_ns < planned_ns else now_ns + OVERTIME_STEP_NS
@@ -328,6 +328,11 @@ class Run:
                 self._served.look(scheduler.active(), backend.client_totals(), backend.now_ns())
         finally:
             self._keep_plan()
+
+    def _is_behind(self) -> bool:
+        """On a slow machine, earlier faults can take so long that some are still due when the planned time is over."""
+        next_ns = self.scheduler.next_time_ns()
+        return next_ns is not None and next_ns < self.scheduler.plan.duration_ns
 
     def _keep_plan(self) -> None:
         """Replace the stored plan with what really ran, if that differs."""
