@@ -1,7 +1,8 @@
 """Recognizes a thread that spins on memory, as in a spin lock, so that the thread it waits for can run.
 
 When the tracer notices a spin depends on real time. That does no harm: a loop only counts as a spin if two rounds have the very
-same registers at every instruction, so it does not matter how often it went round.
+same registers at every instruction, and if the thread has long made no call. Then it does not matter
+how often it went round.
 """
 
 from __future__ import annotations

@@ -37,6 +37,8 @@ CALLS_BEFORE_YIELD, UNSEEN_BEFORE_YIELD = 500, 50_000
 STOPPING = (signal.SIGSTOP, signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU)
 SPIN_NS, LONGEST_SPIN_NS, SPINS_MAX = 10_000, 10**10, 25
 """A thread that spins waits so long for each instruction of its loop, and twice as long each time."""
+FIRST_EXAMINED_S = 0.5
+"""A loop that counts in memory looks like a spin, but it ends by itself. Stopping it would make the run depend on real time."""
 EXAMINED_PER_S = 4000
 """The longer a thread computes, the longer the loops that are looked for."""
 KILLED = "was killed from outside the simulation, perhaps for lack of memory"
@@ -342,7 +344,8 @@ class Supervisor:
                 watchdog.give_up(thread, KILLED)
             if tid:
                 return status
-            if (computed_s := watchdog.check(thread)) and watchdog.running is thread:
+            computed_s = watchdog.check(thread)
+            if computed_s and (thread.loop or computed_s >= FIRST_EXAMINED_S) and watchdog.running is thread:
                 return spinning.examine(thread, max(thread.loop, int(computed_s * EXAMINED_PER_S)))
             try:
                 if not watchdog.child_changed:
