@@ -97,7 +97,9 @@ def test_it_has_every_member_of_the_contract(entry: BackendEntry, tmp_path: Path
 @pytest.mark.slow
 @each(BACKENDS.values())
 def test_a_correct_system_passes_and_rows_share_one_clock(entry: BackendEntry, tmp_path: Path) -> None:
-    plan = plan_for(entry, Fault("kill", "one", at_ns=400 * MILLISECOND, duration_ns=200 * MILLISECOND))
+    # The victim may be the leader. The fault must outlast a failover, or nothing succeeds during it: INCONCLUSIVE.
+    kill = Fault("kill", "one", at_ns=400 * MILLISECOND, duration_ns=2 * SECOND)
+    plan = plan_for(entry, kill, duration_ns=3 * SECOND)
     done = execute(plan, tmp_path, backend=entry.name, report=False)
     assert done.results.verdict == "PASS", done.results.sentence
     assert done.results.environment["backend"] == entry.name
@@ -105,7 +107,7 @@ def test_a_correct_system_passes_and_rows_share_one_clock(entry: BackendEntry, t
     history = record.history()
     begin, end = (row.time_ns for row in record.faults() if row.fault == 0)
     assert history[0].time_ns < begin < end < history[-1].time_ns
-    assert end - begin >= 200 * MILLISECOND
+    assert end - begin >= kill.duration_ns
     if entry.deterministic:
         again = execute(plan, tmp_path, backend=entry.name, report=False, progress=lambda status: None)
         assert again.results.environment["digest"] == done.results.environment["digest"] != ""
