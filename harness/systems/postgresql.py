@@ -12,12 +12,13 @@ PORT = 5432
 TABLE = "CREATE TABLE IF NOT EXISTS registers (key text PRIMARY KEY, value text)"
 PRIMARY = """[ -f "$1/PG_VERSION" ] || initdb --auth=trust --username=torture --no-instructions --pgdata="$1"
 shift; exec postgres "$@" """
-STANDBY = """[ -f "$1/standby.signal" ] || rm -rf "$1"
-until [ -f "$1/standby.signal" ]; do
-  pg_basebackup --host=$2 --username=torture --checkpoint=fast --write-recovery-conf --pgdata="$1" && break
-  rm -rf "$1"; sleep 0.3
+STANDBY = """until [ -d "$1" ]; do
+  rm -rf "$1.new"
+  pg_basebackup --host=$2 --username=torture --checkpoint=fast --write-recovery-conf --pgdata="$1.new" &&
+    mv "$1.new" "$1" || sleep 0.3
 done
-shift 2; exec postgres "$@" """
+sync "$1/.."; shift 2; exec postgres "$@" """
+"""The copy gets its name only when it is complete and synced, so a crash cannot leave half of it in place."""
 POSTGRES = find_program("postgres", "/usr/lib/postgresql/*/bin", "/usr/pgsql-*/bin")
 FOLDER = str(Path(POSTGRES).resolve().parent) if "/" in POSTGRES else ""
 """Of PostgreSQL's programs, which distributions keep off the PATH."""
