@@ -69,6 +69,11 @@ class PostgreSQL(System):
         read_from = {"primary": primary, "standby": node, "fresh-standby": cluster.nodes[-1]}[self.setting("reads")]
         return Client(primary.address, read_from.address, fresh=self.setting("reads") == "fresh-standby")
 
+    def ready(self, node: Node, cluster: Cluster) -> bool:
+        """A standby must have its copy too, although clients may use only the primary."""
+        _connected(node.address).close()
+        return super().ready(node, cluster)
+
     def leader(self, cluster: Cluster) -> str | None:
         return cluster.nodes[0].name
 
