@@ -50,6 +50,7 @@ from harness.moved import keep_old_names
 @mix_option
 @deployment_option
 @reads_option
+@click.option("--repeat-all", is_flag=True, help="Run every plan twice and compare digests, not only a sample.")
 @click.option("--hang", type=Duration(), help="Built-in Paxos: a run that takes longer fails.  [default: 60s]")
 @click.option(
     "--lockstep",

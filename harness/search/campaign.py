@@ -72,9 +72,10 @@ def run_campaign(
     progress: Progress | None = None,
     runner: Runner | None = None,
     system: str = "",
+    repeat_all: bool = False,
 ) -> CampaignResult:
     """Run tasks until they end, ``seconds`` have passed or the user interrupts. ``runner``: by default the simulator of the
-    default system. ``system``: a name for reports.
+    default system. ``system``: a name for reports. ``repeat_all``: check the digest of every run, not of a sample.
 
     A HarnessFault or UserError that ends the campaign early is raised after everything is written, unless failures were found:
     then it is in ``trouble``.
@@ -84,7 +85,7 @@ def run_campaign(
     limit = WORKER_BYTES if runner.in_memory else None  # Go and Java reserve far more address space than they use
     make = make_executor or (lambda: local_executor(jobs, limit))
     work = _Work(hang_s, code_hash(), runner, kept.scratch if make_executor is None else None)
-    campaign = _Campaign(tasks, kept, make, work, jobs, seconds)
+    campaign = _Campaign(tasks, kept, make, work, jobs, seconds, repeat_all)
     try:
         campaign.run(progress)
     finally:
@@ -125,6 +126,7 @@ class _Campaign:
         work: _Work,
         jobs: int,
         seconds: float | None,
+        repeat_all: bool,
     ) -> None:
         self.state = CampaignState(work.runner.coverage_points)
         self.interrupted = False
@@ -135,6 +137,7 @@ class _Campaign:
         self._work = work
         self._runner = work.runner
         self._seconds = seconds
+        self._repeat_all = repeat_all
         # A queued run starts even after the time limit, so slow runs are not queued.
         self._batch, self._depth = (BATCH, 2 * jobs) if work.runner.in_memory else (1, jobs)
         self._exhausted = False
@@ -263,6 +266,8 @@ class _Campaign:
     def _is_repeated(self, row: RunRow) -> bool:
         if not row.digest or row.undecided == Verdict.ERROR:
             return False
+        if self._repeat_all:
+            return True
         if self._runner.in_memory:
             return self.state.runs % RERUN_ONE_IN == 1
         return bool(row.rule) or self.state.runs % RERUN_PROGRAMS_ONE_IN == 1

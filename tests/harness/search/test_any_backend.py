@@ -89,6 +89,11 @@ def test_every_failure_is_repeated_and_only_the_first_is_kept(tmp_path: Path, re
     assert result.situations == {"failover": 4, "never": 0}
 
 
+def test_on_request_every_run_is_repeated(tmp_path: Path) -> None:
+    result = campaign(tmp_path, StandIn(every_third_fails), 9, repeat_all=True)
+    assert (result.runs, result.failures, result.reruns, result.mismatches) == (9, 3, 9, ())
+
+
 def test_in_real_time_nothing_is_repeated_and_more_failures_are_kept(tmp_path: Path) -> None:
     result = campaign(tmp_path, StandIn(every_third_fails, deterministic=False), 9)
     assert (result.reruns, result.digest, len(folders(result))) == (0, "", 3)
