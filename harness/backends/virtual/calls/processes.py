@@ -8,12 +8,14 @@ import os
 from harness.backends.virtual.calls.refusal import refuse
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import UNSEEN, Result
+from harness.backends.virtual.scheduler import YIELD_NS
 from harness.backends.virtual.seccomp import When
 from harness.backends.virtual.tracee import WOULD_BLOCK, Thread, Waiting, signed
 from harness.backends.virtual.waiting import retry_in_kernel, takes_signal
-from harness.backends.virtual.x86_64 import NUMBERS
+from harness.backends.virtual.x86_64 import NOW, NUMBERS, SLICE_END
 
 RUSAGE_BYTES = 144
+FIRST_YIELDS, BOUNDED_YIELDS = 11, 12_000
 _SET_DEATH_SIGNAL, _SET_SECCOMP, _SET_TSC = 1, 22, 26
 _NEW_PID_OR_NETWORK, _NEW_TIME, _UNTRACED = 0x60000000, 0x80, 0x800000
 _CHILD_TIMES_IN_SIGINFO, _NICE_ZERO = 32, 20
@@ -58,7 +60,15 @@ def wait_for_child(thread: Thread, a: int, b: int, c: int, d: int, e: int, _: in
 
 @handles("sched_yield")
 def give_way(thread: Thread, *_: int) -> Waiting:
-    yield from thread.machine.scheduler.give_way(thread)
+    """Locks often yield a fixed number of times before they sleep. On Linux a thousand yields take a millisecond, so after the
+    first few, which cover most waits cheaply, they must not take long here either. The clock's code calls this too, for a thread
+    that waits for nothing but time."""
+    machine, words = thread.machine, thread.machine.supervisor.pages.words
+    if FIRST_YIELDS <= thread.streak < BOUNDED_YIELDS and words[NOW] < words[SLICE_END]:
+        thread.streak += 1
+        yield from machine.scheduler.delay(thread, YIELD_NS * (1 + thread.streak // 1024))
+    else:
+        yield from machine.scheduler.give_way(thread)
     return 0
 
 

@@ -195,6 +195,11 @@ def test_a_loop_without_calls_ends_the_run_and_names_the_node(cluster, step):
         cluster.run(1, "execute", "count = 0", f"while True: count += {step}")
 
 
+def test_a_lock_that_yields_before_it_sleeps_is_not_held_up(cluster):
+    timed = "began = time.monotonic(); [os.sched_yield() for _ in range(1000)]; print(time.monotonic() - began)"
+    assert float(cluster.run(0, "execute", timed)[0]) < 0.02  # of virtual time
+
+
 def test_a_spin_lock_lets_its_holder_run_and_the_run_repeats(new_cluster):
     clusters = new_cluster(), new_cluster()
     for cluster in clusters:
