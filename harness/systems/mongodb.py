@@ -17,10 +17,10 @@ class MongoDB(System):
 
     def setup(self, cluster):
         members = [{"_id": node.number, "host": node.address} for node in cluster.nodes]
-        config = {"_id": "rs", "members": members, "settings": {"electionTimeoutMillis": 2000}}
+        timing = {"electionTimeoutMillis": 2000, "heartbeatIntervalMillis": 500}
         with driver(cluster.nodes[:1], directConnection=True) as first:
             if "setName" not in first.admin.command("hello"):
-                first.admin.command("replSetInitiate", config)
+                first.admin.command("replSetInitiate", {"_id": "rs", "members": members, "settings": timing})
         self._watcher = driver(cluster.nodes, replicaSet="rs", heartbeatFrequencyMS=500)
 
     def leader(self, cluster):
