@@ -6,7 +6,7 @@ talks to the tracer through ``backend.py``.
 
     backend.py      the harness's side: implements the backend contract
     launcher.py     keeps a warm process that forks one tracer for each run
-    cluster.py      the tracer's side of the contract: nodes, faults, clients
+    simulation.py   the tracer's side of the contract: nodes, faults, clients
     scheduler.py    virtual time, timers, and the choice of the next thread
     supervisor.py   runs threads, and follows fork, exec and exit
     tracee.py       threads and processes under ptrace

@@ -13,13 +13,19 @@ from itertools import zip_longest
 from pathlib import Path
 from typing import NamedTuple
 
+from harness.backends.virtual.tracee import Thread
 from harness.backends.virtual.x86_64 import NAMES
 
 FILE = Path("trace", "calls.bin")
 ROW = struct.Struct("<qiiiq")
-DATA, SIGNAL, EXIT = -1, -2, -3
-"""Rows that are not calls: a checksum of bytes, a delivered signal, the end of a process."""
-_NOT_CALLS = {DATA: "write or send of bytes with checksum", SIGNAL: "delivery of signal", EXIT: "exit with code"}
+DATA, SIGNAL, EXIT, SPIN = -1, -2, -3, -4
+"""Rows that are not calls: a checksum of bytes, a delivered signal, the end of a process, a thread stopped in a loop."""
+_NOT_CALLS = {
+    DATA: "write or send of bytes with checksum",
+    SIGNAL: "delivery of signal",
+    EXIT: "exit with code",
+    SPIN: "spin in a loop of length",
+}
 NO_RESULT = -(2**63)
 """The kernel executed the call, and the tracer did not look at the result."""
 
@@ -47,6 +53,9 @@ class CallLog:
         self._file = (directory / FILE).open("wb", buffering=0)
         self._digest = hashlib.sha256()
 
+    def add(self, time_ns: int, thread: Thread, kind: int, value: int) -> None:
+        self.rows.append(ROW.pack(time_ns, thread.machine.number, thread.tid, kind, value))
+
     def flush(self) -> None:
         data = b"".join(self.rows)
         self.count += len(self.rows)
@@ -69,15 +78,24 @@ def first_difference(first: Path, second: Path) -> str:
     """Where two runs of one plan part, and the likely cause. Takes their directories; empty if they are the same."""
     if not (first / FILE).exists() or not (second / FILE).exists():
         return f"the first differing call is unknown, because a run has no {FILE}"
+    spins: dict[int, Row] = {}
     for number, (one, other) in enumerate(zip_longest(_rows(first), _rows(second)), 1):
+        spins |= {row.node: row for row in (one, other) if row is not None and row.call == SPIN}
         if one != other:
-            return f"call {number:,} was {one or 'missing'}, and then {other or 'missing'}. {_likely_cause(one, other)}"
+            cause = _likely_cause(one, other, spins)
+            return f"call {number:,} was {one or 'missing'}, and then {other or 'missing'}. {cause}"
     return ""
 
 
-def _likely_cause(one: Row | None, other: Row | None) -> str:
+def _likely_cause(one: Row | None, other: Row | None, spins: dict[int, Row]) -> str:
+    """``spins``: the latest of each node."""
     if one is None or other is None:
         return "One run was stopped earlier."
+    if spin := spins.get(one.node) or spins.get(other.node):
+        return (
+            f"Thread {spin.thread} of that node was stopped in a loop without system calls. If the loop counts its rounds, "
+            "the count depends on real time."
+        )
     if one[1:] == other[1:]:
         return (
             f"Only the time differs, by {abs(one.time_ns - other.time_ns):,} ns: the program read its clock more often in one "

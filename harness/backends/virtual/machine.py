@@ -74,8 +74,7 @@ class Machine:
 
     def log_data(self, thread: Thread, data: bytes) -> None:
         """Make bytes that a program has produced part of the digest."""
-        row = call_log.ROW.pack(self.scheduler.now, self.number, thread.tid, call_log.DATA, crc32(data))
-        self.supervisor.log.rows.append(row)
+        self.supervisor.log.add(self.scheduler.now, thread, call_log.DATA, crc32(data))
 
     def clock_changed(self) -> None:
         self.supervisor.forget_clock()

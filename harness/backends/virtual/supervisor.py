@@ -365,6 +365,7 @@ class Supervisor:
         event, number = status >> 16, os.WSTOPSIG(status)
         if status == spinning.SPINS:
             thread.calls, thread.spins = thread.calls + 1, thread.spins + 1
+            self.log.add(self.scheduler.now, thread, call_log.SPIN, thread.loop)
             if thread.spins > SPINS_MAX:
                 self.watchdog.give_up(thread, "is in an endless loop that makes no system call")
             yield from self.scheduler.delay(thread, min(SPIN_NS * thread.loop << thread.spins, LONGEST_SPIN_NS))
@@ -392,9 +393,7 @@ class Supervisor:
         machine, state = thread.machine, thread.signal_state()
         if state.caught & bit(number):
             thread.signal = number
-            self.log.rows.append(
-                call_log.ROW.pack(self.scheduler.now, machine.number, thread.tid, call_log.SIGNAL, number)
-            )
+            self.log.add(self.scheduler.now, thread, call_log.SIGNAL, number)
         elif (state.ignored | IGNORED_BY_DEFAULT) & bit(number):
             return
         elif number in STOPPING:

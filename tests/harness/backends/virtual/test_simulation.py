@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from harness.backends.contract import CannotRun
-from harness.backends.virtual import x86_64
+from harness.backends.virtual import call_log, x86_64
 from harness.backends.virtual.call_log import first_difference
 from harness.backends.virtual.calls import ABSENT, HANDLERS, PASSED
 from nemesis.port import LinkRule
@@ -205,3 +205,11 @@ def test_a_spin_lock_lets_its_holder_run_and_the_run_repeats(new_cluster):
     for cluster in clusters:
         cluster.run(0, "spin")
     assert digest(clusters[0]) == digest(clusters[1])
+
+
+def test_a_difference_after_a_spin_names_the_spin_as_its_likely_cause(tmp_path):
+    for name, checksum in (("first", 1), ("second", 2)):
+        (tmp_path / name / call_log.FILE).parent.mkdir(parents=True)
+        rows = [(0, 0, 77, call_log.SPIN, 5), (1, 0, 8, call_log.DATA, checksum)]
+        (tmp_path / name / call_log.FILE).write_bytes(b"".join(call_log.ROW.pack(*row) for row in rows))
+    assert "Thread 77" in first_difference(tmp_path / "first", tmp_path / "second")
