@@ -60,9 +60,9 @@ def wait_for_child(thread: Thread, a: int, b: int, c: int, d: int, e: int, _: in
 
 @handles("sched_yield")
 def give_way(thread: Thread, *_: int) -> Waiting:
-    """Locks often yield a fixed number of times before they sleep. On Linux a thousand yields take a millisecond, so after the
-    first few, which cover most waits cheaply, they must not take long here either. The clock's code calls this too, for a thread
-    that waits for nothing but time."""
+    """Locks often yield a fixed number of times before they sleep. On Linux a thousand yields take a millisecond, so after
+    the first few, which cover most waits cheaply, they must not take long here either. The clock's code calls this too, for a
+    thread that waits for nothing but time."""
     machine, words = thread.machine, thread.machine.supervisor.pages.words
     if FIRST_YIELDS <= thread.streak < BOUNDED_YIELDS and words[NOW] < words[SLICE_END]:
         thread.streak += 1
