@@ -64,6 +64,7 @@ WATCHABLE: dict[str, str] = {
     "bounded": "the record of an agent's steps has reached its limit",
     "appended": "an agent has appended to its log and not synced it yet",
     "synced": "a sync has returned, and the messages that waited for it have not left yet",
+    "created": "a node has created a file or folder on its disk, which is still empty. For a system file in virtual time only",
     "renamed": "a node has renamed a file on its disk. For a system file in virtual time only",
     "sent": "a node has sent something over the network. For a system file in virtual time only",
     "would_forget": "if an agent's power failed now, its disk would lack something that it has sent to others. Tested after"
@@ -83,7 +84,7 @@ SAID = "said:"
 """``said:NAME``: a node of a program that we did not write printed a line that its system calls NAME."""
 FAILOVER, SERVED = "failover", "served"
 """Derived by the scheduler: another node than before leads; a change has succeeded (only as ``until``)."""
-NOT_BUILT_IN = frozenset({"renamed", "sent"})
+NOT_BUILT_IN = frozenset({"created", "renamed", "sent"})
 """Events that only the nodes of a system file report."""
 SEEN_FROM_OUTSIDE = frozenset({"started", "leader", "appended", "synced"}) | NOT_BUILT_IN
 """Of the kinds above, those that come from such a program too. There ``appended`` is a write to the disk, ``synced`` a sync."""

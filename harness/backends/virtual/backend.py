@@ -49,7 +49,7 @@ ONLY_BUILT_IN = "only the built-in Paxos has this fault"
 
 class VirtualBackend(WithLoad):
     nodes_listen = True
-    moments = ("appended", "synced", "renamed", "sent")
+    moments = ("appended", "synced", "created", "renamed", "sent")
 
     def __init__(self, plan: Plan, directory: Path, data: Path, note: Note) -> None:
         self.plan, self.system, self.note = plan, system_of(plan), note

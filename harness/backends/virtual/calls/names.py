@@ -66,7 +66,10 @@ def _create(thread: Thread, place: Place | None) -> Result:
         disk.volume.refused += 1
         return -errno.ENOSPC
     if (result := thread.perform()) >= 0:
+        new = place.name not in place.folder.entries
         disk.adopt(place.folder, place.name, place.path)
+        if new:
+            thread.machine.scheduler.report(thread.machine.number, "created")
     return result
 
 

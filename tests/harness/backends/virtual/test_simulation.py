@@ -164,6 +164,14 @@ def test_a_node_stops_at_a_watched_moment(cluster):
     assert cluster.finish(0) == ["went on"]
 
 
+def test_only_a_new_name_is_reported_as_created(cluster):
+    cluster.start(0, "execute", "open('a', 'w').close()", "open('a', 'w').close()", "print('went on')")
+    cluster.advance(1, lambda: cluster.events, watched=["created"])
+    assert (cluster.events, cluster.lines(0)) == ([(0, "created")], [])
+    cluster.advance(1, watched=["created"])
+    assert (cluster.events, cluster.lines(0)) == ([(0, "created")], ["went on"])
+
+
 def test_a_node_changes_nothing_on_the_host_or_on_another_node(cluster, tmp_path):
     paths = [tmp_path / "precious", Path(__file__).with_name("written by a node"), Path("/usr/written by a node")]
     paths[0].write_text("mine")
