@@ -126,9 +126,10 @@ class System:
     """The same for numbers that may start lower after a restart."""
     checkers: ClassVar[Sequence[object]] = ()
     """Your own checks of each run: ``Checker`` classes or objects, or functions of the recorded run."""
-    actions: ClassVar[tuple[str, ...]] = ()
+    actions: tuple[str, ...] = ()
     """Names of methods ``(self, node, cluster)`` that do what an operator does, such as compacting a node. The default strategy
-    calls them between and during faults. They may block, and may fail."""
+    calls them between and during faults. They may block, and may fail. If one of ``log_events`` has the name of an action,
+    the node is often crashed at that line."""
     missing: ClassVar[str] = ""
     """What to install if the program is not there, for instance ``apt install etcd-server``."""
 

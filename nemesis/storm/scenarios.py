@@ -38,6 +38,19 @@ def paused_leader(scene: Scene) -> None:
         scene.add("clock_jump", LEADER, scene.span(3, 5))
 
 
+def late_replies(scene: Scene) -> None:
+    """The leader sleeps through an election in the middle of a round trip. It wakes to new requests, while what its followers
+    sent before the election is still arriving: half of them are late, and the others have long been later."""
+    hop_ns, linger_ns = min(scene.span(0.08, 0.15), 100 * MILLISECOND), scene.span(0.1, 0.3)
+    late_ns, lead_ns = scene.span(1, 1.3) + linger_ns, scene.span(0.6, 1.3)
+    scene.add("delay", LEADER, lead_ns, params={"delay_ns": hop_ns, "jitter_ns": 0, "way": "out"})
+    scene.depose(linger_ns, "pause", at_ns=lead_ns)
+    for place, follower in enumerate(scene.followers):
+        extra_ns = lead_ns if place % 2 else 0
+        delay_ns, at_ns = min(late_ns + extra_ns, LONGEST_NS), lead_ns - extra_ns
+        scene.link("delay", follower, LEADER, late_ns + extra_ns + scene.unit_ns, at_ns, delay_ns=delay_ns, jitter_ns=0)
+
+
 def flapping_leaders(scene: Scene) -> None:
     """Each new leader is cut short within its first few round trips, and its predecessor returns. Logs diverge over several
     terms."""
@@ -216,12 +229,21 @@ def lagging_reads(scene: Scene) -> None:
 
 
 def operator_action(scene: Scene) -> None:
-    """An operator acts on a busy node, which may crash or lose its peers during the action or just after it."""
+    """Operators act on a busy node, which may crash or lose its peers during an action or just after it. On a slow disk the
+    actions overlap with each other and with the node's own background work."""
     node, at_ns = scene.node(), scene.unit_ns // 10
     if scene.chance(0.6):
         scene.surge(LEADER, scene.unit_ns // 2)
-    scene.add("action", node, scene.span(0.5, 1), at_ns=at_ns)
-    if scene.chance(0.3):
+    if scene.chance(0.5):
+        scene.add("slow_sync", node, scene.unit_ns, params={"delay_ns": min(scene.span(0.01, 0.08), 100 * MILLISECOND)})
+    names = [scene.pick(scene.offer.actions) for _ in range(between(scene.draw, 1, 3))]
+    for number, name in enumerate(names):
+        at_ns += scene.span(0.005, 0.1) if number else 0
+        scene.add("action", node, scene.span(0.5, 1), at_ns=at_ns, params={"name": name})
+    if names[-1] in scene.offer.log_events and scene.chance(0.5):
+        trigger = f"{ordinal(names.count(names[-1]))} agent {node} {SAID}{names[-1]}"
+        scene.crash(node, on=trigger, after_ns=scene.instant() // 4, at_ns=at_ns)
+    elif scene.chance(0.3):
         scene.crash(node, on=scene.moment(node, 100), at_ns=at_ns + scene.span(0.02, 0.5))
     elif scene.chance(0.7):
         scene.crash(node, at_ns=at_ns + scene.span(0.02, 0.5))
@@ -289,7 +311,8 @@ class Scenario(msgspec.Struct, frozen=True):
 
 SCENARIOS = (
     Scenario(isolated_leader, 1.0, OUTAGES),
-    Scenario(paused_leader, 2.5, ("pause",)),
+    Scenario(paused_leader, 2.0, ("pause",)),
+    Scenario(late_replies, 1.5, ("pause",), nodes=3),
     Scenario(flapping_leaders, 3.0, OUTAGES),
     Scenario(bare_quorum, 1.2, OUTAGES),
     Scenario(followers_crash, 1.8, CRASHES),
@@ -302,7 +325,7 @@ SCENARIOS = (
     Scenario(stale_connection, 1.0, ("delay", "hold")),
     Scenario(partial_partition, 0.7, ("partition",)),
     Scenario(lagging_reads, 0.4, ("delay",)),
-    Scenario(operator_action, 6.0, ("action",), nodes=1),
+    Scenario(operator_action, 10.0, ("action",), nodes=1),
     Scenario(client_trouble, 0.4, ("client_pause", "client_partition"), nodes=1),
     Scenario(burst, 2.0, nodes=1),
     Scenario(process_trouble, 4.0, ("kill", "pause", "terminate"), nodes=1),

@@ -23,6 +23,8 @@ LONGEST_SURGE_NS = SECOND
 CRASHES = ("kill", "power", "terminate")
 OUTAGES = ("partition", "pause", *CRASHES)
 """Kinds that take a node away from the others."""
+RARE_MOMENTS = ("created", "renamed")
+"""A node may go a long time without one of these, so only the next few are waited for."""
 _ELECTION = re.compile(r"elect|leader|promot|primary|master", re.IGNORECASE)
 
 
@@ -105,22 +107,25 @@ class Scene:
 
     def election(self) -> str | None:
         """The event that marks a new leader. A log line comes sooner than the answer of ``leader()``."""
-        lines = [SAID + name for name in self.offer.log_events if _ELECTION.search(name)]
+        lines = [
+            SAID + name for name in self.offer.log_events if _ELECTION.search(name) and name not in self.offer.actions
+        ]
         return self.pick(lines) if lines else FAILOVER if self.fails_over else None
 
     def moment(self, node: str | None, latest: int) -> str | None:
         """A trigger at one of the next file operations or messages of a node, or of any; None if the backend sees none."""
         if not self.offer.moments:
             return None
-        kind = self.pick(self.offer.moments)
-        latest = min(latest, 4) if kind == "renamed" else latest  # renames are rare
+        kind = weighted(self.draw, {kind: 0.5 if kind in RARE_MOMENTS else 1.0 for kind in self.offer.moments})
+        latest = min(latest, 4) if kind in RARE_MOMENTS else latest
         nth = ordinal(math.floor(log_uniform(self.draw, 1, latest + 1)))
         return f"{nth} agent {node} {kind}" if node else f"{nth} {kind}"
 
     def event(self, node: str | None = None) -> str | None:
-        """A trigger at a log event, or else at a moment."""
-        if self.offer.log_events and self.chance(0.4):
-            return SAID + self.pick(self.offer.log_events)
+        """A trigger at a log event, or else at a moment. An event that is named after an action comes only with that."""
+        spontaneous = [name for name in self.offer.log_events if name not in self.offer.actions]
+        if spontaneous and self.chance(0.4):
+            return SAID + self.pick(spontaneous)
         return self.moment(node, 30)
 
     # Faults.

@@ -133,6 +133,10 @@ def storm(
     return model.run(StormScheduler(plan, model, model.record, offer))
 
 
+def only(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
+    monkeypatch.setattr("nemesis.storm.scheduler.SCENARIOS", [one for one in SCENARIOS if one.name == name])
+
+
 @pytest.mark.parametrize(("nodes", "names_leader"), [(1, False), (2, True), (3, True), (3, False), (5, True)])
 def test_the_stored_plan_repeats_the_run(nodes: int, names_leader: bool) -> None:
     for seed in range(4):
@@ -158,6 +162,34 @@ def test_every_kind_can_be_asked_for(kind: str) -> None:
     model = Model()
     storm(model, 1, (kind,), seconds=1)
     assert {begun for begun, _ in model.begun()} == {kind}
+
+
+def test_a_paused_leader_wakes_while_replies_from_before_the_election_are_on_their_way(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    only(monkeypatch, "late-replies")
+    model = Model()
+    plan = storm(model, 1)
+    times = {(row[1], row[2]): row[0] for row in model.rows}
+    pause = next(index for index, fault in enumerate(plan.faults) if fault.kind == "pause")
+    asleep_ns, awake_ns = times["begin", pause], times["end", pause]
+    assert any(row[1] == "leader" and asleep_ns < row[0] < awake_ns for row in model.rows)
+    arrivals_ns = {
+        asleep_ns + int(fault.params["delay_ns"])
+        for index, fault in enumerate(plan.faults)
+        if fault.params.get("peer") and times["begin", index] <= asleep_ns < times["end", index]
+    }
+    assert len(arrivals_ns) == 2 and min(arrivals_ns) >= awake_ns - TICK_NS
+
+
+def test_a_log_event_of_an_action_is_awaited_only_with_that_action() -> None:
+    offer = Offer(OFFERED, ("synced",), ("transfer_leadership",), ("transfer_leadership",), True, 45 * SECOND)
+    awaiting = set()
+    for seed in range(10):
+        model = Model()
+        plan = model.run(StormScheduler(plan_of(seed=seed, storm=Storm()), model, model.record, offer))
+        awaiting |= {fault.scenario for fault in plan.faults if "said:" in f"{fault.trigger} {fault.until}"}
+    assert awaiting == {"operator-action"}
 
 
 def test_a_short_plan_waits_for_a_slow_failover() -> None:
