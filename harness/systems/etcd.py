@@ -14,6 +14,13 @@ from harness.systems.system import Cluster, Node, System
 
 PEERS, CLIENTS = 2380, 2379
 """Ports."""
+ACTIONS = {
+    "defragment": r"finished defragmenting",
+    "compact": r"finished scheduled compaction",
+    "backup": r"sending database snapshot to client",
+    "transfer_leadership": r"finished leadership transfer",
+}
+"""Each action, and the line that a member logs for it."""
 
 
 class Etcd(System):
@@ -22,12 +29,21 @@ class Etcd(System):
     isolated = True
     missing = "apt install etcd-server"
     recovery_s = 12.0
-    log_events: ClassVar[dict[str, str]] = {"elected": r"became leader at term"}
     agreement: ClassVar[dict[str, str]] = {"leader of term": r"elected leader (?P<value>\w+) at term (?P<key>\d+)"}
     never_decreases_until_restart: ClassVar[dict[str, str]] = {"term": r"became \w+ at term (?P<value>\d+)"}
     version_command = ("etcd", "--version")
-    actions = ("defragment", "compact", "transfer_leadership")
-    settings: ClassVar[dict[str, tuple[str, ...]]] = {"reads": ("linearizable", "serializable")}
+    settings: ClassVar[dict[str, tuple[str, ...]]] = {
+        "reads": ("linearizable", "serializable"),
+        "actions": ("all", "none", *ACTIONS),
+    }
+
+    @property
+    def actions(self) -> tuple[str, ...]:  # type: ignore[override]
+        return tuple(action for action in ACTIONS if self.setting("actions") in ("all", action))
+
+    @property
+    def log_events(self) -> dict[str, str]:  # type: ignore[override]
+        return {"elected": r"became leader at term"} | {name: ACTIONS[name] for name in self.actions}
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         peers = ",".join(f"{one.name}=http://{one.address}:{PEERS}" for one in cluster.nodes)
@@ -64,9 +80,16 @@ class Etcd(System):
             _ask(line, "maintenance/defragment", {})
 
     def compact(self, node: Node, cluster: Cluster) -> None:
+        """No workload deletes keys, so this first deletes one of its own: compaction treats tombstones differently."""
         with closing(_connected(node.address)) as line:
-            revision = _ask(line, "maintenance/status", {})["header"]["revision"]
+            _ask(line, "kv/put", {"key": _coded("scratch")})
+            revision = _ask(line, "kv/deleterange", {"key": _coded("scratch")})["header"]["revision"]
             _ask(line, "kv/compaction", {"revision": revision})
+
+    def backup(self, node: Node, cluster: Cluster) -> None:
+        """Download the member's database, as ``etcdctl snapshot save`` does."""
+        with closing(_connected(node.address)) as line:
+            _post(line, "maintenance/snapshot", {})
 
     def transfer_leadership(self, node: Node, cluster: Cluster) -> None:
         """To the node; if it leads already, to the next one."""
@@ -164,13 +187,17 @@ def _connected(address: str, timeout_s: float = 10.0) -> http.client.HTTPConnect
 
 
 def _ask(line: http.client.HTTPConnection, what: str, question: dict[str, Any]) -> dict[str, Any]:
+    found: dict[str, Any] = json.loads(_post(line, what, question))
+    return found
+
+
+def _post(line: http.client.HTTPConnection, what: str, question: dict[str, Any]) -> bytes:
     line.request("POST", f"/v3/{what}", json.dumps(question), {"Content-Type": "application/json"})
     answer = line.getresponse()
     text = answer.read()
     if answer.status != 200:
         raise OSError(text.decode(errors="replace")[:200])
-    found: dict[str, Any] = json.loads(text)
-    return found
+    return text
 
 
 def _coded(text: str) -> str:

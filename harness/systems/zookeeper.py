@@ -38,9 +38,13 @@ class ZooKeeper(System):
         "leader of epoch": r"Have quorum of supporters.* zxid: 0x(?P<key>\w+)\w{8}\n"
     }
     version_command = ("java", "-cp", JARS, "org.apache.zookeeper.version.VersionInfoMain")
-    settings: ClassVar[dict[str, tuple[str, ...]]] = {"sync": ("yes", "no"), "snapshot": ("needed", "spared")}
+    settings: ClassVar[dict[str, tuple[str, ...]]] = {
+        "sync": ("yes", "no"),
+        "snapshot": ("needed", "spared"),
+        "files": ("usual", "tiny"),
+    }
     """``sync``: before each read, which keeps it current. ``snapshot=spared``: a server starts without one too, as it
-    must after an early power cut."""
+    must after an early power cut. ``files=tiny``: a new log file and a snapshot after 20 transactions, instead of 100,000."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         options = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dzookeeper.admin.enableServer=false"]
@@ -64,6 +68,7 @@ class ZooKeeper(System):
             f"clientPort={CLIENTS}",
             f"clientPortAddress={node.address}",
             "maxClientCnxns=0",
+            *(["snapCount=20", "preAllocSize=64"] if self.setting("files") == "tiny" else []),
             *(f"server.{one.number + 1}={one.address}:{PEERS}:{ELECTIONS}" for one in cluster.nodes),
         ]
         logging = [
