@@ -157,6 +157,8 @@ def _details(row: Row, smallest: Smallest | None) -> list[str]:
     lines += [f"Seen: {row.seen}"] if row.seen else []
     lines += [f"Cause: {row.cause}"] if row.cause else []
     lines += [f"File systems: {where}"] if (where := _file_systems(row, smallest)) else []
+    lines += [f"Install: {row.install}"] if row.install else []
+    lines += [f"Unaffected version: {row.unaffected}"] if row.unaffected else []
     lines += [f"Source: {source}"] if source else []
     return [
         *(line if not line or line[0] == "#" else f"{line.rstrip('.')}.  " for line in lines),

@@ -39,6 +39,10 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     """If not 0, a trial is a search in virtual time, limited to this many seconds of processor time."""
     versions: str = ""
     """A regular expression for the affected versions. With another one installed, the row is skipped."""
+    install: str = ""
+    """How to install an affected version."""
+    unaffected: str = ""
+    """The result of the same command with a version that does not have the bug."""
     promised: str
     """What a user expects, or is told."""
     seen: str = ""
