@@ -99,6 +99,7 @@ def simulate(
     time_limit: Duration | None = None,
     jobs: int | None = None,
     cluster: str | None = None,
+    fail_fast: bool = False,
     hang: Duration | None = None,
     repeat_all: bool = False,
     store: PathLike = "store",
@@ -108,8 +109,9 @@ def simulate(
     """Run a campaign in virtual time, on all cores. Every failure can be replayed exactly.
 
     It ends after ``runs`` runs or ``time_limit``, whichever comes first; by default after 100 runs (built-in Paxos: 1000).
-    Seeds start at 0. ``hang`` is the real time after which a run of the built-in Paxos counts as hung. ``repeat_all`` runs
-    every plan twice, to check that the system is deterministic. The other arguments are those of ``run``.
+    ``fail_fast`` ends it at the first failure. Seeds start at 0. ``hang`` is the real time after which a run of the built-in
+    Paxos counts as hung. ``repeat_all`` runs every plan twice, to check that the system is deterministic. The other arguments
+    are those of ``run``.
     """
     listener, given = listener or Listener(), normalized(options)
     make = task_maker(system, given, listener, simulated=True)
@@ -123,7 +125,9 @@ def simulate(
     if runs is None and time_limit is None:
         runs = IN_MEMORY_RUNS if in_memory else RUNS
     hang_s = HANG_S if hang is None else nanoseconds("hang", hang) / 1e9
-    return _campaign(make, seed, backend, Path(store), listener, runs, time_limit, jobs, cluster, hang_s, repeat_all)
+    return _campaign(
+        make, seed, backend, Path(store), listener, runs, time_limit, jobs, cluster, hang_s, repeat_all, fail_fast
+    )
 
 
 def _single(task: Task, backend: str | None, store: Path, listener: Listener) -> RunResult:
@@ -159,6 +163,7 @@ def _campaign(
     cluster: str | None,
     hang_s: float = HANG_S,
     repeat_all: bool = False,
+    fail_fast: bool = False,
 ) -> CampaignResult:
     must_be_count("runs", runs)
     must_be_count("jobs", jobs)
@@ -180,6 +185,7 @@ def _campaign(
             runner=runner,
             system=system_label(first),
             repeat_all=repeat_all,
+            fail_fast=fail_fast,
         )
         kept = [Path(one.directory) for one in (*result.clusters, *result.undecided)]
         warnings = [f"not written: {one}; make room, or choose another place with --store" for one in result.unwritten]

@@ -34,6 +34,7 @@ from harness.moved import keep_old_names
 @settings_option
 @click.option("--runs", type=click.IntRange(1), help="Number of runs.  [default without --for: 100; Paxos: 1000]")
 @click.option("--for", "time_limit", type=Duration(), help="Start no run after this much real time.")
+@click.option("--fail-fast", is_flag=True, help="Start no run after the first failure.")
 @jobs_option(None, "one for each core")
 @cluster_option
 @workload_option

@@ -73,9 +73,11 @@ def run_campaign(
     runner: Runner | None = None,
     system: str = "",
     repeat_all: bool = False,
+    fail_fast: bool = False,
 ) -> CampaignResult:
     """Run tasks until they end, ``seconds`` have passed or the user interrupts. ``runner``: by default the simulator of the
     default system. ``system``: a name for reports. ``repeat_all``: check the digest of every run, not of a sample.
+    ``fail_fast``: start no run after the first failure.
 
     A HarnessFault or UserError that ends the campaign early is raised after everything is written, unless failures were found:
     then it is in ``trouble``.
@@ -85,7 +87,7 @@ def run_campaign(
     limit = WORKER_BYTES if runner.in_memory else None  # Go and Java reserve far more address space than they use
     make = make_executor or (lambda: local_executor(jobs, limit))
     work = _Work(hang_s, code_hash(), runner, kept.scratch if make_executor is None else None)
-    campaign = _Campaign(tasks, kept, make, work, jobs, seconds, repeat_all)
+    campaign = _Campaign(tasks, kept, make, work, jobs, seconds, repeat_all, fail_fast)
     try:
         campaign.run(progress)
     finally:
@@ -127,6 +129,7 @@ class _Campaign:
         jobs: int,
         seconds: float | None,
         repeat_all: bool,
+        fail_fast: bool,
     ) -> None:
         self.state = CampaignState(work.runner.coverage_points)
         self.interrupted = False
@@ -138,6 +141,7 @@ class _Campaign:
         self._runner = work.runner
         self._seconds = seconds
         self._repeat_all = repeat_all
+        self._fail_fast = fail_fast
         # A queued run starts even after the time limit, so slow runs are not queued.
         self._batch, self._depth = (BATCH, 2 * jobs) if work.runner.in_memory else (1, jobs)
         self._exhausted = False
@@ -210,6 +214,7 @@ class _Campaign:
     def _feed(self) -> bool:
         """Keep every worker busy. Returns whether anything is under way."""
         over = self._seconds is not None and self.state.wall_s >= self._seconds
+        over |= self._fail_fast and self.state.failures > 0
         while not self._exhausted and not over and len(self._pool) < self._depth:
             batch = list(itertools.islice(self._tasks, self._batch))
             self._exhausted = len(batch) < self._batch

@@ -94,6 +94,11 @@ def test_on_request_every_run_is_repeated(tmp_path: Path) -> None:
     assert (result.runs, result.failures, result.reruns, result.mismatches) == (9, 3, 9, ())
 
 
+def test_on_request_a_campaign_ends_at_its_first_failure(tmp_path: Path) -> None:
+    result = campaign(tmp_path, StandIn(every_third_fails), 9, fail_fast=True)
+    assert (result.runs, result.failures, result.reruns) == (1, 1, 1)
+
+
 def test_in_real_time_nothing_is_repeated_and_more_failures_are_kept(tmp_path: Path) -> None:
     result = campaign(tmp_path, StandIn(every_third_fails, deterministic=False), 9)
     assert (result.reruns, result.digest, len(folders(result))) == (0, "", 3)
