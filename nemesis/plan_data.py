@@ -19,7 +19,7 @@ MILLISECOND = 1_000_000
 SECOND = 1_000_000_000
 DEFAULT_MIX = {"read": 0.35, "local-read": 0.05, "write": 0.3, "cas": 0.15, "delete": 0.05, "append": 0.1}
 FUNCTIONS = (*DEFAULT_MIX, "txn", "txn-register", "bank", "counter", "unique-ids", "queue", "fifo-queue", "guarded")
-"""What a mix may ask for: besides functions of the store, transactions, transfers between accounts, counts and identities."""
+"""The operations that a mix may contain: the store's functions, transactions, transfers, counters and unique ids."""
 
 Deployment = Literal["collapsed", "classic", "system", "maelstrom"]
 Heal = Literal["all", "majority"]
@@ -34,24 +34,24 @@ class Plant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     id: str
     """One of ``torture list mutants``, such as ``A01``; ``A01+P05`` plants both; ``FILE.py:ID`` is a bug of that file."""
     source_hash: str = ""
-    """SHA-256 of its source. If the source is another one now, the plan is refused: it would run something else."""
+    """SHA-256 of its source. If the source has changed, the plan is refused, because it would run different code."""
     texts: dict[str, str] = {}
-    """Name of a file, as in ``id`` -> its text when the plan was made. This text is run, not the file of today."""
+    """File name, as in ``id`` -> its text when the plan was made. The plan runs this copy, not the current file."""
 
 
 class SystemUsed(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """The program that is tortured, if it is not our Paxos."""
+    """The system under test, unless it is the built-in Paxos."""
 
     name: str
-    """Of one that comes with the harness, ``etcd``; or the user's file, ``my_store.py`` or ``my_store.py:Class``."""
+    """A bundled system such as ``etcd``, or the user's file: ``my_store.py`` or ``my_store.py:Class``."""
     arguments: tuple[str, ...] = ()
-    """For the command line of every node."""
+    """Extra arguments for the command of every node."""
     text: str | None = None
-    """Of the user's file: it is run wherever the file is, or whatever became of it."""
+    """A copy of the user's file, so that the plan still runs if that file is moved or changed."""
     workload: str = ""
-    """What its clients ask for (``torture list workloads``); empty: the first that they offer all functions for."""
+    """A name from ``torture list workloads``. Empty: the first workload whose methods the clients have."""
     settings: dict[str, str] = {}
-    """Those of the system's settings that are not as usual, from ``--set NAME=VALUE``."""
+    """The settings that differ from the system's defaults, from ``--set NAME=VALUE``."""
     pickled: str = ""
     """The system object itself, if it was passed to the Python API and has no file that could stand for it."""
 
@@ -63,139 +63,141 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """``collapsed``: replicas r0, r1, …, which play all roles; ``classic``: proposers p0, …, acceptors a0, …, learners l0, …;
     ``system``: nodes n1, n2, … of the program that ``system`` names; ``maelstrom``: nodes n0, n1, … of a Maelstrom program."""
     nodes: int = 3
-    """Replicas, if collapsed."""
+    """The number of nodes, unless the deployment is ``classic``."""
     spares: int = 0
-    """If collapsed: further replicas that are no members at first. A fault of the kind ``members`` may add them."""
+    """Additional replicas that start outside the membership, for the fault ``members`` to add. Only for ``collapsed``."""
     proposers: int = 2
-    """If classic."""
+    """The number of proposers in a ``classic`` deployment."""
     acceptors: int = 3
-    """If classic."""
+    """The number of acceptors in a ``classic`` deployment."""
     learners: int = 2
-    """If classic."""
+    """The number of learners in a ``classic`` deployment."""
     reads: Reads = "log"
-    """How a leader answers reads, if collapsed. ``log``: each takes a slot; ``index``: from its state, once a quorum has
-    confirmed that it still leads; ``lease``: from its state at once, if a quorum lets nobody else lead for a while. Leases need
-    clocks that do not jump and run at most 10 % too fast or slow: otherwise clients may read old values."""
+    """How the leader of a ``collapsed`` deployment serves reads. ``log``: through the log; ``index``: from its state, after
+    a quorum has confirmed its leadership; ``lease``: from its state at once, while it holds a lease. Leases can return stale
+    values if a clock jumps or drifts by more than 10 %.
+    """
     names: tuple[str, ...] = ()
-    """Of Maelstrom nodes, if they are not n0, n1, …"""
+    """The names of Maelstrom nodes, if they are not n0, n1, …"""
 
 
 class Timing(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Timeouts of the protocol and the clients."""
 
     scale: float = 1.0
-    """Real processes take all times of the plan this many times longer."""
+    """In a real-time run, all times in the plan are multiplied by this factor."""
     heartbeat_ns: int = 20 * MILLISECOND
-    """Between two heartbeats of a leader."""
+    """The interval between a leader's heartbeats."""
     election_timeout_ns: int = 100 * MILLISECOND
-    """Time without a leader before an agent tries to become one; each wait is drawn between this and twice this."""
+    """How long a node waits for a leader before it starts an election. Each wait is random, between this and twice this."""
     retransmit_ns: int = 40 * MILLISECOND
-    """After this an agent repeats what was not answered."""
+    """How long a node waits for a reply before it resends a message."""
     client_retry_ns: int = 60 * MILLISECOND
-    """After this a client repeats its request, at another agent."""
+    """How long a client waits for a reply before it retries at another node."""
     operation_timeout_ns: int = 500 * MILLISECOND
-    """After this a client gives up; the operation counts as unknown (``info``)."""
+    """How long a client waits before it gives up and records the operation as ``info``."""
 
 
 class Limits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Bounds of the protocol."""
 
     window: int = 16
-    """Slots that a leader proposes in at the same time."""
+    """The maximum number of slots that a leader has in flight."""
     batch_commands: int = 64
-    """Most commands in one slot."""
+    """The maximum number of commands in one slot."""
     batch_bytes: int = 65_536
-    """Most bytes in one slot, about."""
+    """The approximate maximum size of one slot."""
     snapshot_every: int = 500
     """Slots between two snapshots; 0: no snapshots."""
     keep_slots: int = 100
-    """Chosen values that are kept although a snapshot covers them, for agents that are a little behind."""
+    """How many slots stay in the log after a snapshot covers them, for nodes that are slightly behind."""
     max_sessions: int = 4096
-    """Client sessions that each learner keeps. With more active clients than this they push out each other's sessions."""
+    """The number of client sessions that a learner keeps. With more active clients than this, sessions are evicted."""
     page_bytes: int = 65_536
     """Size of the pages in which promises, chosen values and snapshots are sent."""
     queue_commands: int = 4096
-    """Commands that may wait at a leader; it refuses more."""
+    """The maximum number of commands queued at the leader. It refuses further ones."""
     rounds_kept: int = 256
-    """Classic: ballot rounds in a proposer's log before a checkpoint replaces them."""
+    """In a ``classic`` deployment, how many ballot rounds a proposer logs before it writes a checkpoint."""
     checksum_every: int = 0
-    """Slots after which all replicas compare the checksums of their states, so that damaged memory is noticed; 0: never."""
+    """Replicas compare the checksums of their states every this many slots, to detect corrupted memory. 0: never."""
 
 
 class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What the clients ask for. Operations start by the clock, not when the last one ended (an open loop)."""
+    """The load. Operations start on a schedule, whether or not earlier ones have ended (an open loop)."""
 
     clients: int = 8
-    """Clients, each with one operation at a time. Operations that find no free client wait; if too many wait, they are dropped
-    and counted."""
+    """The number of clients. Each has one operation in flight. Operations queue for a free client, and are dropped and
+    counted if the queue is full.
+    """
     rate: float = 200.0
-    """Operations a second, of all clients together; 0: each client asks again as soon as it is answered."""
+    """Operations per second, over all clients. 0: each client sends its next request as soon as it has a reply."""
     settle_rate: float = 1.0
-    """Simulator: share of ``rate`` that goes on after the faults."""
+    """Simulator: the fraction of ``rate`` that continues after the faults are healed."""
     keys: int = 5
-    """Keys of each kind; at most ten million."""
+    """The number of keys of each kind; at most ten million."""
     mix: dict[str, float] = msgspec.field(default_factory=lambda: dict(DEFAULT_MIX))
-    """How often each function is asked for, in proportion. Also ``txn``: transactions of appends and reads;
-    ``txn-register``: of writes and reads; ``bank``: transfers between accounts, and reads of all balances;
-    ``counter``: additions and reads; ``unique-ids``; ``queue``, ``fifo-queue``; ``guarded``: MultiOps of any shape."""
+    """The relative frequency of each operation. Besides those in the default, there are ``txn`` (transactions of appends and
+    reads), ``txn-register`` (of writes and reads), ``bank``, ``counter``, ``unique-ids``, ``queue``, ``fifo-queue`` and
+    ``guarded`` (random multi-key commands).
+    """
     lists_apart: bool = True
-    """Appends have keys of their own. If false, all functions share all keys, and a list may be deleted or overwritten."""
+    """Appends use separate keys. If false, all operations share all keys, so a list may be deleted or overwritten."""
     value_bytes: int = 16
-    """Size of the values written; at most 65,536 bytes on every machine, also for appends. Longer ones are refused."""
+    """The size of written and appended values; at most 65,536 bytes."""
     bound: float = 0.0
-    """Share of the commands on several keys (transactions, transfers, …) that are refused if another leader has begun since
-    their client last heard of one. With more than 0 each new leader begins a new epoch."""
+    """The fraction of multi-key commands that are bound to an epoch, and so are refused after a leader change. Above 0, each
+    new leader begins a new epoch.
+    """
     operations: int = 0
     """Stop after this many operations; 0: at the end of the plan."""
     malformed: float = 0.0
-    """Share of the operations beside which a request is sent that is malformed or too long. For this project's own Paxos."""
+    """Built-in Paxos: the fraction of operations that are accompanied by a malformed or oversized request."""
     pinned: bool = False
-    """With `system`: each node also has a client and a reader that never leave it, so load reaches both sides of a fault."""
+    """With `system`: give each node a client and a reader that stay with it, so that both sides of a partition get requests."""
 
 
 class Network(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The simulated network without faults. Real processes have a network of their own."""
 
     latency_ns: int = 1 * MILLISECOND
-    """Simulator: shortest time that a message takes."""
+    """Simulator: the minimum latency of a message."""
     jitter_ns: int = 1 * MILLISECOND
-    """Simulator: added at random, up to this."""
+    """Simulator: the maximum random latency added to that."""
 
 
 class Disk(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The disk without faults."""
 
     sync_ns: int = 500_000
-    """Simulator: shortest time that a sync takes."""
+    """Simulator: the minimum duration of a sync."""
     jitter_ns: int = 500_000
-    """Simulator: added at random, up to this."""
+    """Simulator: the maximum random time added to that."""
     sync_blocks: bool = False
-    """Simulator: an agent waits for its sync, as a real process does, and then handles all messages that came meanwhile. If
-    false, it handles them while the sync is under way."""
+    """Simulator: a node blocks during a sync, as a real process does. If false, it keeps handling messages."""
     kind: Literal["disk", "memory"] = "disk"
-    """Real processes: where their logs are. In ``memory`` a sync costs nothing."""
+    """Real processes: where the logs are stored, on ``disk`` or in ``memory`` (where a sync takes no time)."""
 
 
 class Costs(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What size costs in the simulator. The defaults were measured on real processes by ``torture costs``, except for the rate
-    of links, which is that of a common network."""
+    """Processing times in the simulator. The defaults were measured by ``torture costs``, except for the link bandwidth."""
 
     slower: float = 1.0
-    """All work of agents takes so many times longer: a slow machine, or one with other work."""
+    """A factor on all processing times, to model a slow or busy machine."""
     link_bytes_per_second: int = 125_000_000
-    """Each message occupies its link for its size divided by this; 0: for no time."""
+    """The bandwidth of each link. 0: unlimited."""
     message_ns: int = 11_000
-    """Of an agent's processor, for each message that it sends or receives."""
+    """CPU time to send or receive one message."""
     coding_ns_per_kb: int = 1_800
-    """To encode or decode 1000 bytes of messages."""
+    """Time to encode or decode 1000 bytes of messages."""
     command_ns: int = 33_000
-    """To execute one command."""
+    """Time to execute one command."""
     log_ns_per_kb: int = 9_700
-    """To write or read 1000 bytes of the log."""
+    """Time to write or read 1000 bytes of the log."""
     state_ns_per_kb: int = 12_000
-    """To encode or decode 1000 bytes of state, for a snapshot or a checksum."""
+    """Time to encode or decode 1000 bytes of state, for a snapshot or a checksum."""
     sync_ns_per_kb: int = 2_300
-    """Added to a sync for each 1000 bytes that were written since the last one."""
+    """Time added to a sync for every 1000 bytes written since the previous one."""
 
 
 class Storm(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -215,23 +217,25 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """What a run does. All fields have defaults."""
 
     version: int = PLAN_VERSION
-    """Of the format."""
+    """The version of the plan format."""
     name: str = "torture"
-    """Directory of the run in the store."""
+    """The name of the run's directory in the store."""
     seed: int = 0
-    """Of what is random while the plan runs: delays, losses, targets. Each link, disk and fault draws from a stream of its own,
-    so leaving out one fault changes the others little."""
+    """Seeds the random choices during the run: delays, losses and targets. Each link, disk and fault has its own random
+    stream, so removing one fault barely affects the others.
+    """
     strategy: str = ""
-    """Which strategy made the plan. Changes nothing."""
+    """The strategy that generated the plan. For information only."""
     duration_ns: int = 4 * SECOND
-    """Load and faults last this long. Then everything is healed."""
+    """How long the load and the faults last. Afterwards all faults are healed."""
     settle_ns: int = 2 * SECOND
-    """Within this time after the heal every client must make progress and all learners must know the same."""
+    """Within this time after the faults are healed, every client must make progress and all learners must catch up."""
     heal: Heal = "all"
-    """``majority``: a minority that is down, stopped or cut off stays so after ``duration_ns``, until every client has made
-    progress without it."""
+    """Which faults are healed after ``duration_ns``. With ``majority``, a minority that is down, paused or isolated stays so
+    until every client has made progress without it.
+    """
     final_power_cut: bool = True
-    """Cut the power of all agents at the very end: acknowledged writes must survive it."""
+    """Cut the power of all nodes at the end, to check that acknowledged writes survive."""
     cluster: Cluster = Cluster()
     timing: Timing = Timing()
     limits: Limits = Limits()
@@ -241,14 +245,17 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     faults: tuple[Fault, ...] = ()
     """See above."""
     mutant: Plant | None = None
-    """A planted bug, written by ``--mutant``."""
+    """The planted bug, as set by ``--mutant``."""
     client_links_faulty: bool = False
-    """Link faults also touch the links of clients. Then a request may arrive twice, so "not leader" no longer proves that an
-    operation did not happen."""
+    """Apply link faults to the clients' links too. A request may then arrive twice, so "not leader" no longer proves that an
+    operation did not happen.
+    """
     costs: Costs | None = None
-    """Simulator: what size costs; none: messages, work and bytes take no time."""
+    """Simulator: processing times and bandwidth. Without it, processing takes no time."""
     system: SystemUsed | None = None
-    """The program that is tortured, with ``cluster.deployment`` "system" or "maelstrom"; none: this project's Paxos."""
+    """The system under test, if ``cluster.deployment`` is "system" or "maelstrom". Without it, the plan runs the built-in
+    Paxos.
+    """
     storm: Storm | None = None
     """With `system`: generate faults during the run."""
 
@@ -259,7 +266,7 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def members(cluster: Cluster) -> list[tuple[str, str]]:
-    """(name, role) of every agent of the cluster, in the order of their ids."""
+    """(name, role) of every node, in the order of their ids."""
     if cluster.deployment == "collapsed":
         return [(f"r{number}", "replica") for number in range(cluster.nodes + cluster.spares)]
     if cluster.deployment == "system":
@@ -278,8 +285,9 @@ def members(cluster: Cluster) -> list[tuple[str, str]]:
 
 
 def playing(cluster: Cluster, role: str) -> list[str]:
-    """Names of the agents that play a role, in the order of their ids; a replica plays all of them. Of the acceptors those that
-    vote at first."""
+    """The names of the nodes that play a role, in the order of their ids. A replica plays all roles; spares do not count as
+    acceptors.
+    """
     names = [name for name, played in members(cluster) if played in (role, "replica")]
     return names[: len(names) - cluster.spares] if role == "acceptor" else names
 

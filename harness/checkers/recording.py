@@ -48,18 +48,21 @@ class Op(msgspec.Struct, frozen=True, gc=False):
     f: str
     """The client method: read, write, cas, …"""
     key: str
+    """The key that it used."""
     value: Any
     """The argument; ``[expected, new]`` for cas."""
     result: Any
     """What the method returned, if ``type`` is ok."""
     type: Literal["ok", "fail", "info"]
-    """``fail``: it did not happen. ``info``: it may have happened."""
+    """``ok``: it succeeded. ``fail``: it did not happen. ``info``: it may have happened."""
     node: str | None
     """The node that answered, if ``type`` is ok."""
     start_ns: int
+    """When it was invoked."""
     end_ns: int | None
-    """None if ``type`` is info."""
+    """When it returned; None if ``type`` is info."""
     error: str | None
+    """The error, if it did not succeed."""
     process: int
     """The client. It gets a new number after an ``info``."""
     seq: int
@@ -92,10 +95,13 @@ class InjectedFault(msgspec.Struct, frozen=True):
     """A fault that took effect."""
 
     kind: str
+    """The kind of fault, such as kill."""
     nodes: tuple[str, ...]
     """Its targets. Empty for a partition that has groups but no target."""
     start_ns: int
+    """When it started."""
     end_ns: int
+    """When it ended."""
     index: int
     """Its position in the plan; -1 for the power loss that ends a run."""
     groups: tuple[tuple[str, ...], ...] = ()

@@ -9,12 +9,14 @@ from typing import Any
 
 import harness
 from harness.api.options import Options
-from harness.checkers.recording import Recording
+from harness.checkers.recording import InjectedFault, Op, Recording
 from harness.documents.tables import field_descriptions, markdown
+from harness.record.log_lines import LogLine
 from harness.runs.result import RunResult
 from harness.search.replay import ReplayResult
 from harness.search.shrink import ShrinkResult
 from harness.search.tally import CampaignResult
+from harness.systems.system import Node, System
 
 INTRODUCTION = """\
 # Python API
@@ -69,7 +71,7 @@ trust, as you would any Python file.
 CLASSES = {
     "System": "How your nodes start and how clients talk to them. See [your system](../your-system.md).",
     "Refused": "Raise it in a client if the operation certainly had no effect.",
-    "Workload": "What clients do, and the model that checks it. See [extending](../extending.md).",
+    "Workload": "What clients do, and the model that checks it. See [workloads](../workloads.md).",
     "Checker": "Your own check of a run. Its method `check(run)` gets a `Recording`, described below.",
     "Inconclusive": "Raise it in a checker if the run contains nothing to check.",
     "Plan": "Everything that a run does, as data. See [plans](../plans.md).",
@@ -79,7 +81,7 @@ CLASSES = {
     "Interrupted": "A `KeyboardInterrupt`, raised after Ctrl-C. Its `result` is what was done and saved by then.",
 }
 FUNCTIONS = ("run", "simulate", "replay", "shrink", "check")
-RESULTS = (RunResult, CampaignResult, ReplayResult, ShrinkResult, Recording)
+RECORDS = (Node, RunResult, CampaignResult, ReplayResult, ShrinkResult, Recording, Op, InjectedFault, LogLine)
 
 
 def document() -> str:
@@ -92,7 +94,10 @@ def document() -> str:
         markdown(("option", "meaning"), options),
         "## Classes",
         markdown(("name", "purpose"), ((f"`{name}`", about) for name, about in CLASSES.items())),
-        *(f"## {kind.__name__}\n\n{markdown(('member', 'meaning'), _members(kind))}" for kind in RESULTS),
+        "## System\n\nDerive your class from `System`. Only `command` and `connect` are required.",
+        markdown(("attribute", "default", "meaning"), _attributes(System)),
+        markdown(("method", "meaning"), _methods(System)),
+        *(f"## {kind.__name__}\n\n{markdown(('member', 'meaning'), _members(kind))}" for kind in RECORDS),
     ]
     return "\n\n".join(part.strip() for part in parts) + "\n"
 
@@ -112,6 +117,16 @@ def _members(kind: type) -> Iterator[tuple[str, str]]:
     """The fields, properties and methods that have a description."""
     for name, about in field_descriptions(kind).items():
         yield f"`{name}`", _line(about)
+    yield from _methods(kind)
+
+
+def _attributes(kind: type) -> Iterator[tuple[str, str, str]]:
+    for name, about in field_descriptions(kind).items():
+        default = getattr(kind, name, None)
+        yield f"`{name}`", f"`{default!r}`" if default or isinstance(default, int | float) else "none", _line(about)
+
+
+def _methods(kind: type) -> Iterator[tuple[str, str]]:
     for name, member in vars(kind).items():
         if name.startswith("_") or not member.__doc__:
             continue

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from harness.documents import api, plan_schema, planted_bugs, rules
+from harness.documents import api, plan_format, plan_schema, planted_bugs, rules
 from harness.documents.commands import reference
 from harness.documents.tables import fill
 from harness.known_bugs.page import document as real_bugs
@@ -27,10 +27,10 @@ PAGES: dict[str, Callable[[str], str]] = {
     "reference/real-bugs.md": lambda _: real_bugs(
         read_rows(), State(read_rows(), read_lines(DOCS / "real-bugs.jsonl"))
     ),
-    "plans.md": fill,
+    "reference/plan-format.md": lambda _: plan_format.document(),
     "schemas/plan.schema.json": lambda _: plan_schema.document(),
     "verdicts.md": fill,
     "histories.md": fill,
     "workloads.md": fill,
 }
-"""Name -> its text, given the text of now."""
+"""File name -> a function from the page's current text to its new text."""

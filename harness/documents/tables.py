@@ -52,7 +52,7 @@ def events() -> str:
 
 def faults() -> str:
     return markdown(
-        ("kind", "hits", "what it does", "parameters"),
+        ("kind", "affects", "what it does", "parameters"),
         (
             (f"`{kind.name}`", kind.device, kind.about, ", ".join(f"`{name}`" for name in kind.params) or "none")
             for kind in KINDS.values()
@@ -66,17 +66,17 @@ def fault_parameters() -> str:
 
 
 def targets() -> str:
-    return markdown(("target", "whom it hits"), ((f"`{name}`", about) for name, about in TARGETS.items()))
+    return markdown(("target", "selects"), ((f"`{name}`", about) for name, about in TARGETS.items()))
 
 
 def black_box_checks() -> str:
     names = [(name, about) for name, about, _ in OUTSIDE]
-    return markdown(("check", "asks"), [*names, (evidence.NAME, evidence.ABOUT)])
+    return markdown(("check", "description"), [*names, (evidence.NAME, evidence.ABOUT)])
 
 
 def checks() -> str:
     names = [(name, about) for name, about, *_ in CHECKERS]
-    return markdown(("check", "asks"), [*names, (evidence.NAME, evidence.ABOUT)])
+    return markdown(("check", "description"), [*names, (evidence.NAME, evidence.ABOUT)])
 
 
 def fields() -> str:
@@ -90,10 +90,10 @@ def _fields(record: type[msgspec.Struct], prefix: str) -> Iterator[Row]:
     for field in msgspec.structs.fields(record):
         if field.name == "faults":
             parts.append((field.name, Fault))
-            yield "`faults`", "none", "A list. Each of them has the fields `faults.kind` and so on."
+            yield "`faults`", "none", "The list of faults. Their fields are listed below as `faults.kind` and so on."
             continue
         if field.required:
-            yield f"`{prefix}{field.name}`", "must be given", about.get(field.name, "")
+            yield f"`{prefix}{field.name}`", "required", about.get(field.name, "")
             continue
         default = field.default if field.default is not msgspec.NODEFAULT else field.default_factory()
         if isinstance(default, msgspec.Struct):
@@ -138,7 +138,7 @@ def workloads() -> str:
         (f"`{name}`", ", ".join(f"`{method}`" for method in one.needs), f"`{one.model}`", one.about)
         for name, one in WORKLOADS.items()
     )
-    return markdown(("`--workload`", "needs", "judged as", "clients"), rows)
+    return markdown(("`--workload`", "needs", "model", "what the clients do"), rows)
 
 
 def models() -> str:

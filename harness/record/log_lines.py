@@ -29,9 +29,11 @@ class LogLine(msgspec.Struct, frozen=True, gc=False):
     """One line that a node printed."""
 
     time_ns: int
-    """Since the load began; negative during start-up."""
+    """When it was printed, counted from the start of the load; negative during start-up."""
     node: str
+    """The node that printed it."""
     text: str
+    """The line, without its timestamp."""
     incarnation: int = 1
     """Counts the starts of the process that printed the line."""
     process: str = ""

@@ -1,6 +1,12 @@
 """Ends a run that stalls, or that does not react to Ctrl-C.
 
 The watchdog is the only part of a run that reads the wall clock. It has no effect on a run unless it aborts it.
+
+* A run that makes no progress for ``STALL_S`` is killed. Its verdict is ERROR and names the call that hung; nothing in its
+  record counts against the system under test. Waiting for that system, during a slow start or a graceful stop, is not a stall.
+* A backend probes its proxy and its disks once a second, so a frozen helper process also shows up as a stall.
+* After Ctrl-C or SIGTERM, the run has ``GRACE_S`` to heal and stop before it is killed.
+* Ctrl-Z is not a stall. In real time, the remaining faults are postponed by the time for which the harness was suspended.
 """
 
 from __future__ import annotations

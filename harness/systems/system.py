@@ -31,24 +31,26 @@ from harness.systems.awaiting import awaited
 
 
 class Node(msgspec.Struct, frozen=True, eq=False):
-    """One of the machines that the system runs on. It is equal to itself in every incarnation."""
+    """One machine of the cluster. It compares equal across restarts."""
 
     name: str
-    """n1, n2, …"""
+    """The node's name: n1, n2, …"""
     number: int
-    """0, 1, …"""
+    """Its position in the cluster: 0, 1, …"""
     address: str
     """Its IP address. Programs keep their usual ports; they must listen on this address, not on localhost."""
     folder: Path
-    """Its disk: a folder, empty at the first start, that the faults of disk and power reach."""
+    """Its data directory, which is empty at the first start. Disk faults and power cuts affect only this directory."""
     replaces: bool = False
-    """It takes the place of a node that has lost its disk (fault ``wipe``), in a cluster that served before."""
+    """True if this node replaces one that lost its disk (fault ``wipe``) in a running cluster."""
     role: str = ""
     """One of the system's ``roles``."""
     incarnation: int = 1
-    """1 at the first start, 2 after the first restart, … Set in the hooks that start a node, not in those of clients."""
+    """1 at the first start, 2 after the first restart, and so on. Set only in the methods that start a node."""
     upgrades: int = 0
-    """How often the fault ``upgrade`` has stopped it: ``command`` chooses the version by it. Set like ``incarnation``."""
+    """How often the fault ``upgrade`` has restarted it; use it in ``command`` to choose the version. Set like
+    ``incarnation``.
+    """
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Node) and (self.name, self.address) == (other.name, other.address)
@@ -72,50 +74,55 @@ class Cluster(msgspec.Struct, frozen=True):
 
 
 class Refused(Exception):
-    """Raised by a client: the operation surely did nothing, and never will."""
+    """Raise it in a client if the operation definitely had no effect, and never will."""
 
 
 class System:
-    """What a user's own class derives from."""
+    """The base class of every system under test."""
 
     name: ClassVar[str] = ""
-    """As reports and lists call it; by default the name of the class."""
+    """The name in reports and lists; by default the name of the class."""
     about: ClassVar[str] = ""
-    """One line for ``torture list systems``."""
+    """A one-line description for ``torture list systems``."""
     nodes: ClassVar[int] = 3
-    """Nodes of a run unless ``--nodes`` says otherwise."""
+    """The number of nodes, unless ``--nodes`` is given."""
     roles: ClassVar[dict[str, int]] = {}
-    """Kinds of node and how many there are of each, such as ``{"store": 3, "proxy": 2}``; ``node.role`` says which a node is.
-    It replaces ``nodes``; ``--nodes`` changes the count of the first role."""
+    """The number of nodes in each role, such as ``{"store": 3, "proxy": 2}``. It replaces ``nodes``, and ``--nodes`` changes
+    the count of the first role.
+    """
     client_roles: ClassVar[tuple[str, ...]] = ()
-    """The roles that clients connect to; by default all."""
+    """The roles that clients connect to; by default all. ``ready`` and the final reads use only these nodes."""
     isolated: ClassVar[bool] = False
     """Full isolation: a node can change nothing on the host. Otherwise only /tmp, /var, /run and /dev/shm are private."""
     refuses_root: ClassVar[bool] = False
-    """Run the program as an ordinary user even if the harness runs as root."""
+    """Run the program as an ordinary user even if the harness runs as root. PostgreSQL needs this, for example."""
     start_timeout_s: ClassVar[float] = 30.0
-    """Within which every node must be ready."""
+    """Seconds within which every node must be ready."""
     operation_timeout_s: ClassVar[float] = 2.0
-    """An operation without an answer after this is given up: it may have happened, or not."""
+    """Seconds after which an operation times out and is recorded as ``info``."""
     recovery_s: ClassVar[float] = 20.0
-    """Within this time after the last fault is over every client must be served again."""
+    """Seconds after the last fault within which every client must be served again."""
     failover_s: float = 45.0
-    """The longest that the default strategy waits for another node to take over from the leader; 0: none ever does."""
+    """Seconds that the default strategy waits for a new leader. Set it to 0 if the system never fails over."""
     excluded_faults: tuple[str, ...] = ()
     """Fault kinds that the system does not claim to tolerate. The default strategy uses them only if ``--faults`` asks."""
     quiet_s: float = 0.0
-    """What spreads its data late, by gossip perhaps, is left alone so long before the last reads."""
+    """Seconds to wait before the final reads, for systems that replicate lazily, such as by gossip."""
     final_reads_once: bool = False
     """Wait for all of ``quiet_s`` and then read once, instead of reading until the nodes agree."""
     log_events: ClassVar[dict[str, str]] = {}
-    """Name of an event -> regular expression: a line of a node's output in which it is found is that event. Faults can wait for
-    it (trigger ``said:NAME``), and reports show it."""
+    """Event name -> regular expression for the log lines that mark it, such as ``{"elected": r"became leader"}``. Faults can
+    wait for an event (trigger ``said:NAME``), and reports show it. The default strategy takes an event with ``elect``,
+    ``leader``, ``promot``, ``primary`` or ``master`` in its name as the sign of a new leader.
+    """
     bug_line: ClassVar[str] = ""
-    """Regular expression for a line by which the program admits a bug, such as a failed assertion. A node that prints it and
-    ends fails the run, also while faults go on: for any other reason it may end then."""
+    """Regular expression for a line with which the program reports a bug. A node that prints it and exits fails the run,
+    even with exit code 0.
+    """
     expected_errors: ClassVar[str] = ""
-    """Regular expression for output that is not a bug. A panic that matches it, or an exit whose last lines do, does not fail
-    the check ``crashes``."""
+    """Regular expression for output that is not a bug. A panic or an exit with such output does not fail the check
+    ``crashes``.
+    """
     agreement: ClassVar[dict[str, str]] = {}
     """Name -> regular expression with the groups ``key`` and ``value``. All log lines with the same key must have the same
     value, on all nodes. Without a group ``value``, only one node may log each key."""
@@ -131,31 +138,34 @@ class System:
     calls them between and during faults. They may block, and may fail. If one of ``log_events`` has the name of an action,
     the node is often crashed at that line."""
     missing: ClassVar[str] = ""
-    """What to install if the program is not there, for instance ``apt install etcd-server``."""
+    """The advice to print if the program is not installed, such as ``apt install etcd-server``."""
 
     packages: ClassVar[tuple[str, ...]] = ()
     """Python packages that its clients import."""
     settings: ClassVar[dict[str, tuple[str, ...]]] = {}
-    """Choices for ``--set NAME=VALUE``: name -> its values, the usual one first. ``self.setting(name)`` tells which it is."""
+    """Choices for ``--set NAME=VALUE``: name -> its values, the default first. Read the choice with ``self.setting(name)``."""
     version_command: ClassVar[tuple[str, ...]] = ()
-    """Prints the version of the installed program."""
+    """A command that prints the version of the installed program."""
     chosen: dict[str, str] = {}  # noqa: RUF012 (never changed: each object that has settings gets a map of its own)
 
     def __init__(self, arguments: tuple[str, ...] = ()) -> None:
         self.arguments = arguments
-        """What stood behind the name, ``--system "etcd --unsafe-no-fsync"``: for the command line of every node."""
+        """The extra arguments from ``--system "etcd --unsafe-no-fsync"``. They are appended to the command of every node."""
 
     def setting(self, name: str) -> str:
-        """The value that this run has of one of ``settings``."""
+        """The value of one of ``settings`` in this run."""
         return self.chosen.get(name, self.settings[name][0])
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
-        """The program of this node and its arguments. It stays in the foreground. ``self.arguments`` are put behind it."""
+        """The command line that starts this node. It is called before every start, and the program must stay in the
+        foreground.
+        """
         raise NotImplementedError
 
     def processes(self, node: Node, cluster: Cluster) -> dict[str, list[str]]:
         """Instead of ``command``, for a node with several processes: name -> command. Each has its own log and can be the
-        target of a fault. ``self.arguments`` are put behind the first."""
+        target of a fault. ``self.arguments`` are appended to the first command.
+        """
         raise NotImplementedError
 
     def prepare(self, node: Node, cluster: Cluster) -> list[list[str]]:
@@ -163,12 +173,13 @@ class System:
         return []
 
     def setup(self, cluster: Cluster) -> object:
-        """Runs once after the first start, where the clients run: initiate a replica set, create tables. It is called again
-        while it raises, because the nodes may not listen yet. ``ready`` is asked after it has returned."""
+        """Initialise the cluster, for example by creating tables. It runs once, on the clients' machine, after all nodes
+        have started and before ``ready``. If it raises, it is retried until ``start_timeout_s`` is over.
+        """
         return None
 
     def connect(self, node: Node, cluster: Cluster) -> object:
-        """A client of this node. It may fail as long as the node is not there."""
+        """Return a client for this node. It may raise while the node is down."""
         return self.connect_cluster(cluster)
 
     def connect_cluster(self, cluster: Cluster) -> object:
@@ -176,17 +187,18 @@ class System:
         raise NotImplementedError
 
     def environment(self, node: Node, cluster: Cluster) -> dict[str, str]:
-        """Variables that the program gets besides those that are set here."""
+        """Additional environment variables for the program."""
         return {}
 
     def files(self, node: Node, cluster: Cluster) -> dict[str, str]:
-        """Files that are written before the first start: name below ``node.folder`` -> text."""
+        """Files to write before the first start: path relative to ``node.folder`` -> text."""
         return {}
 
     def ready(self, node: Node, cluster: Cluster) -> bool:
-        """Whether clients can use this node. Asked again and again after the start; an exception means: not yet.
+        """Whether clients can use this node. It is polled after the start, and an exception means "not yet".
 
-        By default: ``connect`` succeeds, and the client, if it can read, answers."""
+        By default, a node is ready when ``connect`` succeeds and the client's ``read``, if it has one, returns.
+        """
         client = awaited(self.connect(node, cluster))
         try:
             read = getattr(client, "read", None)
@@ -199,18 +211,20 @@ class System:
         return True
 
     def replace(self, node: Node, cluster: Cluster) -> None:
-        """Called before a node starts that takes the place of one that has lost its disk, for systems in which somebody must
-        take the old one out and add the new one: ask one of the others. Tried again while it raises, so it may find half of
-        the work done. By default nothing: the new node finds its place by itself."""
+        """Swap a node that lost its disk for its replacement, before the replacement starts. Define it if an operator would
+        have to remove the old member and add the new one. It is retried while it raises, so make it idempotent.
+        """
 
     def digest(self, node: Node, cluster: Cluster) -> object:
-        """A value that sums up this node's own copy of the data, such as a hash. After the faults are healed, all nodes must
-        return equal values within ``recovery_s``. Return None for a node that holds no copy."""
+        """A value that summarises this node's own copy of the data, such as a hash. After the faults are healed, all nodes
+        must return equal values within ``recovery_s``. Return None for a node that holds no copy.
+        """
         return None
 
     def leader(self, cluster: Cluster) -> str | Collection[str] | None:
-        """Name of the node that leads, if that can be asked; or several names, one for each shard. A fault aimed at the leader
-        then hits one of them."""
+        """Return the leader's name, or a list of names if each shard has its own leader. Without this method, faults that
+        target the leader hit a random node.
+        """
         return None
 
 
@@ -254,14 +268,14 @@ MAY_SAY = (
 
 
 def functions_of(client: object) -> tuple[str, ...]:
-    """What a client offers: its public methods, or those of its class; ``close`` belongs to all."""
+    """The operations that a client supports: its public methods, except for ``close``."""
     return tuple(
         name for name in dir(client) if not name.startswith("_") and name != "close" and callable(getattr(client, name))
     )
 
 
 def offers(system: System) -> tuple[str, ...]:
-    """What clients of the system offer, as far as ``connect`` tells by the type that it returns; empty: a client must tell."""
+    """The operations that the system's clients support, from the return annotation of ``connect``; empty if it has none."""
     try:
         connect = type(system).connect_cluster if serves_cluster(system) else type(system).connect
         returned = typing.get_type_hints(connect).get("return", object)
@@ -276,10 +290,10 @@ def serves_cluster(system: System) -> bool:
 
 
 def replaces_nodes(system: System) -> bool:
-    """Whether somebody must be told when a node takes the place of another."""
+    """Whether the system defines ``replace``."""
     return type(system).replace is not System.replace
 
 
 def asks_leader(system: System) -> bool:
-    """Whether the system can tell who leads."""
+    """Whether the system defines ``leader``."""
     return type(system).leader is not System.leader

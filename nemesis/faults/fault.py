@@ -11,36 +11,36 @@ from nemesis.port import Parameter as Parameter
 
 Device = Literal["process", "link", "disk", "clock", "members", "memory", "clients", "lifecycle", "simulation"]
 LONGEST_NS = 10_000_000_000
-"""The highest that a time among the parameters may be."""
+"""The upper limit of every time parameter."""
 
 
 class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """One fault of a plan. Exactly one of ``at_ns`` and ``trigger`` is set."""
 
     kind: str
-    """What happens."""
+    """The kind of fault."""
     target: str = "one"
-    """To whom."""
+    """The nodes that it affects."""
     at_ns: int | None = None
-    """When it begins, counted from the start of the load; or `trigger`."""
+    """When it starts, counted from the start of the load. Give either this or `trigger`."""
     trigger: str | None = None
-    """Which event it begins with."""
+    """The event that starts it."""
     after_ns: int = 0
-    """How long after its trigger it begins."""
+    """The delay between the trigger and the start of the fault."""
     duration_ns: int = 0
-    """How long it lasts. 0: undone at once, where that makes sense (a killed process restarts); -1: until all is healed."""
+    """How long it lasts. 0: it is healed at once (a killed process restarts); -1 or "forever": until the end of the load."""
     params: dict[str, Parameter] = {}
-    """Parameters of the kind. What is left out has its default."""
+    """The parameters of its kind. Omitted ones have their defaults."""
     until: str | None = None
     """An event, written like a trigger, that ends the fault early, such as `failover`. `duration_ns` is then the limit."""
     linger_ns: int = 0
-    """How long it goes on after `until` has come."""
+    """How long it continues after the `until` event."""
     from_ns: int | None = None
-    """When its trigger starts to count, and when `@leader`, `@follower1`, … get their meaning."""
+    """When its trigger starts counting events, and when `@leader`, `@follower1`, … are bound to nodes."""
     within_ns: int = 0
-    """If its trigger has not come this long after `from_ns`, the fault is left out. 0: no limit."""
+    """Skip the fault if its trigger has not fired this long after `from_ns`. 0: no limit."""
     scenario: str = ""
-    """The generated scenario that it belongs to. Such a fault may miss without making the run inconclusive."""
+    """The generated scenario that it belongs to. If such a fault has no effect, the run can still pass."""
     process: str = ""
     """Hit only this one of the system's `processes` on each target. For `kill`, `pause`, `terminate` and `upgrade`."""
 
