@@ -86,16 +86,16 @@ def write_page(here: dict[str, str], results: dict[str, Result], console: Consol
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 110})
 @click.argument("names", nargs=-1, metavar="[NAME]...")
-@click.option("--quick", is_flag=True, help="Short runs, to see that everything works; no numbers to quote.")
+@click.option("--quick", is_flag=True, help="Short runs that only check that the benchmarks work.")
 @click.option(
     "--write-docs",
     is_flag=True,
-    help="Write the newest result of each benchmark into docs/reference/benchmarks.md; sections without one stay.",
+    help="Write the newest result of each benchmark into docs/reference/benchmarks.md; other sections are kept.",
 )
 @click.option(
     "--no-run", is_flag=True, help="Run nothing; only write what was measured before into docs/reference/benchmarks.md."
 )
-@click.option("--list", "list_only", is_flag=True, help="List the benchmarks and end.")
+@click.option("--list", "list_only", is_flag=True, help="List the benchmarks and exit.")
 def main(names: tuple[str, ...], quick: bool, write_docs: bool, no_run: bool, list_only: bool) -> None:
     """Run the benchmarks NAME (default: all), print their tables and keep the numbers in benchmarks/results/latest.json."""
     console = Console(width=None if sys.stdout.isatty() else 140)
@@ -106,7 +106,7 @@ def main(names: tuple[str, ...], quick: bool, write_docs: bool, no_run: bool, li
         return
     unknown = [name for name in names if name not in here]
     if unknown:
-        raise click.UsageError(f"no benchmark {', '.join(map(repr, unknown))}; there are: {', '.join(here)}")
+        raise click.UsageError(f"no benchmark {', '.join(map(repr, unknown))}; the benchmarks are: {', '.join(here)}")
     results = load_results()
     if no_run:
         write_page(here, {name: result for name, result in results.items() if not result.quick}, console)

@@ -56,7 +56,7 @@ def _measured_apart(folder: Path, scale: int, ours: bool) -> list[float]:
         figures = file.read()
     os.waitpid(pid, 0)
     if not figures:
-        raise PeerFailed("the measuring process failed; its error stands above")
+        raise PeerFailed("the measuring process failed; see its error above")
     found: list[float] = json.loads(figures)
     return found
 

@@ -200,7 +200,7 @@ def _text_of(error: BaseException) -> str:
     if isinstance(error, click.exceptions.Abort | KeyboardInterrupt):
         return "interrupted"
     if isinstance(error, MemoryError):
-        return "out of memory; free some, lower --jobs, or use shorter runs"
+        return "out of memory; lower --jobs, use shorter runs, or free some memory"
     text = error.format_message() if isinstance(error, click.ClickException) else _refusal(error) or str(error)
     return text or type(error).__name__
 
@@ -210,4 +210,4 @@ def _refusal(error: BaseException) -> str:
     if not isinstance(error, OSError) or error.errno not in REFUSALS:
         return ""
     where = f"{error.filename}: " if error.filename else "output could not be written: "
-    return f"{where}{error.strerror}; make room, or choose another place"
+    return f"{where}{error.strerror}; free some disk space, or choose another directory"

@@ -43,7 +43,9 @@ def load_class(name: str, base: type[Base], what: str) -> type[Base]:
     if len(found) == 1:
         return next(iter(found.values()))
     if found:
-        raise UserError(f"{path} has several; say which: {', '.join(f'{path}:{one}' for one in found)}")
+        raise UserError(
+            f"{path} defines several suitable classes; choose one: {', '.join(f'{path}:{one}' for one in found)}"
+        )
     raise UserError(f"{path} has no class that is {what}: derive one from {base.__module__}.{base.__name__}")
 
 
@@ -52,7 +54,7 @@ def _load(path: Path) -> ModuleType:
     try:
         text = path.read_bytes()
     except OSError as error:
-        raise UserError(f"{path}: {error.strerror}; FILE.py:Class names a class in one of your files") from error
+        raise UserError(f"{path}: {error.strerror}; expected FILE.py or FILE.py:Class") from error
     name = f"_own_{path.stem}_{hashlib.sha256(str(path.resolve()).encode() + text).hexdigest()[:16]}"
     if name in sys.modules:
         return sys.modules[name]

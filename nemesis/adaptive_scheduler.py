@@ -160,7 +160,7 @@ class AdaptiveScheduler(ChainedScheduler):
         fault = self.plan.faults[active.index]
         why = active.evidence.get("unsupported")
         if why is None:
-            why = active.evidence.get("untouched", "it found nobody")
+            why = active.evidence.get("untouched", "it had no target")
             fault = surer(replace(fault, duration_ns=active.fault.duration_ns), self.plan.timing.heartbeat_ns)
         else:
             self._impossible.add(fault.kind)

@@ -73,7 +73,7 @@ class ChainedScheduler(Scheduler):
             elif index in self._triggers.waiting():
                 self._triggers.forget(index)
                 fault = self.plan.faults[index]
-                self._record("note", index, fault.kind, (), {"not_begun": f"trigger {fault.trigger!r} did not come"})
+                self._record("note", index, fault.kind, (), {"not_begun": f"trigger {fault.trigger!r} did not fire"})
         if self._awaiting_service and now_ns >= self._sample_ns:
             self._sample(now_ns)
         super().advance(now_ns)

@@ -103,11 +103,14 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
             yield f"{path}: must be at most {highest}, not {_value(plan, path)}"
     if plan.timing.heartbeat_ns >= plan.timing.election_timeout_ns:
         yield (
-            f"timing.heartbeat_ns: {plan.timing.heartbeat_ns} must be less than election_timeout_ns"
-            f" ({plan.timing.election_timeout_ns}), or no leader lasts"
+            f"timing.heartbeat_ns: {plan.timing.heartbeat_ns} must be less than election_timeout_ns "
+            f"({plan.timing.election_timeout_ns}), or leaders will keep timing out"
         )
     if plan.cluster.reads != "log" and plan.cluster.deployment != "collapsed":
-        yield f'cluster.reads: "{plan.cluster.reads}" needs cluster.deployment "collapsed": no other leader has the state'
+        yield (
+            f'cluster.reads: "{plan.cluster.reads}" needs cluster.deployment "collapsed", because a separate '
+            "proposer has no state to read"
+        )
     for name, share in (("bound", plan.workload.bound), ("malformed", plan.workload.malformed)):
         if not 0 <= share <= 1:
             yield f"workload.{name}: must be between 0 and 1, not {share}"
@@ -116,9 +119,9 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
     yield from _costs(plan)
     yield from _mix(plan.workload.mix, list(functions))
     if plan.mutant is not None and not plan.mutant.id:
-        yield "mutant.id: names no planted bug"
+        yield "mutant.id: must name a planted bug"
     if plan.built_in != (plan.cluster.deployment not in ("system", "maelstrom")):
-        yield 'system: goes together with cluster.deployment "system" or "maelstrom"; set both, or none for the built-in Paxos'
+        yield 'system: needs cluster.deployment "system" or "maelstrom"; set both, or neither for the built-in Paxos'
     elif not plan.built_in and plan.mutant is not None:
         yield "mutant: planted bugs belong to the built-in Paxos, and this plan names another system"
     yield from _names(plan)
@@ -131,13 +134,19 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
         yield from _fault(f"faults[{index}]", _without_aliases(fault, members), plan.duration_ns, members, own_roles)
         yield from _seen_there(f"faults[{index}].trigger", fault.trigger, not plan.built_in)
         if fault.params.get("peer") == ALL_CLIENTS and not plan.client_links_faulty:
-            yield f"faults[{index}].params.peer: no fault touches the links of clients; set client_links_faulty to true"
+            yield (
+                f"faults[{index}].params.peer: faults do not affect the clients' links by default; set "
+                "client_links_faulty to true"
+            )
 
 
 def _process(where: str, fault: Fault, plan: Plan) -> Iterator[str]:
     """The names of processes and roles are checked when the system is loaded."""
     if fault.process and fault.kind not in KINDS_ON_PROCESS:
-        yield f"{where}.process: {fault.kind} hits a whole node; one process can be hit by {_list(KINDS_ON_PROCESS)}"
+        yield (
+            f"{where}.process: {fault.kind} affects a whole node; the faults that can target one process are "
+            f"{_list(KINDS_ON_PROCESS)}"
+        )
     elif fault.process and plan.cluster.deployment != "system":
         yield f"{where}.process: only a system file can name processes"
 
@@ -146,7 +155,7 @@ def _storm(plan: Plan) -> Iterator[str]:
     if plan.storm is None:
         return
     if plan.cluster.deployment != "system":
-        yield "storm: the strategy storm is for a system that --system names; choose another strategy"
+        yield "storm: this strategy needs --system; choose another strategy for the built-in Paxos"
     for kind in plan.storm.kinds:
         if kind not in KINDS:
             yield f"storm.kinds: unknown fault {kind!r}{did_you_mean(kind, KINDS)}; allowed: {_list(KINDS)}"
@@ -165,14 +174,14 @@ def _chained(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]
         if (getattr(fault, name) or 0) < 0:
             yield f"{where}.{name}: must not be negative: {getattr(fault, name)}"
     if fault.from_ns is None and "@" in f"{fault.target}{fault.trigger}{fault.until}{fault.params.get('peer')}":
-        yield f"{where}: a name such as @leader needs from_ns, the time at which it gets its meaning"
+        yield f"{where}: a name such as @leader needs from_ns, the time at which it is bound to a node"
     if fault.within_ns and (fault.from_ns is None or fault.trigger is None):
         yield f"{where}.within_ns: limits the wait for a trigger; give trigger and from_ns too"
     if (fault.trigger or "").split()[-1:] == [SERVED]:
         yield f"{where}.trigger: {SERVED!r} can only end a fault; use it as until"
     if fault.until is None:
         if fault.linger_ns:
-            yield f"{where}.linger_ns: counts from until, and this fault has none"
+            yield f"{where}.linger_ns: needs until, which this fault does not have"
         return
     if not fault.duration_ns:
         yield f"{where}.duration_ns: a fault with until needs a limit, or -1 (until the final heal)"
@@ -203,11 +212,13 @@ def _members(plan: Plan) -> Iterator[str]:
         return
     if cluster.deployment != "collapsed":
         yield (
-            f"faults[{asks}].kind: only a collapsed cluster of the built-in Paxos can change its members, not deployment"
-            f' "{cluster.deployment}"'
+            f"faults[{asks}].kind: only a collapsed cluster of the built-in Paxos can change its members, but this "
+            f'plan has deployment "{cluster.deployment}"'
         )
     if plan.heal == "majority":
-        yield 'heal: must be "all" where members change, because earlier slots may need any of the old members'
+        yield (
+            'heal: must be "all" in a plan that changes members, because earlier slots may need any of the old members'
+        )
 
 
 def is_name(text: str) -> bool:
@@ -262,7 +273,9 @@ def _fault(where: str, fault: Fault, plan_ns: int, members: list[tuple[str, str]
     if fault.duration_ns < -1:
         yield f"{where}.duration_ns: must be at least 0, or -1 (until the final heal), not {fault.duration_ns}"
     elif fault.duration_ns == 0 and kind is not None and kind.lasts:
-        yield f"{where}.duration_ns: a {kind.name} of no length does nothing; give a length, or -1 (until the end)"
+        yield (
+            f"{where}.duration_ns: a {kind.name} with duration 0 has no effect; give a duration, or -1 (until the end)"
+        )
     yield from _target(f"{where}.target", fault, members, own_roles)
     if kind is not None:
         for name, value in fault.params.items():
@@ -282,7 +295,7 @@ def _fault(where: str, fault: Fault, plan_ns: int, members: list[tuple[str, str]
 def _parameter(where: str, spec: ParameterSpec, value: Parameter) -> Iterator[str]:
     if isinstance(spec.default, str):
         if not isinstance(value, str):
-            yield f"{where}: expected a text, got {value!r}"
+            yield f"{where}: expected a string, got {value!r}"
         elif spec.choices and value not in spec.choices:
             yield f"{where}: unknown value {value!r}{did_you_mean(value, spec.choices)}; allowed: {_list(spec.choices)}"
         return
@@ -309,7 +322,10 @@ def _target(where: str, fault: Fault, members: list[tuple[str, str]], own_roles:
         suggestion = did_you_mean(fault.target, simple)
         yield f"{where}: unknown target {fault.target!r}{suggestion}; allowed: {_list(simple)}, role:ROLE, agent:NAME"
     elif fault.target == "it" and fault.trigger is None:
-        yield f"{where}: 'it' is the agent that triggered the fault, and this one begins at a time; use a trigger"
+        yield (
+            f"{where}: 'it' means the node that fired the trigger, but this fault has no trigger; add one, or choose "
+            "another target"
+        )
 
 
 def _trigger(where: str, text: str, members: list[tuple[str, str]]) -> Iterator[str]:
@@ -345,11 +361,11 @@ def _role(where: str, role: str, members: list[tuple[str, str]]) -> Iterator[str
     if role not in ROLES:
         yield f"{where}: unknown role {role!r}{did_you_mean(role, ROLES)}; allowed: {_list(ROLES)}"
     elif not any(played in (role, "replica") for _, played in members):
-        yield f"{where}: no agent of this cluster is a {role}; its agents: {_list(dict(members))}"
+        yield f"{where}: no node has the role {role}; the nodes are: {_list(dict(members))}"
 
 
 def _no_agent(where: str, name: str, members: list[tuple[str, str]]) -> str:
-    return f"{where}: no agent is named {name!r}; the cluster's agents: {_list(dict(members))}"
+    return f"{where}: no node is named {name!r}; the nodes are: {_list(dict(members))}"
 
 
 def _list(words: Iterable[str]) -> str:

@@ -8,14 +8,14 @@ from nemesis.faults import KINDS, Fault, fault_params, ignores_target
 
 _UNITS = ((1_000_000_000, "s"), (1_000_000, "ms"), (1_000, "µs"), (1, "ns"))
 _TARGETS = {
-    "one": "one agent",
+    "one": "one node",
     "minority": "a minority",
     "majority": "a majority",
-    "all": "all agents",
+    "all": "all nodes",
     "leader": "the leader",
     "leaders": "all leaders",
     "others": "all others",
-    "it": "the agent that did it",
+    "it": "the node that fired the trigger",
 }
 
 
@@ -28,7 +28,7 @@ def human_ns(time_ns: int) -> str:
 
 
 def describe(fault: Fault, index: int, targets: Sequence[str] = ()) -> str:
-    """One sentence: ``#3 at 120 ms: stop r1 for 250 ms``.
+    """One sentence: ``#3 at 120 ms: pause r1 for 250 ms``.
 
     ``targets``: the names of those it hit, once they are known; else the target is put in words. Parameters that differ
     from their defaults and have no place in the kind's sentence follow in brackets.
@@ -52,7 +52,7 @@ def describe(fault: Fault, index: int, targets: Sequence[str] = ()) -> str:
     elif fault.duration_ns > 0:
         parts.append(f"for {human_ns(fault.duration_ns)}")
     else:
-        parts.append("until the end" if fault.duration_ns < 0 else "(undone at once)")
+        parts.append("until the end" if fault.duration_ns < 0 else "(healed at once)")
     more = [
         f"{name} {shown[name]}"
         for name, value in fault.params.items()

@@ -57,8 +57,8 @@ def _why_untouched(kind: str, tally: Tally) -> str:
     takers = f"fault{'s' if len(by) > 1 else ''} {' and '.join(map(str, by))}"
     if tally.met:
         spared = _ON_MESSAGES[kind].spares.format(count=tally.met)
-        return f"{spared}; {takers} had taken {sum(tally.taken.values())} more" if by else spared
-    return f"0 messages met it: {takers} had taken them" if by else "no message was sent on its links"
+        return f"{spared}; {takers} had already dropped {sum(tally.taken.values())} more" if by else spared
+    return f"0 messages reached it: {takers} had already dropped them" if by else "no message was sent on its links"
 
 
 class Links:
@@ -81,7 +81,7 @@ class Links:
             tally.links = len(links)
             self.by_link[link] = tuple(sorted((*self.by_link.get(link, ()), made), key=lambda one: one.stage))
         if not rules:
-            return {"links": 0, "untouched": "it found no link"}
+            return {"links": 0, "untouched": "it matched no link"}
         return {"links": len({(rule.source, rule.target) for rule in rules})}
 
     def remove(self, fault: int) -> Evidence:

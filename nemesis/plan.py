@@ -84,7 +84,7 @@ class PlanError(ValueError):
             for problem in problems[:MOST_PROBLEMS]
         ]
         more = [f"… and more; only the first {MOST_PROBLEMS} are listed"] if len(problems) > MOST_PROBLEMS else []
-        super().__init__("\n  ".join([f"{where} is not a plan that can be run:", *shown, *more]))
+        super().__init__("\n  ".join([f"{where} is not a valid plan:", *shown, *more]))
         self.where = where
         self.problems = problems
 
@@ -150,7 +150,10 @@ def _expect_limits(data: bytes, where: str) -> None:
 
 
 def _version_problem(version: int) -> str:
-    return f"version: this is version {version}; this program reads {PLAN_VERSION}: use the one that wrote it"
+    return (
+        f"version: the plan has version {version}, but this harness reads version {PLAN_VERSION}; use the release "
+        "that wrote it"
+    )
 
 
 def _newer_version(data: bytes) -> str:

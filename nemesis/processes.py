@@ -207,7 +207,7 @@ class ProcessFaults:
     def hog(self, fault: int, victims: Sequence[Victim], hogs: int) -> Evidence:
         """Pin all victims to one CPU, together with ``hogs`` busy loops, until ``end_hog``."""
         if not hasattr(os, "sched_setaffinity"):
-            raise NotSupported("this system does not let a process be pinned to a CPU; Linux does")
+            raise NotSupported("this operating system cannot pin a process to a CPU; use Linux")
         alive = [victim for victim in victims if victim.state() != GONE]
         cpu = max(os.sched_getaffinity(0))
         self._hogs[fault] = group = _Hogs(cpu, alive)
@@ -267,7 +267,7 @@ class _Stutter:
         try:
             start = Path(f"/proc/{pid}/stat").read_text("utf-8", "replace").rpartition(")")[2].split()[19]
         except FileNotFoundError:
-            raise NotSupported("stutter reads /proc, which is not here; Linux has it") from None
+            raise NotSupported("the fault stutter needs /proc; use Linux") from None
         self._child = subprocess.Popen(
             [
                 *(

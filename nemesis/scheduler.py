@@ -108,8 +108,8 @@ class Scheduler:
                 self._end(index)
         if not self.healed:
             self.healed = True
-            late = [(index, "came too late") for index in sorted(self._triggered_by)]
-            for index, why in [*((index, "did not come") for index in self._triggers.waiting()), *late]:
+            late = [(index, "fired too late") for index in sorted(self._triggered_by)]
+            for index, why in [*((index, "did not fire") for index in self._triggers.waiting()), *late]:
                 fault = self.plan.faults[index]
                 self._record("note", index, fault.kind, (), {"not_begun": f"trigger {fault.trigger!r} {why}"})
 
@@ -179,7 +179,7 @@ class Scheduler:
         if it is not None:
             evidence["triggered_by"] = named[it]
         if not targets and not ignores_target(fault):
-            evidence["nobody"] = f"no agent fits target {fault.target!r}"
+            evidence["nobody"] = f"no node matches the target {fault.target!r}"
         try:
             evidence |= steps_of(fault).inject(active, self.nodes)
         except NotSupported as reason:
@@ -212,7 +212,7 @@ class Scheduler:
         except EndsTheRun:
             raise
         except Exception as error:
-            evidence = {"error": self._failed(f"faults[{index}] ({active.fault.kind}) could not be undone", error)}
+            evidence = {"error": self._failed(f"faults[{index}] ({active.fault.kind}) could not be healed", error)}
         self._active.pop(index, None)
         self.nodes.release(active)
         active.evidence = active.evidence | evidence

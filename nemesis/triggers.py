@@ -33,19 +33,19 @@ from nemesis.suggest import did_you_mean
 ROLES = ("replica", "proposer", "acceptor", "learner")
 
 WATCHABLE: dict[str, str] = {
-    "started": "an agent starts or restarts",
-    "memory_lost": "an agent starts and notices that its disk has lost something",
-    "rejoined": "an agent that had lost its memory votes again, as a new member by decree",
-    "members": "a replica has carried out a decree that adds or removes a member; it is in force a window later",
-    "stopped": "an agent reports that it is exiting, on an error or on request",
+    "started": "a node starts or restarts",
+    "memory_lost": "a node starts and notices that its disk has lost something",
+    "rejoined": "a node that lost its disk has been readmitted as a new member, and votes again",
+    "members": "a replica has applied a membership change, which takes effect `limits.window` slots later",
+    "stopped": "a node reports that it is exiting, on an error or on request",
     "chosen": "a learner learns which value was chosen in a slot",
     "applied": "a learner executes the commands of a slot",
     "installed": "a learner replaces its state by another learner's snapshot",
     "snapshot": "a learner takes a snapshot",
     "checksum": "a learner has computed the checksum of its state",
-    "state_damaged": "a learner finds that its state is damaged",
-    "state_doubted": "a learner finds that others have another state, and no majority decides",
-    "state_trusted": "a learner whose state was damaged or in doubt has a good one again",
+    "state_damaged": "a learner finds that its state is corrupted",
+    "state_doubted": "a learner finds that states differ, and no majority agrees on one",
+    "state_trusted": "a learner whose state was corrupted or in doubt has a verified state again",
     "promised": "an acceptor promises a higher ballot than before",
     "accepted": "an acceptor votes for a value (accepts it)",
     "recovered": "an acceptor has read its log after a restart",
@@ -54,25 +54,25 @@ WATCHABLE: dict[str, str] = {
     "prepare": "a proposer begins phase 1",
     "leader": "a proposer has finished phase 1 and is leader now",
     "propose": "a leader proposes a value for a slot",
-    "step_down": "a leader or candidate gives up",
+    "step_down": "a leader or candidate steps down",
     "read": "a leader answers a read from its state, without a slot",
     "leased": "an acceptor grants a leader a lease",
-    "cut": "an agent deletes the part of its log that a snapshot covers",
-    "stale": "an agent ignores a message that its sender sent before a restart",
-    "unreadable": "an agent refuses or drops a message that it cannot read",
-    "checkpoint_failed": "an agent could not write a checkpoint, so it does not cut its log",
-    "bounded": "the record of an agent's steps has reached its limit",
-    "appended": "an agent has appended to its log and not synced it yet",
+    "cut": "a node deletes the part of its log that a snapshot covers",
+    "stale": "a node ignores a message that its sender sent before a restart",
+    "unreadable": "a node refuses or drops a message that it cannot read",
+    "checkpoint_failed": "a node could not write a checkpoint, so it does not cut its log",
+    "bounded": "a node's trace has reached its size limit",
+    "appended": "a node has appended to its log and not synced it yet",
     "synced": "a sync has returned, and the messages that waited for it have not left yet",
     "created": "a node has created a file or folder on its disk, which is still empty. For a system file in virtual time only",
     "renamed": "a node has renamed a file on its disk. For a system file in virtual time only",
     "sent": "a node has sent something over the network. For a system file in virtual time only",
-    "would_forget": "if an agent's power failed now, its disk would lack something that it has sent to others. Tested after"
-    " some syncs in the simulator and in lockstep; never happens on processes in real time",
-    "sent_prepare": "a Prepare leaves an agent (one event for each receiver)",
-    "sent_promise": "a Promise leaves an agent",
-    "sent_accept": "an Accept leaves an agent (one event for each receiver)",
-    "sent_accepted": "a vote (Accepted) leaves an agent (one event for each receiver)",
+    "would_forget": "a power cut now would make a node forget something that it has already sent to others. Checked after some "
+    "syncs, in the simulator and in lockstep only",
+    "sent_prepare": "a node sends a Prepare (one event per receiver)",
+    "sent_promise": "a node sends a Promise",
+    "sent_accept": "a node sends an Accept (one event per receiver)",
+    "sent_accepted": "a node sends a vote (Accepted; one event per receiver)",
 }
 """Events that a trigger may name: steps of an agent, and the moments when it writes its log or sends a message."""
 
@@ -118,7 +118,7 @@ def parse_trigger(text: str) -> Trigger:
         del words[-3:]
     if len(words) >= 2 and words[-2] == "slot":
         if not words[-1].isdigit():
-            raise TriggerError(f"trigger {text!r}: after 'slot' comes a number, not {words[-1]!r}")
+            raise TriggerError(f"trigger {text!r}: expected a number after 'slot', not {words[-1]!r}")
         slot = int(words[-1])
         words = words[:-2]
     if not words:

@@ -260,7 +260,7 @@ class Reader:
         return Remark(f"Fault {shown(name.split()[0], 8)} {item.event.extra['word']}: {shown(what, 120)}.")
 
     def verdict(self, item: ProtocolEvent) -> Remark:
-        return Remark(f"The violation shows here: {shown(item.event.extra, 400)}.", conflict=True)
+        return Remark(f"The violation appears here: {shown(item.event.extra, 400)}.", conflict=True)
 
 
 def _value(letter: str) -> str:

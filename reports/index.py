@@ -46,7 +46,7 @@ def write_index(store: Path) -> Path:
     """Write index.html into the store. Raises NotADirectoryError if there is no such directory."""
     if not store.is_dir():
         raise NotADirectoryError(
-            f"{store} is not a directory of runs; give the one that `torture run --store` wrote to"
+            f"{store} is not a directory of runs; pass the one that `torture run --store` wrote to"
         )
     found = entries(store)
     kept = found[:RUNS_AT_MOST]

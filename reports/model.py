@@ -247,7 +247,7 @@ def _file_rows(path: Path, row: type[Row], warnings: list[str]) -> list[Row]:
         warnings.append(f"{name} cannot be read ({shown(str(error), 200)}): its rows are left out")
         return []
     if torn is not None:
-        warnings.append(f"{name} is torn: the last {torn.lost_bytes:,} bytes are left out")
+        warnings.append(f"{name} is truncated: the last {torn.lost_bytes:,} bytes were skipped")
     return rows
 
 
@@ -299,7 +299,7 @@ def _pair(history: list[Operation], started: int, duration: int, warnings: list[
     if twice:
         warnings.append(f"history/: {twice:,} events repeat an operation's (process, seq); the last of each is shown")
     if orphans:
-        warnings.append(f"history/: {orphans:,} completions have no invocation; they are shown without a length")
+        warnings.append(f"history/: {orphans:,} completions have no invocation; they are shown without a duration")
     rows = list(begun.values())
     ends = [ended.get(name) for name in begun]
     invoke = np.array([row.time_ns for row in rows], dtype=np.int64) - started

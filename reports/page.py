@@ -79,7 +79,7 @@ def report_html(
             return make()
         except Exception as error:
             said.append(
-                f"The part “{name}” could not be made ({type(error).__name__}: {wording.shown(str(error), 200)})."
+                f"The part “{name}” could not be built ({type(error).__name__}: {wording.shown(str(error), 200)})."
             )
             return None
 
@@ -319,7 +319,7 @@ def headline(model: RunModel) -> list[tuple[str, str, str]]:
         (
             "recovery p50",
             "—" if recovery is None else wording.span(recovery),
-            "first success after a heal" if heals else "no fault was healed",
+            "first success after a fault ended" if heals else "no fault was healed",
         ),
     ]
 

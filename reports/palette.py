@@ -27,7 +27,7 @@ VERDICT_WORDS = {
     "PASS": "Passed",
     "FAIL": "Violation found",
     "INCONCLUSIVE": "Inconclusive",
-    "ERROR": "The harness broke",
+    "ERROR": "The harness failed",
     "NONE": "Not checked",
 }
 QUANTILE_COLOURS = {0.5: "#0072b2", 0.95: "#e08a00", 0.99: "#a23b84"}

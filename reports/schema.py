@@ -16,7 +16,7 @@ def results_schema() -> str:
     titled = {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": f"results.json, version {SCHEMA_VERSION}",
-        "description": "What a run of torture found. Every report is made from this file.",
+        "description": "The results of a run. Every report is generated from this file.",
         **schema,
     }
     return msgspec.json.format(msgspec.json.encode(titled), indent=2).decode() + "\n"

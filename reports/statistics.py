@@ -129,7 +129,7 @@ def pooled_ratio(
     _check_pairs(base, head)
     before, after = np.array(base, dtype=np.float64), np.array(head, dtype=np.float64)
     if not before[:, 1].sum() > 0 or not after[:, 1].sum() > 0:
-        raise ValueError("pooled_ratio: a side holds nothing; a share needs a whole")
+        raise ValueError("pooled_ratio: the total of one side is zero")
     weights = _weights(len(before), resamples, seed)
     with np.errstate(divide="ignore", invalid="ignore"):
         logs = _log_share(weights @ after) - _log_share(weights @ before)
@@ -145,7 +145,7 @@ def _check_pairs(base: Sequence[object], head: Sequence[object]) -> None:
     if len(base) != len(head):
         raise ValueError(f"{len(base)} base values but {len(head)} head values; pairs need both")
     if len(base) < PAIRS_AT_LEAST:
-        raise ValueError(f"{len(base)} pairs cannot bear an interval; give at least {PAIRS_AT_LEAST}")
+        raise ValueError(f"{len(base)} pairs are too few for a confidence interval; give at least {PAIRS_AT_LEAST}")
 
 
 @functools.lru_cache(maxsize=8)

@@ -20,7 +20,7 @@ KEYS_AT_MOST = 60
 PURPOSES = {
     "plan.json": "the plan, which reproduces the run",
     "env.json": "the machine and the versions",
-    "results.json": "verdict, checks, faults and figures; every report is made from it",
+    "results.json": "verdict, checks, faults and metrics; all reports are generated from it",
     "report.html": "this page",
     "timeline.png": "faults, latency, throughput and availability over time",
     "latency.png": "latency quantiles over time, and the distribution",
@@ -31,7 +31,7 @@ PURPOSES = {
     "summary.md": "the verdict in Markdown, for pull requests",
     "shrink.json": "the plan that this one was shrunk from, and how",
     "shrunk.json": "the smallest plan that still fails",
-    "test_shrunk.py": "a pytest test that fails as long as the bug is there",
+    "test_shrunk.py": "a pytest test that fails until the bug is fixed",
     "annotations.txt": "violations as annotations, for build servers",
 }
 FOLDERS = {
@@ -41,7 +41,7 @@ FOLDERS = {
     "trace": "each node's other steps or its messages (size-limited)",
     "logs": "what each process printed",
     "data": "the nodes' disks at the end of the run",
-    "shrunk": "the shrunk plan, run and recorded, with a report of its own",
+    "shrunk": "a run of the shrunk plan, with its own report",
 }
 
 

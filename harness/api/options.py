@@ -114,7 +114,7 @@ def fault_kinds(names: str | Sequence[str]) -> tuple[str, ...]:
         return ()
     for kind in kinds:
         if kind == "none":
-            raise UserError("'none' means no fault; give it alone")
+            raise UserError("'none' cannot be combined with other faults")
         if kind not in KINDS:
             raise UserError(
                 f"unknown kind of fault {kind!r}{did_you_mean(kind, KINDS)}; the kinds are {', '.join(KINDS)}"

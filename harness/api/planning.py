@@ -47,10 +47,10 @@ def task_maker(
         plan = given_plan(system, given, listener)
         return lambda seed: _task(plan if seed is None else replace(plan, seed=seed), generated=False)
     if not named:
-        _refuse(given, ("settings",), "only with --system")
+        _refuse(given, ("settings",), "this option needs --system")
         maker: TaskMaker = resolve_name(f"{BUILT_IN}:{'simulated_tasks' if simulated else 'real_time_tasks'}")(given)
         return maker
-    _refuse(given, PAXOS_ONLY, "only for the built-in Paxos, not with --system")
+    _refuse(given, PAXOS_ONLY, "this option applies only to the built-in Paxos; remove it, or remove --system")
     asked = _asked(named, given)
     virtual = simulated or (backend is not None and backend in BACKENDS and BACKENDS[backend].deterministic)
     asked = replace(asked, system=system_used(asked), settings=(), virtual=virtual)
@@ -68,7 +68,7 @@ def given_plan(system: SystemLike, given: dict[str, Any], listener: Listener) ->
     """The plan of the option ``plan`` or ``faults``, completed from the system and the other options."""
     named, source = _named(system), given.get("plan")
     decided = ("strategy", "kinds", "settle_ns", *(() if source is None else ("faults",)))
-    _refuse(given, decided, "the plan decides that; change it there, or leave out --plan")
+    _refuse(given, decided, "the plan already sets this; change it in the plan, or leave out --plan")
     asked = _asked(named, given)
     with loading("the system file"):
         if source is None:
@@ -80,16 +80,16 @@ def given_plan(system: SystemLike, given: dict[str, Any], listener: Listener) ->
     if not plan.built_in:
         if system == OURS:
             raise UserError(f"this plan runs another system, so --system {OURS} cannot run it")
-        _refuse(given, PAXOS_ONLY, "only for the built-in Paxos, and this plan runs another system")
+        _refuse(given, PAXOS_ONLY, "this option applies only to the built-in Paxos, but the plan runs another system")
         if note := stale_copy_note(plan):
             listener.note(note)
         return plan
-    _refuse(given, ("settings",), "only with --system")
+    _refuse(given, ("settings",), "this option needs --system")
     free = ("plan", "faults", "mutant", *(("duration_ns", "seed") if source is None else ()))
     _refuse(
         given,
         [name for name in given if name not in free],
-        "the plan decides that; change it there, or leave out --plan",
+        "the plan already sets this; change it in the plan, or leave out --plan",
     )
     planted: Plan = resolve_name(f"{BUILT_IN}:with_planted_bug")(plan, given.get("mutant"), listener.note)
     return planted
@@ -125,7 +125,7 @@ def _named(system: SystemLike) -> str | SystemUsed:
     if system is not None and not isinstance(system, str):
         raise UserError(f"{system!r} is not a system; pass a name, a file, or a class or object derived from System")
     if system == "":
-        raise UserError("--system names nothing; `torture list systems` lists the bundled systems")
+        raise UserError("--system is empty; `torture list systems` lists the bundled systems")
     return "" if system is None or system == OURS else system
 
 

@@ -73,7 +73,9 @@ def _inspected(
     if not trace and stop_at is None:
         return nullcontext()
     if backend != "virtual":
-        raise UserError(f"{'--trace' if trace else '--stop-at'}: only on the backend virtual, not on {backend}")
+        raise UserError(
+            f"{'--trace' if trace else '--stop-at'} needs the backend virtual, but this replay uses {backend}"
+        )
     from harness.backends.virtual.inspection import Inspection, inspecting
 
     nodes = tuple(",".join([trace] if isinstance(trace, str) else trace).split(",")) if trace else ()
@@ -172,7 +174,7 @@ def _output_directory(directory: Path) -> Path:
         tempfile.TemporaryFile(dir=directory).close()
     except OSError as error:
         raise UserError(
-            f"cannot create files in {directory}: {error.strerror}; name another place with --out"
+            f"cannot create files in {directory}: {error.strerror}; choose another directory with --out"
         ) from error
     return directory
 

@@ -83,7 +83,7 @@ def run(
     listener, given = listener or Listener(), normalized(options)
     single = runs is None and time_limit is None
     if single and (jobs is not None or cluster is not None):
-        raise UserError(f"{'--cluster' if jobs is None else '--jobs'}: only with --runs or --for")
+        raise UserError(f"{'--cluster' if jobs is None else '--jobs'} needs --runs or --for")
     make = task_maker(system, given, listener, backend=backend)
     if single:
         return _single(make(given.get("seed")), backend, Path(store), listener)
@@ -188,7 +188,10 @@ def _campaign(
             fail_fast=fail_fast,
         )
         kept = [Path(one.directory) for one in (*result.clusters, *result.undecided)]
-        warnings = [f"not written: {one}; make room, or choose another place with --store" for one in result.unwritten]
+        warnings = [
+            f"could not write {one}; free some disk space, or choose another directory with --store"
+            for one in result.unwritten
+        ]
         warnings += render_campaign(Path(result.directory), [] if result.interrupted else kept[:REPORTS_AT_MOST])
         for warning in (*warnings, *index_store(store)):
             listener.warning(warning)
@@ -215,4 +218,6 @@ def note_limits(plan: Plan, backend: str, listener: Listener) -> None:
         listener.note(f"no {', '.join(kinds)} here: {reason}")
     asked_ns, given_ns = scaled(plan, plan.timing.scale).settle_ns, with_time_to_settle(plan).settle_ns
     if given_ns > asked_ns and not entry.own_loop:
-        listener.note(f"{asked_ns / 1e9:g} s to settle is too short for real processes; they have {given_ns / 1e9:g} s")
+        listener.note(
+            f"a recovery time of {asked_ns / 1e9:g} s is too short for real processes; using {given_ns / 1e9:g} s"
+        )

@@ -11,6 +11,6 @@ def must_be_linux() -> None:
     """Raises UserError on any other system."""
     if sys.platform != "linux":
         raise UserError(
-            f"real processes are tortured on Linux only, and this is {sys.platform}: use a container or a virtual machine with "
-            "Linux; `torture simulate` runs everywhere"
+            f"real processes can be tested only on Linux, and this is {sys.platform}; use a Linux container or "
+            "virtual machine. `torture simulate` tests the built-in Paxos on any system"
         )

@@ -30,7 +30,7 @@ from nemesis.processes import ProcessFaults, Victim
 
 Step = Callable[[str, Callable[[], Evidence]], None]
 """Does one step of healing, and notes what came of it."""
-NO_OPERATOR = "only the members of this project's own Paxos can be changed"
+NO_OPERATOR = "membership changes are supported only for the built-in Paxos"
 
 
 NO_MEMORY = "the memory of a real process cannot be changed from outside; replay the plan in the simulator"
@@ -189,7 +189,9 @@ class RealTimeBackend(Generic[AnyMember]):
         evidence = self._faults.kill(victims)
         if not self._wait(lambda: not any(member.alive for member in mortal), self.death_s):
             left = [member.name for member in mortal if member.alive]
-            raise BackendError(f"killed, but not reaped within {self.death_s:g} s: {', '.join(left)}")
+            raise BackendError(
+                f"these processes were killed but did not exit within {self.death_s:g} s: {', '.join(left)}"
+            )
         return evidence
 
     def pause(self, agents: list[int]) -> Evidence:
@@ -285,7 +287,7 @@ class RealTimeBackend(Generic[AnyMember]):
         self._heal_devices(step)
         step("restarted", lambda: self.restart([agent for agent in self._down() if agent not in broken]))
         if failures:
-            raise BackendError("not everything could be healed: " + "; ".join(failures))
+            raise BackendError("some faults could not be healed: " + "; ".join(failures))
         return evidence
 
     def _down(self) -> list[int]:

@@ -103,7 +103,7 @@ BACKENDS = {
         ),
         BackendEntry(
             "lockstep",
-            "the built-in Paxos as processes that the simulator steps",
+            "the built-in Paxos as processes driven by the simulator",
             "harness.paxos.simulated_run:write_lockstep_run",
             _PAXOS,
             deterministic=True,

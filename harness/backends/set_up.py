@@ -132,7 +132,7 @@ class SetUp:
         node, process = source.partition(".")[0], str(how.get("process", ""))
         lines = [_printable(line) for line in str(how.get("said") or "").strip().splitlines()]
         last = "".join(f"\n  {line}" for line in lines)
-        last = f"; it said last:{last}" if lines else " and printed nothing"
+        last = f"; its last output:{last}" if lines else " and printed nothing"
         if (error := self._last_error(node, process)) and error not in last:
             last += f"\n  its last error: {error}"
         who = f"process {process} of {node}" if process else node
@@ -155,17 +155,15 @@ class SetUp:
             )
         places = self.world.listening(name)
         if not places:
-            return (
-                f"\n  its program runs and listens on no TCP port; it is to listen on {node.address}; see {self.logs}"
-            )
+            return f"\n  its program runs but listens on no TCP port; it must listen on {node.address}; see {self.logs}"
         if not any(address in (node.address, *ANYWHERE) for address, _ in places):
             where = ", ".join(f"{address}:{port}" for address, port in sorted(set(places)))
             return (
-                f"\n  its program listens on {where}, where no client can reach it; let it listen on {node.address}, its "
-                "node.address"
+                f"\n  its program listens on {where}, where no client can reach it; make it listen on "
+                f"{node.address}, its node.address"
             )
         ports = ", ".join(str(port) for port in sorted({port for _, port in places}))
-        return f"\n  its program listens on port {ports}; does the client ask there? See {self.logs}"
+        return f"\n  its program listens on port {ports}; check that your client uses that port, and see {self.logs}"
 
     def disks(self) -> dict[str, Any]:
         """Node -> how much its program wrote into its folder; and files that it holds open for writing elsewhere."""

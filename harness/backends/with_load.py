@@ -64,7 +64,7 @@ class WithLoad:
         try:
             self._load.queue.put(msgspec.msgpack.encode([word, self._orders]), timeout=1.0)
         except (queue.Full, EOFError):
-            raise BackendError(f"the clients' process is gone or stuck; see {self.directory / 'logs'}") from None
+            raise BackendError(f"the client process has exited or is stuck; see {self.directory / 'logs'}") from None
         if word == "finish":
             load = self._load
             self._wait(lambda: not load.alive(), FINISH_S)
@@ -98,4 +98,4 @@ class WithLoad:
         if self._load is not None and self._load.exit_code:
             code = self._load.exit_code
             self._load = None
-            raise BackendError(f"the clients' process died with code {code}; see {self.directory / 'logs'}")
+            raise BackendError(f"the client process died with exit code {code}; see {self.directory / 'logs'}")

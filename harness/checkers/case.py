@@ -138,8 +138,8 @@ class Case:
         for torn in self.run.torn[already:]:
             if torn.damaged:
                 self.problems[part].append(
-                    f"{torn.path}: a block at byte {torn.offset} does not match its checksum; "
-                    f"{torn.lost_bytes} bytes from there on are left out"
+                    f"{torn.path}: a block at byte {torn.offset} does not match its checksum; {torn.lost_bytes} "
+                    "bytes from there on were skipped"
                 )
 
     # What a simulated run adds.
@@ -171,7 +171,7 @@ class Case:
         self._note_damage("history", already)
         # Clients run longer than the load. Only if the run was cut short may one leave a torn block.
         self.problems["history"].extend(
-            f"{torn.path}: the last block is torn though the run came to its end; {torn.lost_bytes} bytes are left out"
+            f"{torn.path}: the last block is incomplete although the run finished; {torn.lost_bytes} bytes were skipped"
             for torn in self.run.torn[already:]
             if not torn.damaged and self.faults and not self.problems["end"]
         )
@@ -223,7 +223,7 @@ class Case:
         for (name, incarnation), rows in decided.items():
             begun = any(row.kind == "started" or _refused_to_start(row) for row in rows)
             if name in self.roster.learner_names and not begun:
-                yield f"decided/{name}.{incarnation}.rows: no `started` row, so where it began is not known"
+                yield f"decided/{name}.{incarnation}.rows: no `started` row, so its first slot is unknown"
 
     @cached_property
     def trace(self) -> dict[Learner, list[AgentEvent]]:
@@ -233,7 +233,7 @@ class Case:
         for (name, incarnation), events in rows.items():
             if events and events[-1].kind == "bounded":
                 self.problems["trace"].append(
-                    f"trace/{name}.{incarnation}.rows: cut at its bound of {events[-1].extra} rows"
+                    f"trace/{name}.{incarnation}.rows: truncated at the limit of {events[-1].extra} rows"
                 )
         traced = {agent for agent, _ in rows}
         for agent in sorted(self.roster.voters | self.roster.proposers):
@@ -248,14 +248,14 @@ class Case:
         rows = self.run.faults()
         self._note_damage("faults", already)
         self.problems["end"].extend(
-            f"the run did not come to its end: {event.evidence.get('error')}"
+            f"the run did not finish: {event.evidence.get('error')}"
             for event in rows
             if event.fault == -1 and event.kind in ("error", "cut_short")
         )
         last_noted = any(event.fault == -1 and event.kind in _LAST_NOTES for event in rows)
         if not (self.problems["end"] or last_noted or self.run.in_memory):
             self.problems["end"].append(
-                "the run did not come to its end: its harness was killed, could not write any more, or is still at work"
+                "the run did not finish: the harness was killed, could not write its record, or is still running"
             )
         return rows
 
@@ -301,7 +301,8 @@ class Case:
             expected = slot + 1
         if missing and not self.deterministic:
             self.problems["decided"].append(
-                f"decided/: nobody's log holds slot {missing[0]}, though slot {next(reversed(self.log))} is known"
+                f"decided/: no node's log contains slot {missing[0]}, although slot {next(reversed(self.log))} was "
+                "decided"
             )
         return missing
 
@@ -550,7 +551,7 @@ def conclude(
     if problems:
         text = f"the record is incomplete ({problems[0]})"
         if violations:
-            text += f"; what it shows would break the rule: {violations[0].sentence}"
+            text += f"; the recorded part would be a violation: {violations[0].sentence}"
         return CheckResult(name, Verdict.INCONCLUSIVE, text, (), stats | {"suspicions": [v.rule for v in kept]}, about)
     if violations:
         return CheckResult(name, Verdict.FAIL, violations[0].sentence, kept, stats, about)

@@ -122,19 +122,20 @@ def difference(f: str, result: Any, applied: bool | None, seen: Any, outcome: Ou
     if f == "read":
         nothing: tuple[Any, ...] = (None, [])
         if result != outcome.value and not (result in nothing and outcome.value in nothing):
-            return f"it returned {shown(result)}, the log gives {shown(outcome.value)}"
+            return f"it returned {shown(result)}, but replaying the log gives {shown(outcome.value)}"
     elif f == "cas":
         if bool(applied) != outcome.applied:
             done = {True: "succeeded", False: "failed"}
             return (
-                f"it {done[bool(applied)]}, by the log it {done[bool(outcome.applied)]}: it found {shown(outcome.seen)}"
+                f"it {done[bool(applied)]}, but according to the log it {done[bool(outcome.applied)]}: it found "
+                f"{shown(outcome.seen)}"
             )
         if not applied and seen != outcome.seen:
-            return f"it failed on finding {shown(seen)}, the log gives {shown(outcome.seen)}"
+            return f"it failed after finding {shown(seen)}, but replaying the log gives {shown(outcome.seen)}"
         if applied and seen is not None and seen != outcome.seen:
-            return f"it succeeded on finding {shown(seen)}, the log gives {shown(outcome.seen)}"
+            return f"it succeeded after finding {shown(seen)}, but replaying the log gives {shown(outcome.seen)}"
     elif f == "multi" and result != outcome.value:
-        return f"it answered {shown(result)}, the log gives {shown(outcome.value)}"
+        return f"it returned {shown(result)}, but replaying the log gives {shown(outcome.value)}"
     elif f == "append" and seen is not None and seen != outcome.seen:
-        return f"it returned length {shown(seen)}, the log gives {shown(outcome.seen)}"
+        return f"it returned length {shown(seen)}, but replaying the log gives {shown(outcome.seen)}"
     return None

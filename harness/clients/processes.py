@@ -118,7 +118,7 @@ class _Asked:
         waited_s = time.monotonic() - self._since_s
         if self._state == "ready" or self.enough or waited_s < HANGS_S:
             return self._state
-        return f"its client has not come back for {waited_s:.0f} s{_place(self._thread, self._file)}"
+        return f"its client has been blocked for {waited_s:.0f} s{_place(self._thread, self._file)}"
 
     def _ask(self, system: System, node: Node, cluster: Cluster) -> None:
         while self._state != "ready" and not self.enough:

@@ -72,7 +72,7 @@ def _determinism(result: CampaignResult) -> list[str]:
         return [f"NOT DETERMINISTIC: {differed}, so a replay may not be exact", result.mismatches[0]]
     if not result.reruns:
         return []
-    return [f"{counted(result.reruns, 'run')} repeated with equal digests; digest of all: {result.digest}"]
+    return [f"{counted(result.reruns, 'run')} repeated with identical results; campaign digest: {result.digest}"]
 
 
 def _coverage(result: CampaignResult) -> list[str]:

@@ -67,7 +67,7 @@ class ModelName(Name):
     "--fields",
     multiple=True,
     metavar="ROLE=FIELD,…",
-    help="Give fields their roles, such as start=call_ms,error=result.error,ignore=shard.",
+    help="Say what the file's fields mean, such as start=call_ms,error=result.error,ignore=shard.",
 )
 @click.option(
     "--names",
@@ -79,7 +79,10 @@ class ModelName(Name):
 @click.option(
     "--fails",
     type=Choice(["did-not-happen", "differed", "unknown"]),
-    help="What a failed operation means; differed is for compare-and-set.  [default: depends on the format]",
+    help=(
+        "What a failed operation means. `differed`: a compare-and-set ran and found another value.  [default: "
+        "depends on the format]"
+    ),
 )
 @click.option(
     "--nothing",
@@ -91,7 +94,7 @@ class ModelName(Name):
     type=Choice(["auto", "time", "index", "lines"]),
     default="auto",
     show_default=True,
-    help="What orders the events if times, indexes and lines disagree.",
+    help="Which order to trust if timestamps, indexes and line order disagree.",
 )
 @click.option("--encoding", metavar="NAME", help="Encoding of a file that is not Unicode, such as cp1252.")
 @click.option("--steps", type=click.IntRange(1), help="Search budget. If it runs out, the verdict is INCONCLUSIVE.")
@@ -123,7 +126,7 @@ def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> i
     directory = find_run(path)
     unused = [f"--{name.replace('_', '-')}" for name, value in options.items() if value not in _UNASKED]
     if unused:
-        raise UserError(f"{', '.join(unused)}: only for a history file; a run is checked as its plan specifies")
+        raise UserError(f"{', '.join(unused)} applies only to a history file; a run is checked as its plan specifies")
     if export is not None:
         _export(directory, export)
     warnings: list[str] = []
@@ -161,7 +164,8 @@ def _copy(source: BinaryIO, target: BinaryIO) -> None:
         target.write(piece)
         if target.tell() > MOST_UNPACKED_BYTES:
             raise UserError(
-                f"more than the limit of {MOST_UNPACKED_BYTES // MB} MB came through the pipe; check a file instead"
+                f"standard input exceeds the limit of {MOST_UNPACKED_BYTES // MB} MB; save the history to a file and "
+                "check that"
             )
 
 

@@ -68,7 +68,7 @@ def _of_run(code: int, results: Results) -> str:
         faults = "1 fault" if landed == 1 else f"{landed} faults"
         return f"{served:,} operations succeeded while {faults} hit the cluster, and no rule was broken."
     if code == EXIT_CODES[Verdict.FAIL]:
-        return f"a rule was broken. {results.sentence}\n{'':15}Again: {results.reproduce}"
+        return f"a rule was broken. {results.sentence}\n{'':15}Reproduce: {results.reproduce}"
     return f"no violation was found, but the run did not pass. {results.sentence}"
 
 

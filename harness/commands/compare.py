@@ -18,15 +18,28 @@ from harness.commands.options import Duration, emit, jobs_option, json_option, o
     "--pairs", type=click.IntRange(5, 200), default=32, show_default=True, help="Number of pairs of real-time runs."
 )
 @click.option("--duration", type=Duration(), default="1s", show_default=True, help="Length of each real-time run.")
-@click.option("--virtual/--no-virtual", default=True, show_default=True, help="Compare in virtual time; this decides.")
+@click.option(
+    "--virtual/--no-virtual",
+    default=True,
+    show_default=True,
+    help="Compare in virtual time. This determines the exit code.",
+)
 @click.option("--wall/--no-wall", default=True, show_default=True, help="Compare real-time runs.")
-@click.option("--hard-wall", is_flag=True, help="Let real time decide too; by default it is only advisory.")
+@click.option(
+    "--hard-wall", is_flag=True, help="Also fail if the real-time runs are worse; by default they are only advisory."
+)
 @click.option(
     "--plans",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
     help="Plans to compare in virtual time.  [default: those of the gate]",
 )
-@click.option("--salts", type=click.IntRange(1, 100), default=3, show_default=True, help="Runs of each plan.")
+@click.option(
+    "--salts",
+    type=click.IntRange(1, 100),
+    default=3,
+    show_default=True,
+    help="How often to run each plan, with different random delays.",
+)
 @jobs_option(2, note=" (virtual time)")
 @click.option(
     "--calibrate",
@@ -73,9 +86,10 @@ def command(
 ) -> int:
     """Compare HEAD with BASE: violations, metrics in virtual time, and real-time performance.
 
-    BASE and HEAD are git revisions of this project (`.` is the working tree); each runs the built-in Paxos in its own worktree.
-    They can also be recordings of any system: two baselines from `torture gate`, two run directories, or two directories of
-    runs. A single run on each side never decides. The exit codes are those of `torture gate`.
+    BASE and HEAD are git revisions of this project (`.` is the working tree); each runs the built-in Paxos in its own
+    worktree. They can also be recordings of any system: two baselines from `torture gate`, two run directories, or two
+    directories of runs. With a single run on each side, the result is inconclusive. The exit codes are those of `torture
+    gate`.
     """
     from harness.regression.compare import compare_recorded, compare_revisions, recorded
 

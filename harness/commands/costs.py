@@ -12,7 +12,7 @@ from harness.commands.watch import Counter
 
 
 @click.command()
-@click.option("--rounds", type=click.IntRange(1, 100), default=5, show_default=True, help="How often to measure.")
+@click.option("--rounds", type=click.IntRange(1, 100), default=5, show_default=True, help="Number of measurements.")
 @click.option(
     "--directory",
     type=click.Path(path_type=Path, exists=True, file_okay=False, writable=True),
@@ -21,9 +21,9 @@ from harness.commands.watch import Counter
 )
 @json_option
 def command(rounds: int, directory: Path, as_json: bool) -> int:
-    """Measure what messages, commands, snapshots and syncs cost a real agent, by their size.
+    """Measure how long the built-in Paxos takes for messages, commands, snapshots and syncs on this machine.
 
-    The prices go into a plan, as "costs". The simulator then lets size take time; see docs/plans.md.
+    Copy the result into a plan as "costs", and the simulator charges these times; see docs/paxos.md.
     """
     from harness.paxos.costs import measure
 
@@ -32,7 +32,7 @@ def command(rounds: int, directory: Path, as_json: bool) -> int:
     if as_json:
         emit({"verdict": "PASS", "exit_code": 0, "run_directory": None} | msgspec.to_builtins(found))
         return 0
-    click.echo(f"{'load':14} {'processor time':>14}   by these prices")
+    click.echo(f"{'load':14} {'processor time':>14}   predicted")
     for load in found.loads:
         click.echo(f"{load.name:14} {load.cpu_ns / 1e6:11.0f} ms {found.explained(load):12.0%}")
     click.echo(f'\n"costs": {msgspec.json.format(msgspec.json.encode(found.costs), indent=2).decode()}')

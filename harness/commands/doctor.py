@@ -11,7 +11,7 @@ from harness.commands.options import emit, json_option
 @click.command()
 @json_option
 def command(as_json: bool) -> int:
-    """Probe what the harness needs of this machine, and say what would be missing without it."""
+    """Check that this machine has what the harness needs, and show how to fix what is missing."""
     from harness.commands.machine import examine
 
     findings = examine()

@@ -45,12 +45,19 @@ PATH = click.Path(path_type=Path, dir_okay=False)
 @click.option(
     "--duration",
     type=Duration(),
-    help="With --system, when plans are generated: the length of a run. Its fault lasts half as long.  [default: 8s]",
+    help=(
+        "With --system, when plans are generated: the length of each run. The fault lasts for half of it.  [default: "
+        "8s]"
+    ),
 )
-@click.option("--plans", type=PATH, help="The plans, one on each line.  [default: baselines/SYSTEM/plans.jsonl]")
+@click.option("--plans", type=PATH, help="File with the plans, one per line.  [default: baselines/SYSTEM/plans.jsonl]")
 @click.option("--baseline", type=PATH, help="The baseline.  [default: baselines/SYSTEM/metrics.json]")
 @click.option("--draw-plans", is_flag=True, help="Generate new plans, and run nothing.")
-@click.option("--salts", type=click.IntRange(1, 100), help="With --write-baseline: runs of each plan.  [default: 3]")
+@click.option(
+    "--salts",
+    type=click.IntRange(1, 100),
+    help="With --write-baseline: how often to run each plan, with different random delays.  [default: 3]",
+)
 @click.option(
     "--calibrate", is_flag=True, help="Built-in Paxos: measure the gate's false alarms and statistical power."
 )
@@ -70,8 +77,8 @@ def command(
 ) -> int:
     """Run stored plans in virtual time, and compare recovery time and latency with a baseline.
 
-    Start with --write-baseline and commit the files that it writes. Without --system, the built-in Paxos is compared with the
-    baseline that comes with it. Exit code 1: a rule was broken. 4: a metric is worse. 3: the gate cannot tell. Reports are
+    Start with --write-baseline and commit the files that it writes. Without --system, the built-in Paxos is compared with
+    the baseline that comes with it. Exit code 1: a rule was broken. 4: a metric is worse. 3: inconclusive. Reports are
     written to STORE/gate.
     """
     from harness.record.store import ensure_writable
@@ -79,12 +86,12 @@ def command(
 
     mutant, salts = options["mutant"], options["salts"] or gate.SALTS
     if sum((write_baseline, draw_plans, calibrate)) > 1:
-        raise click.UsageError("--write-baseline, --draw-plans and --calibrate exclude each other")
+        raise click.UsageError("use only one of --write-baseline, --draw-plans and --calibrate")
     if options["salts"] is not None and not write_baseline:
-        raise click.UsageError("--salts goes with --write-baseline; the gate takes those of the baseline")
+        raise click.UsageError("--salts needs --write-baseline; a comparison uses the number stored in the baseline")
     only_with("--calibrate", calibrate, "comparisons")
     if mutant is not None and (draw_plans or calibrate):
-        raise click.UsageError("--mutant goes with the gate and with --write-baseline: nothing else runs it")
+        raise click.UsageError("--mutant cannot be combined with --draw-plans or --calibrate")
     asked, plans_path, baseline_path = _subject(options)
     if asked is not None:
         _prepare_plans(asked, plans_path, options["duration"], draw=draw_plans, write_baseline=write_baseline)
@@ -115,7 +122,9 @@ def _subject(options: dict[str, Any]) -> tuple[Asked | None, Path, Path]:
     if not own:
         return None, options["plans"] or PLANS, options["baseline"] or BASELINE
     if refused := asked_for("mutant", "calibrate"):
-        raise click.UsageError(f"{', '.join(refused)}: only for the built-in Paxos, not with --system")
+        raise click.UsageError(
+            f"{', '.join(refused)}: only for the built-in Paxos; it cannot be combined with --system"
+        )
     used = system_used(Asked(options["system"], options["settings"]))
     plans, baseline = default_files(used.name)
     asked = Asked(used, workload=options["workload"], nodes=options["nodes"])
@@ -132,7 +141,9 @@ def _prepare_plans(asked: Asked, path: Path, duration_ns: int | None, *, draw: b
     elif not path.exists():
         raise UserError(f"{path} does not exist; create plans and a baseline by adding --write-baseline")
     elif duration_ns is not None:
-        raise UserError(f"--duration: the plans in {path} decide that; generate new ones with --draw-plans")
+        raise UserError(
+            f"--duration has no effect on the existing plans in {path}; generate new ones with --draw-plans"
+        )
 
 
 def _draw(path: Path, asked: Asked | None, as_json: bool) -> int:
@@ -144,7 +155,7 @@ def _draw(path: Path, asked: Asked | None, as_json: bool) -> int:
     if as_json:
         emit({"verdict": "PASS", "exit_code": 0, "run_directory": None, "plans": len(drawn), "path": str(path)})
     else:
-        click.echo(f"{len(drawn)} plans written to {path}; --write-baseline measures them")
+        click.echo(f"{len(drawn)} plans written to {path}; run again with --write-baseline to measure them")
     return 0
 
 
@@ -159,7 +170,7 @@ def _write(
         try:
             gate.write_baseline(path, gate.hash_of_plans(plans_path), salts, measured.figures)
         except OSError as error:
-            raise UserError(f"cannot write {path}: {error.strerror}; name another place with --baseline") from error
+            raise UserError(f"cannot write {path}: {error.strerror}; choose another file with --baseline") from error
     if as_json:
         emit(
             {
@@ -177,7 +188,7 @@ def _write(
     else:
         for one in broken:
             click.secho(f"✘ {one.what}: {one.rule}: {one.sentence} {one.run_directory}", fg="magenta")
-        click.echo("no baseline written: it needs a complete measurement in which no rule is broken")
+        click.echo("no baseline was written, because the measurement was incomplete or a check failed")
     return exit_code
 
 

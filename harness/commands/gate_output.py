@@ -59,7 +59,7 @@ def write(result: GateResult, directory: Path) -> list[str]:
         directory.mkdir(parents=True, exist_ok=True)
         (directory / "gate.json").write_bytes(msgspec.json.format(msgspec.json.encode(result), indent=1) + b"\n")
     except OSError as error:
-        raise UserError(f"cannot write to {directory}: {error.strerror}; choose another place") from error
+        raise UserError(f"cannot write to {directory}: {error.strerror}; choose another directory") from error
     warnings = []
     makers: dict[str, Callable[[GateResult], bytes]] = {
         "summary.md": lambda result: markdown(result).encode(),

@@ -27,9 +27,9 @@ def command(file: Path, as_json: bool) -> int:
         with file.open("x", encoding="utf-8") as out:
             out.write(text.replace(TEMPLATE, file.name))
     except FileExistsError:
-        raise UserError(f"{file} is there already and was not changed; name another file") from None
+        raise UserError(f"{file} already exists and was not changed; choose another name") from None
     except FileNotFoundError:
-        raise UserError(f"{file.parent} is not a folder: create it first, or name a file elsewhere") from None
+        raise UserError(f"{file.parent} is not a directory; create it first, or choose another path") from None
     run = f"torture run --system {shlex.quote(str(file))}"
     if as_json:
         emit(

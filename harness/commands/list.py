@@ -28,7 +28,9 @@ LEGENDS = {
 
 @click.command()
 @click.argument("what", type=Name("list", lambda: list(WHAT)), metavar="[WHAT]", default="runs")
-@click.option("--system", metavar="NAME|FILE.py", help="With strategies or backends: only those that fit this system.")
+@click.option(
+    "--system", metavar="NAME|FILE.py", help="With strategies or backends: list only those that support this system."
+)
 @store_option
 @json_option
 def command(what: str, system: str | None, store: Path, as_json: bool) -> int:
@@ -38,7 +40,7 @@ def command(what: str, system: str | None, store: Path, as_json: bool) -> int:
     mutants (planted bugs) and situations (coverage points).
     """
     if system is not None and what not in ("strategies", "backends"):
-        raise click.UsageError("--system: only with strategies or backends")
+        raise click.UsageError("--system applies only to `list strategies` and `list backends`")
     rows = {
         "runs": lambda: _runs(store),
         "strategies": lambda: _strategies(system),
@@ -56,7 +58,7 @@ def command(what: str, system: str | None, store: Path, as_json: bool) -> int:
         emit({"verdict": None, "exit_code": 0, "run_directory": None, what: rows})
         return 0
     if not rows:
-        click.echo(f"no {what}" + (f" in {store}: `torture run` makes one" if what == "runs" else ""))
+        click.echo(f"no {what}" + (f" in {store}: start one with `torture run`" if what == "runs" else ""))
         return 0
     if what == "strategies":  # in JSON, "strategy" stays the released name
         rows = [

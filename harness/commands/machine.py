@@ -65,7 +65,9 @@ def _python() -> str:
 
 def _system() -> str:
     if sys.platform != "linux":
-        raise Missing(f"{sys.platform}: real processes are tortured on Linux only; the simulator runs everywhere")
+        raise Missing(
+            f"{sys.platform}: real processes can be tested only on Linux; the Paxos simulator runs everywhere"
+        )
     return f"{os.uname().sysname} {os.uname().release}, {os.uname().machine}"
 
 
@@ -73,7 +75,7 @@ def _cpus() -> str:
     usable = len(os.sched_getaffinity(0))
     load = os.getloadavg()[0]
     return f"{usable} of {os.cpu_count()} usable, load {load:.1f}" + (
-        "" if load < usable else "; busy: times of real runs will vary"
+        "" if load < usable else "; the machine is busy, so timings of real-time runs will vary"
     )
 
 
@@ -103,7 +105,7 @@ def _parent_death_signal() -> str:
     took = time.monotonic() - began
     if took > 5:
         raise Missing("prctl(PR_SET_PDEATHSIG) has no effect: a killed harness would leave processes behind")
-    return f"children die with the harness ({took * 1000:.1f} ms)"
+    return f"child processes exit with the harness ({took * 1000:.1f} ms)"
 
 
 def _mailboxes() -> str:
@@ -114,7 +116,7 @@ def _mailboxes() -> str:
         frame = bytes(MAX_FRAME_BYTES)
         near.put(frame, timeout=1)
         if far.get(timeout=1) != frame:
-            raise Missing("a frame did not arrive as it was sent")
+            raise Missing("a test message was not delivered intact")
     finally:
         near.close()
         far.close()
@@ -124,7 +126,7 @@ def _mailboxes() -> str:
 def _shared_memory() -> str:
     fd = os.memfd_create("probe")
     os.close(fd)
-    return "memfd: clocks and disks of agents can be faulted, power cuts emulated"
+    return "memfd: the built-in Paxos can get clock faults, disk faults and power cuts"
 
 
 def _memory_disk() -> str:
@@ -138,7 +140,7 @@ def _disk() -> str:
     place = Path.cwd()
     free = shutil.disk_usage(place).free
     if not os.access(place, os.W_OK):
-        raise Missing(f"{place} cannot be written; runs are stored below it: use --store")
+        raise Missing(f"{place} is not writable, so runs cannot be stored there; use --store")
     return f"{place}: {free >> 20} MB free; one sync takes {_sync_ms(place):.2f} ms (median of {SYNCS})"
 
 
@@ -166,7 +168,7 @@ def _signals() -> str:
         _, status = os.waitpid(pid, os.WUNTRACED)
         took = time.perf_counter() - began
         if not os.WIFSTOPPED(status):
-            raise Missing("a stopped process is not seen to be stopped")
+            raise Missing("a process that got SIGSTOP does not show as stopped")
     finally:
         os.kill(pid, signal.SIGKILL)
         os.waitpid(pid, 0)
@@ -175,7 +177,7 @@ def _signals() -> str:
 
 def _affinity() -> str:
     if len(os.sched_getaffinity(0)) < 2:
-        raise Missing("one CPU only: a hog slows everything, not just its target")
+        raise Missing("only one CPU: the fault hog slows all processes, not just its target")
     return "processes can be pinned to a CPU (hog)"
 
 
@@ -186,14 +188,14 @@ def _drawing() -> str:
 def _browser() -> str:
     found = next((path for name in BROWSERS if (path := shutil.which(name))), None)
     if found is None:
-        raise Missing("no chromium: the page is not tested in a browser (apt-get install chromium)")
+        raise Missing("chromium is not installed; only this project's browser tests need it (apt-get install chromium)")
     return found
 
 
 def _etcd() -> str:
     found = shutil.which("etcd")
     if found is None:
-        raise Missing("no etcd to compare with in benchmarks (apt-get install etcd-server)")
+        raise Missing("etcd is not installed; benchmarks will not compare with it (apt-get install etcd-server)")
     version = subprocess.run([found, "--version"], capture_output=True, text=True, timeout=10, check=True)
     return f"{found}, {version.stdout.splitlines()[0]}"
 
@@ -222,7 +224,9 @@ def _box_isolation() -> str:
 def _box_sync_calls() -> str:
     found = abilities()
     if found.boxes or found.sync_calls:
-        raise Missing(f"a power cut undoes what only sync or syncfs covered: {found.sync_calls or 'no boxes'}")
+        raise Missing(
+            f"data synced only by sync() or syncfs() will be lost in a power cut: {found.sync_calls or 'no boxes'}"
+        )
     return "seccomp: sync and syncfs reach a node's disk"
 
 
@@ -238,14 +242,14 @@ def _box_networks() -> str:
     found = abilities()
     if found.boxes or found.network:
         raise Missing(f"no link faults in boxes: {found.network or 'no boxes'}")
-    return "TUN: packets between boxes can be lost, delayed, doubled, held back"
+    return "TUN: packets between boxes can be dropped, delayed, duplicated and reordered"
 
 
 def _box_disks() -> str:
     found = abilities()
     if found.boxes or found.disks:
         raise Missing(f"no power cuts or disk faults in boxes: {found.disks or 'no boxes'}")
-    return "FUSE: their disks can lose unsynced bytes, fill, slow down, fail"
+    return "FUSE: a node's disk can lose unsynced data, fill up, slow down and fail"
 
 
 _PROBES: tuple[tuple[str, bool, Callable[[], str]], ...] = (

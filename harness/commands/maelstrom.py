@@ -211,7 +211,7 @@ class maelstrom_codes:
     type=click.Choice(["real-time", "virtual"]),
     default="real-time",
     show_default=True,
-    help="In virtual time a seed repeats exactly, and waiting costs nothing.",
+    help="With `virtual`, a seed repeats exactly and idle time is skipped.",
 )
 @click.option("--report/--no-report", default=True, help="Write the HTML report and the message diagram.")
 @store_option

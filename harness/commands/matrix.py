@@ -64,29 +64,33 @@ class Options(msgspec.Struct, frozen=True):
     def check(self) -> None:
         """Raises UsageError for options that do not go together."""
         if sum((self.as_gate, self.power, self.confirm)) > 1:
-            raise click.UsageError("--gate, --power and --confirm exclude each other")
+            raise click.UsageError("use only one of --gate, --power and --confirm")
         fixed = asked_for("mutants", "strategies", "budget", "trials", "state", "write") if self.as_gate else []
         if fixed:
-            raise click.UsageError(f"{', '.join(fixed)}: not with --gate, whose schedules follow from the record")
+            raise click.UsageError(
+                f"{', '.join(fixed)} cannot be combined with --gate, which takes its settings from the recorded matrix"
+            )
         if self.mutants is not None and self.write:
-            raise click.UsageError("--write is for the figures of the project's own bugs, not for those of --mutants")
+            raise click.UsageError(
+                "--write records only the built-in planted bugs; it cannot be combined with --mutants"
+            )
         only_with("--gate", self.as_gate, "deep")
         only_with("--confirm", self.confirm, "tries")
 
 
 @click.command()
-@click.option("--ids", metavar="ID,…", help="Only these: ids, A+B for a pair, FILE.py:ID.  [default: all]")
+@click.option("--ids", metavar="ID,…", help="Measure only these bugs: ids, A+B for a pair, FILE.py:ID.  [default: all]")
 @click.option(
     "--mutants",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="Measure the planted bugs of this file, instead of those of the project.",
+    help="Measure the planted bugs in this file instead of the built-in ones.",
 )
 @click.option(
     "--strategy",
     "strategies",
     type=StrategyName(),
     multiple=True,
-    help="May be given more than once.  [default: portfolio]",
+    help="The strategy that generates the plans. May be repeated.  [default: portfolio]",
 )
 @click.option(
     "--budget", type=click.IntRange(1), default=5000, show_default=True, help="Maximum number of runs per trial."
@@ -94,8 +98,10 @@ class Options(msgspec.Struct, frozen=True):
 @click.option(
     "--trials",
     type=click.IntRange(1),
-    help="Trials per bug. More than one gives statistics.  [default: 1 with --mutants; otherwise, and with --power, "
-    "20 of the portfolio, 5 of any other]",
+    help=(
+        "Independent searches per bug; use more than one for statistics.  [default: 1 with --mutants; otherwise 20 "
+        "for the strategy portfolio and 5 for others]"
+    ),
 )
 @jobs_option(2)
 @click.option(
@@ -109,16 +115,20 @@ class Options(msgspec.Struct, frozen=True):
     "--gate",
     "as_gate",
     is_flag=True,
-    help="Find every recorded bug again, within 13 times as many runs as it usually takes.",
+    help="Fail unless every recorded bug is found again within 13 times its usual number of runs.",
 )
-@click.option("--deep", is_flag=True, help="With --gate: also those that take more than 20 schedules.")
+@click.option("--deep", is_flag=True, help="With --gate: include the bugs that usually take more than 20 runs.")
 @click.option(
     "--systems",
     is_flag=True,
-    help="Reproduce known bugs of real systems instead. Resumes from docs/real-bugs.jsonl, one run after the "
-    "other without --jobs; with --gate the few quick ones that are installed.",
+    help=(
+        "Reproduce known bugs of real systems instead, resuming from docs/real-bugs.jsonl. Runs are sequential "
+        "unless you give --jobs. With --gate: only a few quick bugs, in systems that are installed."
+    ),
 )
-@click.option("--power", is_flag=True, help="Compare the portfolio with a Jepsen-style nemesis.")
+@click.option(
+    "--power", is_flag=True, help="Compare the default strategy with a Jepsen-style nemesis (statistical power)."
+)
 @click.option("--confirm", is_flag=True, help="Shrink each failing plan, and run it in lockstep and in real time.")
 @click.option(
     "--tries",
@@ -130,18 +140,21 @@ class Options(msgspec.Struct, frozen=True):
 @click.option(
     "--write",
     is_flag=True,
-    help=f"Write {RECORDED} and {DOCUMENT}; or {CONFIRMED}, {POWER}. "
-    "With --ids or --strategy the other rows of the matrix stay. With --systems docs/reference/real-bugs.md.",
+    help=(
+        f"Save the results to {RECORDED} and {DOCUMENT} (--confirm: {CONFIRMED}; --power: {POWER}; --systems: "
+        "docs/reference/real-bugs.md). With --ids or --strategy, the other rows are kept."
+    ),
 )
 @json_option
 def command(**given: Any) -> int:
-    """Plant one bug after the other and count how many schedules each survives.
+    """Plant bugs in the built-in Paxos one at a time, and count the simulated runs (schedules) needed to find each.
 
-    A kill counts only if the same plan passes on the unmodified code. With --mutants FILE.py it measures your own bugs. All
-    trials run a few schedules first, the survivors ten times as many, and so on to the budget: what dies soon is told soon.
-    After an interrupt the same command goes on after the last round that a trial finished, and so does one with a larger
-    --budget; what you changed in your file meanwhile is measured anew. Of what survives it tells how often your code was
-    called.
+    A bug counts as found ("killed") only if the same plan passes without it. Use --mutants FILE.py to measure your own bugs.
+    Every bug gets a few runs first; the survivors then get ten times as many, and so on up to the budget. For each survivor,
+    the output shows how often its code was called.
+
+    After an interrupt, or with a larger --budget, the same command resumes where it stopped. Bugs that you have edited are
+    measured again.
     """
     from paxos_impl.mutants.registry import held
 
@@ -172,9 +185,11 @@ def _systems(
     from harness.commands.matrix_systems import matrix_systems
 
     if meant := asked_for(*(name for name in others if name != "jobs")):
-        raise click.UsageError(f"{', '.join(meant)}: not with --systems, whose rows say how they are run")
+        raise click.UsageError(
+            f"{', '.join(meant)} cannot be combined with --systems, because each known bug has its own settings"
+        )
     if as_gate and (meant := asked_for("trials", "state", "write")):
-        raise click.UsageError(f"{', '.join(meant)}: not with --systems --gate, which writes no results")
+        raise click.UsageError(f"{', '.join(meant)} cannot be combined with --systems --gate, which writes no results")
     jobs = others["jobs"] if asked_for("jobs") else 1
     return matrix_systems(ids, trials, state if asked_for("state") else None, as_gate, write, as_json, jobs)
 
@@ -210,7 +225,7 @@ def _measure(options: Options, names: list[str] | None, watch: Watch | None) -> 
         state.parent.mkdir(parents=True, exist_ok=True)
         state.open("ab").close()
     except OSError as error:
-        raise UserError(f"cannot write {state}: {error.strerror}; name another place with --state") from error
+        raise UserError(f"cannot write {state}: {error.strerror}; choose another file with --state") from error
     one_each = options.trials is None and options.mutants is not None and not options.power
     result = matrix.run_matrix(
         names,
@@ -226,7 +241,8 @@ def _measure(options: Options, names: list[str] | None, watch: Watch | None) -> 
     others = [one for one in matrix.versions(result.trials) if one != matrix.short_code()]
     if others:
         click.echo(
-            f"warning: some trials in {state} were run with other code; delete that file to measure the current code",
+            f"warning: some trials in {state} were run with an older version of the code; delete that file to "
+            "measure the current code",
             err=True,
         )
     return result
@@ -282,7 +298,11 @@ def _confirm(result: MatrixResult, options: Options) -> int:
     from harness.record.results import EXIT_INTERRUPTED
 
     def show(done: Confirmation, number: int, total: int) -> None:
-        freely = f"free after {done.free_tries}" if done.free_rule else f"not free in {done.free_tries} tries"
+        freely = (
+            f"reproduced in real time in try {done.free_tries}"
+            if done.free_rule
+            else f"not reproduced in real time in {done.free_tries} tries"
+        )
         said = f"{done.mutant}: {done.faults_before} → {done.faults} faults, lockstep {done.lockstep}, {freely}"
         click.echo(f"  {number}/{total} {said}", err=True)
 

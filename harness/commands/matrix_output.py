@@ -54,7 +54,7 @@ class Watch:
         told = f"round {round_.number} of {round_.of}, up to {round_.up_to:,} schedules: {trials}"
         if round_.before:
             most_s = round_.most * (time.monotonic() - self._start_s) / round_.before
-            told += f", at the pace so far {time_text(most_s)} at most"
+            told += f", at most {time_text(most_s)} at the current pace"
         click.echo(told, err=True)
 
     def show(self, trial: Trial, done: int, total: int) -> None:
@@ -64,7 +64,7 @@ class Watch:
             return
         self._next_s = time.monotonic() + PLAIN_EVERY_S
         if trial.unsteady:
-            what = "does not behave the same twice"
+            what = "is not deterministic"
         elif trial.killed:
             what = f"killed after {schedules(trial.schedules)} by {trial.rule}"
         else:
@@ -127,24 +127,28 @@ def print_matrix(result: MatrixResult, own: Path | None) -> None:
     for label in result.unfinished:
         click.secho(f"not ended: {short(label, own)}", fg="yellow")
     for label in result.unsteady:
-        click.secho(f"does not behave the same twice: {short(label, own)}", fg="yellow")
+        click.secho(f"is not deterministic: {short(label, own)}", fg="yellow")
     if result.unsteady:
         click.echo(
-            "  a planted bug may not use random, a clock, or state kept in its class or module; such a kill is none"
+            "  this kill does not count: a planted bug must not use random numbers, a clock, or state in its class "
+            "or module"
         )
     for label in result.killed_equivalents:
-        click.secho(f"equivalent, but killed: {short(label, own)}", fg="magenta")
+        click.secho(f"marked as harmless, but killed: {short(label, own)}", fg="magenta")
     for strategy, seed, rule in result.clean_violations:
         click.secho(f"the unmodified code breaks {rule}: strategy {strategy}, seed {seed}", fg="magenta")
     slips = slips_in(result.trials)
     for trial in slips:
-        click.secho(f"a slip in its own code? {short(trial.mutant, own)}: {trial.sentence}", fg="yellow")
+        click.secho(
+            f"possibly a mistake in the planted bug's own code: {short(trial.mutant, own)}: {trial.sentence}",
+            fg="yellow",
+        )
     if slips:
-        click.echo("  if so, the kill says nothing about the rule that the bug should break; fix it and measure again")
+        click.echo("  if so, this kill says nothing about the rule that it should break; fix it and measure again")
     mark = {0: "✔ PASS", 1: "✘ FAIL"}.get(result.exit_code, "? INCONCLUSIVE")
     click.secho(f"{mark}  {sentence_of(result)}", bold=True)
     if shown is not None:
-        click.echo(f"see a kill: {command_for(shown)}")
+        click.echo(f"reproduce a kill:  {command_for(shown)}")
 
 
 def slips_in(trials: Sequence[Trial]) -> list[Trial]:
@@ -191,10 +195,10 @@ def sentence_of(result: MatrixResult) -> str:
         if trial.unsteady:
             killed.setdefault(trial.mutant, False)
     counts = (
-        (len(result.survivors), "outlived the budget"),
+        (len(result.survivors), "survived the whole budget"),
         (len(result.unfinished), "survived so far"),
         (len(result.unsteady), "gave no repeatable result"),
-        (result.planned - len(result.trials) - len(result.unfinished), "told nothing yet"),
+        (result.planned - len(result.trials) - len(result.unfinished), "had no result yet"),
         (len(result.killed_equivalents), "killed an equivalent mutant"),
     )
     dead = sum(killed.values())
@@ -209,9 +213,9 @@ def state_line(result: MatrixResult) -> str:
     """What stands in the state file, and what to do next."""
     told = f"{len(result.trials)} of {result.planned} trials ended"
     if result.known:
-        told += f", {result.known} of them before"
+        told += f", {result.known} of them in an earlier session"
     if result.interrupted:
-        return f"{told}; resume: the same command"
+        return f"{told}; run the same command to resume"
     return told + ("; a larger --budget continues with the survivors" if result.survivors else "")
 
 
@@ -226,7 +230,10 @@ def print_gate(result: GateResult) -> None:
     for unknown in result.unknown:
         click.secho(f"? {unknown}", fg="yellow")
     mark = {0: "✔ PASS", 1: "✘ FAIL"}.get(result.exit_code, "? INCONCLUSIVE")
-    click.secho(f"{mark}  {result.checked} trials, {len(result.deep)} deep ones left to the nightly run", bold=True)
+    click.secho(
+        f"{mark}  {result.checked} trials; {len(result.deep)} slow ones were skipped (add --deep to run them)",
+        bold=True,
+    )
 
 
 def print_power(results: Sequence[PowerResult]) -> None:
@@ -241,14 +248,23 @@ def power_document(results: Sequence[PowerResult]) -> str:
     from harness.paxos.mutation.power import RIVALS, table
 
     return (
-        "# Power: the portfolio against a Jepsen-style nemesis\n\n"
-        "Written by `torture matrix --power --write`; `make power` measures all bugs. Same code, bugs and oracles. The\n"
-        "Jepsen-style nemesis has one fault at a time (kill, pause or partition; random targets), every five election\n"
-        "timeouts or slower, and neither power cuts nor anything left broken at the end. It is measured twice: on the\n"
-        "clusters, limits and loads that the portfolio draws too, so that only the faults differ; and as such tests are\n"
-        "commonly run, on one cluster of usual size, limits and load.\n\n"
-        "Many bugs die within a schedule or two of either: the oracles see them at the first change of leaders, whatever\n"
-        "caused it. The ratio is large where only a power cut, a trigger, a small limit or a rare order of messages shows a\n"
-        "bug; there the budget bounds it from below.\n\n"
-        + "\n".join(f"## {RIVALS[result.rival]}\n\n{table(result)}" for result in results)
+        "# Statistical power: the default strategy against a Jepsen-style nemesis\n"
+        "\n"
+        "Generated by `torture matrix --power --write`; `make power` measures all bugs. This page compares how many "
+        "simulated events\n"
+        'two strategies need to find ("kill") each planted bug. `portfolio` is the default strategy of the built-in '
+        "Paxos. The\n"
+        "Jepsen-style nemesis injects one kill, pause or partition at a time, at random targets and at least five "
+        "election timeouts\n"
+        "apart. It cuts no power and heals everything at the end. It is measured twice: with the portfolio's random "
+        "clusters, limits\n"
+        "and loads, so that only the faults differ; and with one typical cluster and load, as such tests are usually "
+        "run.\n"
+        "\n"
+        "Both strategies find many bugs within a run or two, because the checks detect them at the first leader "
+        "change. The ratio is\n"
+        "large for bugs that need a power cut, a trigger, a small limit or a rare message order. If the Jepsen-style "
+        "nemesis never\n"
+        "found a bug, its ratio is a lower bound.\n"
+        "\n" + "\n".join(f"## {RIVALS[result.rival]}\n\n{table(result)}" for result in results)
     )

@@ -39,7 +39,7 @@ def matrix_systems(
             file.parent.mkdir(parents=True, exist_ok=True)
             file.open("ab").close()
         except OSError as error:
-            raise UserError(f"cannot write {file}: {error.strerror}; name another place with --state") from error
+            raise UserError(f"cannot write {file}: {error.strerror}; choose another file with --state") from error
         known = State(read_rows(), read_lines(file))
         outcome = measure(rows, known, file, trials or TRIALS, tell, jobs)
         if write:
@@ -65,8 +65,8 @@ def _report(outcome: Outcome, as_json: bool) -> None:
     for row, why in outcome.skipped.items():
         click.echo(f"skipped {row}: {why}")
     for trial in outcome.alarms:
-        click.echo(f"ALARM of a control, {trial.row}: {trial.sentence}")
+        click.echo(f"FALSE ALARM in the control {trial.row}, which should pass: {trial.sentence}")
     if outcome.not_found:
         click.echo(f"not found again: {', '.join(outcome.not_found)}")
     runs = "1 run" if outcome.ran == 1 else f"{outcome.ran} runs"
-    click.echo(f"{runs}, {len(outcome.alarms)} alarms of controls")
+    click.echo(f"{runs}, {len(outcome.alarms)} false alarms in controls")

@@ -82,7 +82,7 @@ class Name(click.ParamType[str]):
             close = difflib.get_close_matches(str(value), names, n=1)
             close = close or [name for name in names if value and name.startswith(str(value))]
             hint = f"; did you mean {close[0]!r}?" if close else "."
-            self.fail(f"unknown {self.what} {value!r}{hint} There are: {', '.join(names)}", param, ctx)
+            self.fail(f"unknown {self.what} {value!r}{hint} The choices are: {', '.join(names)}", param, ctx)
         return str(value)
 
 
@@ -187,7 +187,7 @@ settings_option = click.option(
 strategy_option = click.option(
     "--strategy",
     type=StrategyName(),
-    help="What generates the plans; see `torture list strategies`.  [default: depends on the system]",
+    help="The strategy that generates the faults; see `torture list strategies`.  [default: depends on the system]",
 )
 cluster_option = click.option("--cluster", metavar="ADDRESS", help="Run the campaign on this Dask scheduler's workers.")
 
@@ -199,7 +199,7 @@ def backend_option(default_text: str) -> Callable[[Function], Function]:
         "--world",
         "backend",
         type=Name("backend", backend_names),
-        help=f"Where the plan runs; see `torture list backends`.  [default: {default_text}]",
+        help=f"The backend that runs the plan; see `torture list backends`.  [default: {default_text}]",
     )
 
 
@@ -225,7 +225,9 @@ def deployment_for(reads: str | None, deployment: str | None) -> str | None:
     if reads in (None, "log"):
         return deployment
     if deployment == "classic":
-        raise click.UsageError(f"--reads {reads} needs --deployment collapsed: a classic leader has no state to read")
+        raise click.UsageError(
+            f"--reads {reads} needs --deployment collapsed, because a separate proposer has no state to read"
+        )
     return "collapsed"
 
 

@@ -62,7 +62,7 @@ class Terminal(Listener):
         from harness.systems.resolve import system_words
 
         what = system_words(plan)
-        faults = "faults generated as it runs" if plan.storm else counted(len(plan.faults), "fault")
+        faults = "faults are generated during the run" if plan.storm else counted(len(plan.faults), "fault")
         bug = f", planted bug {plan.mutant.id}" if plan.mutant else ""
         self.step(f"torture: {what}, {faults}, {plan.duration_ns / 1e9:g} s, seed {plan.seed}{bug}")
 

@@ -35,7 +35,7 @@ other_system_option = click.option(
     type=click.IntRange(1),
     default=1,
     show_default=True,
-    help="How often to run it. In real time it stops once the failure is reproduced.",
+    help="Number of attempts. In real time, it stops as soon as the failure is reproduced.",
 )
 @click.option(
     "--trace",
@@ -102,18 +102,19 @@ def _print(result: ReplayResult) -> None:
     if result.recorded_rule is None:
         return
     click.echo(
-        f"{result.reproduced} of {len(result.tries)} tries as recorded ({result.recorded_rule or 'no violation'})"
+        f"{result.reproduced} of {len(result.tries)} tries reproduced the recorded result "
+        f"({result.recorded_rule or 'no violation'})"
     )
     for program in result.changed_programs:
         click.echo(f"{program} has changed since the run was recorded")
     if result.exact:
-        click.echo("the digest is the recorded one: this replay was exact")
+        click.echo("the digest matches the recording: this replay was exact")
     elif result.recorded_digest:
         cause = "" if result.changed_programs else ": the code has changed since, or the run is not deterministic"
         click.echo(f"the digest was {result.recorded_digest} when it was recorded{cause}")
         if result.mismatch and result.deterministic and not result.changed_programs:
             click.echo(f"the first difference: {result.mismatch}")
     elif not result.reproduced and not result.tries[0].digest:
-        click.echo("runs in real time differ from each other; try more often with --tries")
+        click.echo("real-time runs are not repeatable; use --tries to make more attempts")
     if result.directory:
         click.echo(f"run        {result.directory}")

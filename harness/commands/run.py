@@ -51,7 +51,7 @@ class FaultKinds(click.ParamType[tuple[str, ...]]):
         kind = Name("kind of fault", lambda: [*KINDS, "none"])
         kinds = tuple(kind.convert(one.strip(), param, ctx) for one in value.split(","))
         if "none" in kinds:
-            self.fail("'none' means no fault; give it alone", param, ctx)
+            self.fail("'none' cannot be combined with other faults", param, ctx)
         return kinds
 
 

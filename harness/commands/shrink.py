@@ -28,8 +28,8 @@ if TYPE_CHECKING:
 @click.command()
 @click.argument("path", type=click.Path(path_type=Path), metavar="PLAN|RUN")
 @backend_option("the recorded one; Paxos: simulator")
-@click.option("--budget", type=click.IntRange(1), help="Most runs to try.  [default: 400; virtual: no limit]")
-@click.option("--for", "time_limit", type=Duration(), help="Most real time to take.  [default: no limit; virtual: 2m]")
+@click.option("--budget", type=click.IntRange(1), help="Maximum number of runs.  [default: 400; virtual: no limit]")
+@click.option("--for", "time_limit", type=Duration(), help="Maximum real time.  [default: no limit; virtual: 2m]")
 @jobs_option(None, "1; virtual: one for each core")
 @click.option(
     "--confirm",

@@ -52,7 +52,11 @@ from harness.moved import keep_old_names
 @deployment_option
 @reads_option
 @click.option("--repeat-all", is_flag=True, help="Run every plan twice and compare digests, not only a sample.")
-@click.option("--hang", type=Duration(), help="Built-in Paxos: a run that takes longer fails.  [default: 60s]")
+@click.option(
+    "--hang",
+    type=Duration(),
+    help="Built-in Paxos: fail a run that takes longer than this in real time.  [default: 60s]",
+)
 @click.option(
     "--lockstep",
     type=click.IntRange(0),
@@ -74,7 +78,7 @@ def command(lockstep: int, as_json: bool, **options: Any) -> int:
     from harness.systems.find import OURS
 
     if lockstep and (options["system"] not in (None, OURS) or options["plan"] is not None):
-        raise UserError("--lockstep: only for generated plans of the built-in Paxos, not with --system or --plan")
+        raise UserError("--lockstep works only with generated plans of the built-in Paxos, not with --system or --plan")
     given = api_options(options)
     seconds = options["time_limit"] and options["time_limit"] / 1e9
     with Terminal(quiet=as_json, runs=options["runs"], seconds=seconds) as terminal:
@@ -88,7 +92,7 @@ def command(lockstep: int, as_json: bool, **options: Any) -> int:
     else:
         print_campaign(result, terminal.warnings)
         if confirmed:
-            click.echo(f"lockstep   {confirmed} of the plans ran on real processes too: equal digests")
+            click.echo(f"lockstep   {confirmed} of the plans also ran on real processes, with equal digests")
     return result.exit_code
 
 

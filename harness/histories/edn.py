@@ -250,7 +250,7 @@ def forms(
         line += text.count("\n")
         if not data:
             if left:
-                notes.append(f"line {left_line}: the last operation is torn (incomplete) and was skipped")
+                notes.append(f"line {left_line}: the last operation is incomplete and was skipped")
             return
 
 

@@ -199,14 +199,14 @@ def _given(columns: list[str], given: Mapping[str, str]) -> Fields:
     for spelled, listed in given.items():
         role = IGNORE if spelled == IGNORE else SPELLED.get(without_unit(spelled)[0])
         if role is None:
-            raise ValueError(f"--fields {spelled}={listed}: no such role; there are {', '.join([*ROLES, IGNORE])}")
+            raise ValueError(f"--fields {spelled}={listed}: no such role; the roles are {', '.join([*ROLES, IGNORE])}")
         for column in [listed] if listed in columns else listed.split("+"):
             matches = [name for name in columns if name == column or plain(name) == plain(column)][:1]
             if role == IGNORE:
                 matches += [name for name in columns if str(name).startswith(f"{column}.")]
             if not matches:
                 there = ", ".join(map(str, columns[:40]))
-                raise ValueError(f"--fields {spelled}={column}: no such field; there are {there}")
+                raise ValueError(f"--fields {spelled}={column}: no such field; the fields are {there}")
             if role == IGNORE or fields.names.setdefault(role, matches[0]) != matches[0]:
                 fields.more.setdefault(role, []).extend(matches)
             unit = without_unit(spelled)[1] or without_unit(matches[0])[1]
@@ -240,7 +240,10 @@ def note_unused(fields: Fields, rows: Iterable[Mapping[str, Any]], note: Callabl
     """Report the fields that hold something and are ignored."""
     unused = [str(name) for name in fields.unknown(rows) if name not in _KNOWN_TO_US]
     if unused:
-        note(f"not used: {', '.join(unused[:8])}{', …' if len(unused) > 8 else ''} (--fields gives a field a role)")
+        note(
+            f"not used: {', '.join(unused[:8])}{', …' if len(unused) > 8 else ''} (use --fields to say what a field "
+            "means)"
+        )
 
 
 EVENT_TYPES: dict[str, str] = {

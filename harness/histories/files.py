@@ -102,7 +102,8 @@ def _expect_same_verdict(stricter: Stream, asked: _Asked) -> None:
     """Refuse to guess what an unsuccessful compare-and-set means if the other reading fails."""
     if _judged(stricter.history(), stricter, asked).verdict is Verdict.FAIL:
         raise ValueError(
-            f"{stricter.stored.name}: the verdict depends on what a compare-and-set without success means. Say it:\n"
+            f"{stricter.stored.name}: the verdict depends on what an unsuccessful compare-and-set means. Choose "
+            "one:\n"
             "  --fails differed        if it ran and found another value\n"
             "  --fails did-not-happen  if it had no effect\n"
             "  --fails unknown         if it may have taken effect, as after a timeout"
@@ -147,8 +148,8 @@ def _judged(history: History, stream: Stream, asked: _Asked) -> CheckResult:
         strange = {op.f for op in history.ops} - chosen.functions
         if strange:
             raise ValueError(
-                f"the model {chosen.name} does not know {', '.join(sorted(strange))}; "
-                f"it knows {', '.join(sorted(chosen.functions))}; translate a name with --names NAME=MEANING"
+                f"the model {chosen.name} does not support {', '.join(sorted(strange))}; it supports "
+                f"{', '.join(sorted(chosen.functions))}; translate a name with --names NAME=MEANING"
             )
     if name == "multi-register" and (odd := strange_transaction(history.ops)) is not None:
         raise ValueError(

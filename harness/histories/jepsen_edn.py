@@ -81,7 +81,10 @@ def _full(file: BinaryIO, begin: bytes, line: int, task: Task) -> Iterator[Block
     if first is None:
         return
     if ":valid?" in first[0] and ":type" not in first[0]:
-        what = f"these are the results of a test (valid? {first[0][':valid?']}); name its history.edn"
+        what = (
+            f"these are the results of a test (valid? {first[0][':valid?']}), not a history; pass the test's "
+            "history.edn"
+        )
         raise FormatError(task.path, first[1], what)
     maps = itertools.chain([first], maps)
     if task.fields or task.careful or not _is_event(first[0]):

@@ -89,7 +89,7 @@ def _events(file: BinaryIO, task: Task) -> Iterator[Event]:
                     raise FormatError(
                         task.path, number, "expected process, type, function and value, separated by tabs"
                     )
-                task.notes.append(f"line {number}: the last operation is torn (incomplete) and was skipped")
+                task.notes.append(f"line {number}: the last operation is incomplete and was skipped")
             continue
         rest = found[4] or ""
         if len(rest) > MOST_VALUE_BYTES:
@@ -103,7 +103,7 @@ def _events(file: BinaryIO, task: Task) -> Iterator[Event]:
             except (_Bad, _Incomplete):
                 if raw.endswith(b"\n"):
                     raise FormatError(task.path, number, f"cannot read the value {rest[:200]!r}") from None
-                task.notes.append(f"line {number}: the last operation is torn (incomplete) and was skipped")
+                task.notes.append(f"line {number}: the last operation is incomplete and was skipped")
                 continue
             error = type_ == "fail" and end < len(tokens) and tokens[end] != _HINT
             yield Event(type_, int(process), task.names[f], frozen(value), number, error=error)

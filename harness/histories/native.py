@@ -270,7 +270,7 @@ def _one_by_one(piece: bytes, line: int, decoder: msgspec.json.Decoder[Any], cle
             if "unknown field" in str(error):
                 raise Irregular from None
             if not text.endswith(b"\n"):
-                task.notes.append(f"line {number}: it is torn (incomplete) and was skipped")
+                task.notes.append(f"line {number}: it is incomplete and was skipped")
                 return
             raise FormatError(task.path, number, f"{error}; expected an object such as {EXAMPLE}") from None
         if cleaner.clean(row, number):
@@ -305,7 +305,7 @@ def rows_of_text(pieces: Iterable[bytes], task: Task) -> Iterator[records.Row]:
             found, at = decoder.raw_decode(text, at)
         except json.JSONDecodeError as error:
             if error.pos >= len(text.rstrip()) or error.msg.startswith("Unterminated string"):
-                task.notes.append(f"line {line}: the last operation is torn (incomplete) and was skipped")
+                task.notes.append(f"line {line}: the last operation is incomplete and was skipped")
                 return
             bad = line + text.count("\n", counted, error.pos)
             raise FormatError(task.path, bad, f"{error.msg}; expected an object such as {EXAMPLE}") from None

@@ -48,8 +48,8 @@ def told_format(part: Part) -> Format:
     )
     if _PAGE.match(head):
         what = (
-            "this is a visualization, not a history; name the file that it was made from "
-            "(client-*/operations.json of etcd's robustness tests, history.edn of Jepsen)"
+            "this is a visualization, not a history; pass the file that it was made from (client-*/operations.json "
+            "of etcd's robustness tests, history.edn of Jepsen)"
         )
         raise FormatError(part.name, number, what)
     if _YAML.match(head):

@@ -95,7 +95,9 @@ def fields_of(rows: list[Mapping[str, Any]], task: Task, line: int) -> Fields:
     has = ", ".join(dict.fromkeys(str(name) for row in rows for name in row))
     if "f" not in fields.names and not _transactions(rows, fields):
         raise FormatError(
-            task.path, line, f"no field holds the function (read, write, …); there are {has}; name it: {EXAMPLE}"
+            task.path,
+            line,
+            f"no field holds the function (read, write, …); the fields are {has}; specify it: {EXAMPLE}",
         )
     if not fields.whole_operations and "type" not in fields.names:
         what = (
@@ -106,7 +108,7 @@ def fields_of(rows: list[Mapping[str, Any]], task: Task, line: int) -> Fields:
             else "type (invoke, ok, …), or call and return"
         )
         raise FormatError(
-            task.path, line, f"no field holds the {what} of an operation; there are {has}; name it: {EXAMPLE}"
+            task.path, line, f"no field holds the {what} of an operation; the fields are {has}; specify it: {EXAMPLE}"
         )
     note_unused(fields, rows, task.note)
     return fields
@@ -131,7 +133,7 @@ def _expect_moment(fields: Fields, task: Task, line: int) -> None:
     """One time and a duration do not say whether the operation began or ended then."""
     if {"time", "duration"} <= fields.names.keys() and not fields.names.keys() & {"type", "call", "ret"}:
         name = fields.names["time"]
-        what = f"did the operation begin or end at {name!r}? Say it: --fields start={name}, or --fields end={name}"
+        what = f"did the operation begin or end at {name!r}? Specify --fields start={name}, or --fields end={name}"
         raise FormatError(task.path, line, what)
 
 
@@ -272,7 +274,7 @@ class _Reader:
         if unit is None and all(isinstance(time, int) for time in moments):
             role = "call" if "call" in self.fields.names else "ret"
             name, spelled = self.fields.names[role], "start" if role == "call" else "end"
-            what = f"in which unit is {name!r}? Say it: --fields {spelled}_ms={name} (or s, us, ns)"
+            what = f"in which unit is {name!r}? Specify --fields {spelled}_ms={name} (or s, us, ns)"
             raise FormatError(self.task.path, line, what)
         return unit or scale, known
 

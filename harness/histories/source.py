@@ -41,7 +41,7 @@ GZIP = b"\x1f\x8b"
 PACKERS: dict[bytes, Callable[[Any], Any]] = {GZIP: gzip.open, b"BZh": bz2.open, b"\xfd7zXZ": lzma.open}
 """What a packed file begins with -> what unpacks it."""
 REFUSED = {
-    JEPSEN_BINARY: "this is Jepsen's binary file; name the history.edn that lies beside it",
+    JEPSEN_BINARY: "this is Jepsen's binary file; pass the history.edn in the same directory",
     b"\x28\xb5\x2f\xfd": "it is packed with zstd; unpack it first: zstd -dc FILE | torture check -",
     b"7z\xbc\xaf\x27\x1c": "it is packed with 7-Zip; unpack it first",
     b"\xd0\xcf\x11\xe0": "this is an Excel workbook; save the sheet as CSV UTF-8",
@@ -341,5 +341,5 @@ def _plain(name: str) -> str:
 def _only(names: list[str], path: Path, what: str) -> list[str]:
     if len(names) > 1:
         shown = ", ".join(names[:3]) + (", …" if len(names) > 3 else "")
-        raise FormatError(path, 1, f"{what} holds {len(names)} histories ({shown}); name one of them")
+        raise FormatError(path, 1, f"{what} holds {len(names)} histories ({shown}); pass one of them")
     return names

@@ -143,7 +143,7 @@ def _date(text: str) -> int:
     try:
         date = datetime.date(int(year or 1970), int(month or 1), int(day or 1)).toordinal() - 719163
     except ValueError as error:
-        raise ValueError(f"{text!r} is no date: {error}") from None
+        raise ValueError(f"{text!r} is not a valid date: {error}") from None
     seconds = date * 86400 + int(hour) * 3600 + int(minute) * 60 + int(second or 0)
     if zone and zone[0] in "+-":
         away = int(zone[1:3]) * 3600 + int(zone[-2:]) * 60

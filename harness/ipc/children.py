@@ -85,6 +85,8 @@ def die_with_parent(parent: int) -> None:
     where the system cannot do that; Linux can."""
     prctl = getattr(ctypes.CDLL(None), "prctl", None)
     if prctl is None or prctl(_PR_SET_PDEATHSIG, signal.SIGKILL):
-        raise OSError("this system does not end processes with their parent (prctl, PR_SET_PDEATHSIG); Linux does")
+        raise OSError(
+            "this operating system cannot end processes with their parent (prctl, PR_SET_PDEATHSIG); use Linux"
+        )
     if os.getppid() != parent:
         os._exit(EXIT_CRASHED)

@@ -84,7 +84,7 @@ class _Agent:
             if reply.status != NOT_LEADER:
                 break
             if time.monotonic() > patience:
-                raise HarnessFault(f"the agent that is measured does not lead after {ANSWER_S:g} s")
+                raise HarnessFault(f"the measured node did not become leader within {ANSWER_S:g} s")
             time.sleep(0.02)
         self.session = reply.result
 
@@ -159,7 +159,7 @@ def _agent(snapshot_every: int) -> Iterator[_Agent]:
         try:
             yield _Agent(pid, near, directory)
         except EOFError:
-            raise HarnessFault("the agent that was measured exited; see what it printed above") from None
+            raise HarnessFault("the measured node exited; see its output above") from None
         finally:
             near.close()
             os.waitpid(pid, 0)

@@ -30,7 +30,7 @@ Given = dict[str, Any]
 def simulated_tasks(given: Given) -> Callable[[int | None], Task]:
     """Short plans. The workers generate them, and choose at random whatever is not given."""
     if "kinds" in given:
-        raise UserError("--faults: only with --system; choose the built-in Paxos's faults with --strategy")
+        raise UserError("--faults needs --system; for the built-in Paxos, choose the faults with --strategy")
     load = _load(given)
     frame = Frame(
         _base(given),
@@ -99,7 +99,9 @@ def _deployment(given: Given) -> Deployment | None:
     if reads in (None, "log"):
         return deployment
     if deployment == "classic":
-        raise UserError(f"--reads {reads} needs --deployment collapsed: a classic leader has no state to read")
+        raise UserError(
+            f"--reads {reads} needs --deployment collapsed, because a separate proposer has no state to read"
+        )
     return "collapsed"
 
 

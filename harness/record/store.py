@@ -40,7 +40,7 @@ def new_run_directory(store: Path, name: str, seed: int) -> Path:
             return directory
     except OSError as error:
         raise UserError(
-            f"cannot create a run directory in {store}: {error.strerror}; choose another place with --store DIR"
+            f"cannot create a run directory in {store}: {error.strerror}; choose another directory with --store DIR"
         ) from error
     raise UserError(f"{parent} already holds 1000 runs of this second and seed")
 
@@ -53,7 +53,7 @@ def ensure_writable(directory: Path) -> None:
             file.write(b"x")
     except OSError as error:
         raise UserError(
-            f"cannot write to {directory}: {error.strerror}; choose another place with --store DIR"
+            f"cannot write to {directory}: {error.strerror}; choose another directory with --store DIR"
         ) from error
 
 

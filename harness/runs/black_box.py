@@ -88,7 +88,7 @@ class BlackBoxProcedure:
         self._set_up.must_be_ready()
         self._backend.start_clients(self._workload())
         if not self._run.until(self._backend.clients_are_there, CLIENTS_START_NS):
-            raise BackendError(f"the clients' process has not started within {CLIENTS_START_NS / 1e9:g} s")
+            raise BackendError(f"the client process did not start within {CLIENTS_START_NS / 1e9:g} s")
 
     def _workload(self) -> str:
         """What clients ask for: what the plan names, else the first of the list that fits the system."""

@@ -51,7 +51,7 @@ def check_run(directory: Path, warnings: list[str] | None = None, errors: Sequen
         if warnings is None:
             raise
         again = f"torture check {shlex.quote(str(directory))}"
-        warnings.append(f"results.json could not be written: {error.strerror}; make room there, then: {again}")
+        warnings.append(f"results.json could not be written: {error.strerror}; free some disk space, then run: {again}")
     return results
 
 
@@ -82,7 +82,7 @@ def with_harness_errors(results: Results, errors: list[str]) -> Results:
         "harness",
         Verdict.ERROR,
         "; ".join(errors),
-        about="The harness itself did what the plan says.",
+        about="The harness itself ran without errors.",
         stats={"errors": errors},
     )
     results = msgspec.structs.replace(results, checks=(*results.checks, check))
@@ -92,7 +92,7 @@ def with_harness_errors(results: Results, errors: list[str]) -> Results:
         results,
         verdict=Verdict.ERROR,
         exit_code=EXIT_CODES[Verdict.ERROR],
-        sentence=f"The harness broke: {errors[0]}",
+        sentence=f"The harness failed: {errors[0]}",
     )
 
 

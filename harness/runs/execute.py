@@ -62,6 +62,6 @@ def execute(
         raise KeyboardInterrupt
     if report and outcome.interrupted:
         warnings.append(
-            f"the report was cut short; for all of it: torture report {shlex.quote(str(outcome.directory))}"
+            f"the report is incomplete; to finish it, run: torture report {shlex.quote(str(outcome.directory))}"
         )
     return Execution(outcome.directory, results, tuple(warnings))

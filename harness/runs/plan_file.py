@@ -64,7 +64,7 @@ def _completed(written: Written, *, asked: Asked, folder: Path, where: str) -> W
         option for name, (option, *at) in FIELDS.items() if getattr(asked, name) is not None and _has(written, *at)
     ]
     if decided:
-        raise UserError(f"{', '.join(decided)}: the plan decides that; change it there, or leave out --plan")
+        raise UserError(f"{', '.join(decided)}: the plan already sets this; change it in the plan, or leave out --plan")
     try:
         used = _system(stored, asked, folder)
     except msgspec.ValidationError:

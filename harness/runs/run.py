@@ -125,7 +125,9 @@ def record_run(
         write_environment(directory, facts)
         faults = None if entry.own_loop or entry.wraps else RowWriter(directory / "faults" / "nemesis.rows")
     except OSError as error:
-        raise UserError(f"cannot record in {directory}: {error.strerror}; choose another place with --store") from error
+        raise UserError(
+            f"cannot record in {directory}: {error.strerror}; choose another directory with --store"
+        ) from error
     if entry.wraps:
         errors, more = resolve_name(entry.code)(plan, entry.wraps, directory, adaptive)
         write_environment(directory, facts | more)
@@ -463,7 +465,7 @@ class Run:
         try:
             self.record("note", -1, kind, names, evidence)
         except OSError as error:
-            self.errors.append(f"the record of faults cannot be written: {error}; free space where the runs are stored")
+            self.errors.append(f"the record of faults cannot be written: {error}; free some disk space in the store")
 
 
 keep_old_names(__name__)

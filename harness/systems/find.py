@@ -84,8 +84,8 @@ def _named(text: str) -> SystemUsed:
         here = f"; for your own file, write ./{name}.py" if Path(f"{name}.py").is_file() else ""
         there_are = (OURS, *SHIPPED)
         raise SystemMistake(
-            f"unknown system {name!r}{did_you_mean(name, there_are)}{here}; there are {', '.join(there_are)}, and any file of "
-            "your own: `torture init my_store.py` writes one to begin with"
+            f"unknown system {name!r}{did_you_mean(name, there_are)}{here}; the bundled systems are "
+            f"{', '.join(there_are)}. To test your own, start with `torture init my_store.py`"
         )
     return SystemUsed(name, tuple(arguments))
 
@@ -175,9 +175,9 @@ def _text_of(path: Path) -> str:
     try:
         return path.read_text("utf-8-sig")
     except FileNotFoundError:
-        raise SystemMistake(f"{path}: no such file; `torture init {path}` writes one to begin with") from None
+        raise SystemMistake(f"{path}: no such file; `torture init {path}` creates an example") from None
     except UnicodeDecodeError as error:
-        raise SystemMistake(f"{path} is no Python file in UTF-8: {error}") from None
+        raise SystemMistake(f"{path} is not a UTF-8 Python file: {error}") from None
     except OSError as error:
         raise SystemMistake(f"{path} cannot be read: {error.strerror}") from None
 
@@ -244,12 +244,12 @@ def _class_of(module: ModuleType, file: Path, class_name: str) -> type[System]:
         last = {name: one for name, one in own.items() if one not in bases}
         if not last:
             raise SystemMistake(
-                f"{file} describes no system: write a class that derives from System "
-                "(from harness.systems.system import System), or see what `torture init example.py` writes"
+                f"{file} defines no system; write a class that derives from harness.System, or start with `torture "
+                "init example.py`"
             )
         if len(last) > 1:
             which = " or ".join(f"--system {file}:{name}" for name in last)
-            raise SystemMistake(f"{file} describes {len(last)} systems; say which: {which}")
+            raise SystemMistake(f"{file} defines {len(last)} systems; choose one: {which}")
         chosen = next(iter(last.values()))
     _must_be_complete(chosen, file)
     return chosen
@@ -265,11 +265,13 @@ def _must_be_complete(class_: type[System], file: Path) -> None:
         near = difflib.get_close_matches(name, known, n=1, cutoff=NEARLY)
         if near and near[0] not in own:
             place = f"{file}, line {value.__code__.co_firstlineno}" if inspect.isfunction(value) else str(file)
-            raise SystemMistake(f"{place}: {class_.__name__}.{name} means nothing here; did you mean {near[0]}?")
+            raise SystemMistake(
+                f"{place}: {class_.__name__}.{name} is not a known attribute or method; did you mean {near[0]}?"
+            )
     replaced = {"command": has_hook(class_, "processes"), "connect": "connect_cluster" in own}
     for name in MUST_SAY:
         if getattr(class_, name) is getattr(System, name) and not replaced[name]:
-            what = {"command": "how a node starts", "connect": "how a client asks it"}[name]
+            what = {"command": "how a node starts", "connect": "how a client connects"}[name]
             raise SystemMistake(
                 f"{file}: {class_.__name__} does not say {what}; add the method {name}(self, node, cluster)"
             )

@@ -108,7 +108,8 @@ def _words(system: System, what: str, command: Any) -> tuple[str, ...]:
     words = () if isinstance(command, str | bytes) or not hasattr(command, "__iter__") else tuple(command)
     if not words or not all(isinstance(word, str | int | float | os.PathLike) for word in words):
         raise SystemMistake(
-            f'{_name(system)}: {what} must be a list of words, such as ["my-store", "--port=7000"], not {command!r:.200}'
+            f'{_name(system)}: {what} must be a list of strings, such as ["my-store", "--port=7000"], not '
+            f"{command!r:.200}"
         )
     return tuple(str(word) for word in words)
 

@@ -27,7 +27,7 @@ QUIET_S = 10.0
 
 class Maelstrom(System):
     name = "maelstrom"
-    about = "any program of the Maelstrom protocol; `torture maelstrom --bin PROGRAM` runs it"
+    about = "any program that speaks the Maelstrom protocol; run it with `torture maelstrom --bin PROGRAM`"
     operation_timeout_s = 5.0
     start_timeout_s = 30.0
 

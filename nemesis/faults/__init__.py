@@ -76,16 +76,16 @@ DISK_COUNTERS = [kind.steps.counter for kind in KINDS.values() if isinstance(kin
 """What the evidence of a healed disk fault shows."""
 
 TARGETS: dict[str, str] = {
-    "one": "one agent at random",
+    "one": "one random node",
     "minority": "a random minority of the voters",
     "majority": "a random majority of the voters",
-    "all": "every agent",
-    "leader": "the agent that leads when the fault begins (one at random if none leads)",
-    "leaders": "every node that leads, in a system with several leaders",
-    "others": "all agents except the leader (with a trigger: except the agent that triggered the fault)",
-    "it": "the agent that triggered the fault",
-    "role:proposer": "one agent of that role at random (also acceptor, learner, replica, or one of a system's `roles`)",
-    "agent:NAME": "that agent, or several: agent:r0,r2",
+    "all": "all nodes",
+    "leader": "the leader at the start of the fault (a random node if there is none)",
+    "leaders": "all leaders, in a system that has several",
+    "others": "all nodes except the leader (with a trigger: except the node that fired it)",
+    "it": "the node that fired the trigger",
+    "role:proposer": "one random node with that role (also acceptor, learner, replica, or one of a system's `roles`)",
+    "agent:NAME": "that node, or several: agent:r0,r2",
 }
 
 TARGET_CLASSES = ("one", "minority", "majority", "all", "leader", "leaders", "others", "it", "role", "agent", "cluster")
@@ -100,7 +100,7 @@ def steps_as(kind: str, family: type[Family]) -> Family:
     of them."""
     steps = KINDS[kind].steps if kind in KINDS else None
     if not isinstance(steps, family):
-        raise NotSupported(f"this backend has no way to inject the fault {kind!r}")
+        raise NotSupported(f"this backend cannot inject the fault {kind!r}")
     return steps
 
 

@@ -117,27 +117,27 @@ ACTION = Kind(
 SURGE = Kind(
     "surge",
     "clients",
-    "Extra clients send changes to the target, so that logs grow quickly or many requests are unfinished. With `--system` only,"
-    " and only for workloads whose clients hold no state.",
-    "send {targets} up to {per_second} more changes/s from {clients} clients",
+    "Extra clients send a burst of writes to the target. With `--system` only, and only for workloads whose clients "
+    "hold no state.",
+    "send {targets} up to {per_second} more writes/s from {clients} clients",
     {
         "clients": ParameterSpec(16, 1, 1000, about="extra clients at each target"),
-        "per_second": ParameterSpec(250, 1, 1_000_000, about="operations a second of these clients together"),
+        "per_second": ParameterSpec(250, 1, 1_000_000, about="operations per second, over all these clients"),
     },
     steps=Surge(),
 )
 CLIENT_PAUSE = Kind(
     "client_pause",
     "clients",
-    "Each client of the target stops after its next successful operation, keeping any lock that it holds. Background threads of"
-    " its library keep running. With `--system` only.",
+    "Each client of the target pauses after its next successful operation, keeping any lock that it holds. "
+    "Background threads of its library keep running. With `--system` only.",
     "pause the clients of {targets}",
     steps=PauseClients(),
 )
 CLIENT_PARTITION = Kind(
     "client_partition",
     "clients",
-    "Cuts the target off from all clients, so that their sessions and leases there run out. With `--system` only.",
+    "Cuts the target off from all clients, so that their sessions and leases there expire. With `--system` only.",
     "cut the clients off from {targets}",
     steps=CutClients(),
 )

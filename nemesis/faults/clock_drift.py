@@ -11,6 +11,6 @@ KIND = Kind(
     "clock",
     "The target's clock runs too fast or too slow.",
     "run the clock of {targets} at {rate} times its rate",
-    {"rate": ParameterSpec(1.2, 0.1, 10.0, about="seconds that its clock shows for each real second")},
+    {"rate": ParameterSpec(1.2, 0.1, 10.0, about="the clock's speed relative to real time")},
     steps=OnClock(),
 )

@@ -9,13 +9,13 @@ from nemesis.faults.kind import Kind
 KIND = Kind(
     "corrupt",
     "disk",
-    "Kills the process and changes one byte of a record that was synced. It restarts when the fault ends.",
+    "Kills the process and changes one byte of synced data. It restarts when the fault ends.",
     "flip a byte in the log of {targets}",
     {
         "record": ParameterSpec(
             "any",
             choices=("any", "newest"),
-            about="which one; newest: the one synced last, whose damage looks like a write that a power cut tore",
+            about="which record to damage; newest: the one synced last, so that the damage looks like a torn write",
         )
     },
     lasts=False,

@@ -45,7 +45,7 @@ class _Steps(OnLinks):
 KIND = Kind(
     "drop",
     "link",
-    "Messages to and from the target are lost at random; with probability 1 and `peer`, all of one link.",
+    "Messages to and from the target are dropped at random. To cut one link, use probability 1 and `peer`.",
     "lose {probability:.0%} of the messages of {targets}",
     {"probability": PROBABILITY, **WHICH_MESSAGES},
     on_messages=Drop,

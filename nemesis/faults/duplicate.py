@@ -25,7 +25,7 @@ class Duplicate(OnMessages):
 KIND = Kind(
     "duplicate",
     "link",
-    "Messages to and from the target arrive twice, the copy later.",
+    "Messages to and from the target arrive twice; the copy arrives later.",
     "duplicate {probability:.0%} of the messages of {targets}, the copy up to {jitter_ns} later,",
     {"probability": PROBABILITY, "jitter_ns": JITTER, **WHICH_MESSAGES},
     on_messages=Duplicate,

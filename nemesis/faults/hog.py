@@ -32,6 +32,6 @@ KIND = Kind(
     "process",
     "The process shares one core with busy loops.",
     "make {targets} share a core with {hogs} busy loops",
-    {"hogs": ParameterSpec(2, 1, 16, about="busy loops on that core")},
+    {"hogs": ParameterSpec(2, 1, 16, about="the number of busy loops")},
     steps=Hog(),
 )

@@ -9,7 +9,7 @@ from nemesis.faults.kind import Kind
 from nemesis.faults.steps import Active, Nodes, Steps
 from nemesis.port import Evidence, NotSupported, Parameter
 
-NEEDS_VIRTUAL_TIME = "only virtual time can single out a connection or a thread; use torture simulate --system"
+NEEDS_VIRTUAL_TIME = "only virtual time can target a connection or a thread; use torture simulate --system"
 
 
 @runtime_checkable

@@ -21,7 +21,7 @@ class ChangeMembers(Steps):
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         change, by = str(active.params["change"]), str(active.params["by"])
         wanted = changes(change, by, nodes.backend.agents(), active.targets, active.draw)
-        evidence = {"nobody": "no agent is left to take the place"} if len(wanted) < len(active.targets) else {}
+        evidence = {"nobody": "no spare node is left to replace it"} if len(wanted) < len(active.targets) else {}
         return evidence | nodes.backend.change_members(active.index, wanted)
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
@@ -34,16 +34,18 @@ class ChangeMembers(Steps):
 KIND = Kind(
     "members",
     "members",
-    "An operator requests a membership change until it takes effect or the fault ends. It is not undone. Only for"
-    " replicas of the built-in Paxos; `cluster.spares` are agents that start outside the membership.",
+    "An operator requests a membership change until it takes effect or the fault ends. It is not undone. Only for "
+    "replicas of the built-in Paxos; `cluster.spares` are nodes that start outside the membership.",
     "{change} {targets} as a member",
     {
         "change": ParameterSpec(
             "replace",
             choices=("add", "remove", "replace"),
-            about="add: the target is a spare; remove: a member; replace: a member whose place another agent takes",
+            about="add: the target is a spare to add; remove or replace: the target is a member",
         ),
-        "by": ParameterSpec("", about="replace: the agent that takes its place; empty: a random spare"),
+        "by": ParameterSpec(
+            "", about="with replace: the node that takes the target's place; by default a random spare"
+        ),
     },
     steps=ChangeMembers(),
 )

@@ -25,19 +25,21 @@ NOBODY_TALKS = "nobody_talks"
 """In the evidence of a link fault: its nodes never send each other anything, by design."""
 Link = tuple[int, int]
 
-PROBABILITY = ParameterSpec(0.3, 0.0, 1.0, about="share of messages")
-JITTER = ParameterSpec(5_000_000, 0, LONGEST_NS, about="highest further delay, uniform, ns")
+PROBABILITY = ParameterSpec(0.3, 0.0, 1.0, about="the fraction of messages that are affected")
+JITTER = ParameterSpec(5_000_000, 0, LONGEST_NS, about="the maximum additional random delay, ns")
 WHICH_LINKS: dict[str, ParameterSpec] = {
     "way": ParameterSpec(
         "both", choices=("both", "in", "out"), about="in: messages to the target; out: messages from it"
     ),
     "peer": ParameterSpec(
         "",
-        about="only messages between the target and this agent, or `clients` (which needs client_links_faulty"
-        " in the plan)",
+        about=(
+            "affect only messages between the target and this node, or `clients` (which needs client_links_faulty in "
+            "the plan)"
+        ),
     ),
 }
-LIMIT = ParameterSpec(0, 0, 1_000_000, about="touch only this many messages, on all links together; 0: no limit")
+LIMIT = ParameterSpec(0, 0, 1_000_000, about="affect only this many messages in total; 0: no limit")
 WHICH_MESSAGES = {**WHICH_LINKS, "limit": LIMIT}
 
 
@@ -71,7 +73,7 @@ class OnMessages:
     """The effect that it is there for."""
     stage: ClassVar[int]
     """Several faults on one link act in the order of their stages."""
-    spares: ClassVar[str] = "chance spared all messages that met it: {count}"
+    spares: ClassVar[str] = "by chance it affected none of the {count} messages on its links"
     """Why messages reached the fault and none was touched."""
 
     def __init__(self, rule: LinkRule, tally: Tally, key: str) -> None:

@@ -55,22 +55,26 @@ class _Steps(OnLinks):
 KIND = Kind(
     "partition",
     "link",
-    "Cuts the cluster into groups: messages between them are lost. Only the shapes isolate and one_way have a target.",
+    "Splits the cluster into groups, and drops the messages between them. Only the shapes isolate and one_way have a "
+    "target.",
     "partition ({shape}) {targets}",
     {
         "shape": ParameterSpec(
             "isolate",
             choices=("isolate", "halves", "majority", "ring", "bridge", "one_way", "holes"),
-            about="isolate: the target is alone; halves: two random halves; majority: a random minority is apart;"
-            " ring: each voter hears a different majority; bridge: two halves and one voter that hears both;"
-            " one_way: the target can only send or only hear; holes: each direction of each link by chance",
+            about=(
+                "isolate: the target is cut off; halves: two random halves; majority: a random minority is cut off; "
+                "ring: each voter reaches a different majority; bridge: two halves, and one voter that reaches both; "
+                "one_way: the target can only send or only receive; holes: each direction of each link is cut at "
+                "random"
+            ),
         ),
         "direction": ParameterSpec(
             "deaf",
             choices=("deaf", "mute"),
-            about="one_way. deaf: the target hears nothing; mute: no other node hears it",
+            about="with shape one_way. deaf: the target receives nothing; mute: its messages are dropped",
         ),
-        "share": ParameterSpec(0.3, 0.0, 1.0, about="holes: share of the links that are cut"),
+        "share": ParameterSpec(0.3, 0.0, 1.0, about="with shape holes: the fraction of links that are cut"),
     },
     on_messages=Cut,
     steps=_Steps(Cut),

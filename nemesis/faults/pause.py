@@ -33,8 +33,8 @@ class Pause(Steps):
 KIND = Kind(
     "pause",
     "process",
-    "Stops the process (SIGSTOP). It continues when the fault ends.",
-    "stop {targets}",
+    "Pauses the process (SIGSTOP). It resumes when the fault ends.",
+    "pause {targets}",
     lasts=False,
     leaves="stopped",
     steps=Pause(),

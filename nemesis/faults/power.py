@@ -13,8 +13,10 @@ from nemesis.port import Evidence
 UNSYNCED = ParameterSpec(
     "lost",
     choices=("lost", "torn", "garbled", "scattered", "kept"),
-    about="what becomes of bytes not yet synced. lost: all are gone; torn: a random first part is kept; garbled: as torn, with"
-    " garbage in it or after it; scattered: any of the writes or sectors are kept, not only the first; kept: all are kept",
+    about=(
+        "what happens to unsynced data. lost: all of it is lost; torn: a random prefix survives; garbled: like torn, "
+        "with garbage in or after it; scattered: random writes or sectors survive; kept: all of it survives"
+    ),
 )
 
 
@@ -32,7 +34,7 @@ class PowerCut(Crash):
 KIND = Kind(
     "power",
     "process",
-    "A power cut: kills the process, and takes from its files what was not synced, as `unsynced` says.",
+    "Cuts the power: the process dies and unsynced data is lost, as `unsynced` specifies.",
     "cut the power of {targets} (unsynced bytes {unsynced})",
     {"unsynced": UNSYNCED},
     lasts=False,

@@ -118,7 +118,7 @@ GRACE = ParameterSpec(
     10_000_000_000,
     0,
     600_000_000_000,
-    about="a process that has not exited this long after the signal is killed at the end",
+    about="when the fault ends, kill the process if it is still running this long after SIGTERM, ns",
 )
 TERMINATE = Kind(
     "terminate",
@@ -135,7 +135,8 @@ TERMINATE = Kind(
 UPGRADE = Kind(
     "upgrade",
     "lifecycle",
-    "Like `terminate`, and adds one to `node.upgrades`, by which `command` chooses the version. With `--system` only.",
+    "Like `terminate`, but also increments `node.upgrades`, which `command` can use to choose the version. With "
+    "`--system` only.",
     "upgrade {targets}",
     {"grace_ns": GRACE},
     lasts=False,

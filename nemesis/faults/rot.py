@@ -16,14 +16,14 @@ class Rot(Steps):
 KIND = Kind(
     "rot",
     "memory",
-    "One entry of the state changes in memory while the agent runs; its disk stays as it is. Only `checksum_every` detects"
-    " that. In the simulator and in lockstep.",
+    "Corrupts one entry of the state in memory, but not on disk. Only `limits.checksum_every` detects it. Only in "
+    "the Paxos simulator and in lockstep.",
     "damage the memory of {targets} ({part})",
     {
         "part": ParameterSpec(
             "entry",
             choices=("entry", "session"),
-            about="what changes: the value of a key, or the answer that is kept for a client's retries",
+            about="what is corrupted: the value of a key, or the reply that is kept for a client's retries",
         )
     },
     lasts=False,

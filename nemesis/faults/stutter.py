@@ -30,12 +30,12 @@ class Stutter(Slowdown):
 KIND = Kind(
     "stutter",
     "process",
-    "Stops the process again and again for a short time: it is slow, not silent.",
+    "Pauses and resumes the process in quick succession, so that it runs slowly.",
     "slow {targets} to {running:.0%} of the time, in steps of {period_ns},",
     {
-        "running": ParameterSpec(0.3, 0.01, 0.99, about="share of the time that the process runs"),
+        "running": ParameterSpec(0.3, 0.01, 0.99, about="the fraction of the time that the process runs"),
         "period_ns": ParameterSpec(
-            40_000_000, 1_000_000, LONGEST_NS, about="length of one stop and one run together, ns"
+            40_000_000, 1_000_000, LONGEST_NS, about="the length of one pause-and-run cycle, ns"
         ),
     },
     steps=Stutter(),

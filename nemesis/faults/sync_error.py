@@ -8,7 +8,7 @@ from nemesis.faults.kind import Kind
 KIND = Kind(
     "sync_error",
     "disk",
-    "The next sync fails with EIO and loses what it covered. The agent stops, and restarts when the fault ends.",
+    "The next sync fails with EIO, and its data is lost. If the node exits, it restarts when the fault ends.",
     "fail the next sync of {targets}",
     steps=DiskCondition("sync_error", "syncs_failed"),
 )

@@ -14,7 +14,7 @@ from nemesis.faults.messages import WHICH_LINKS, OnLinks, OnMessages
 class Throttle(OnMessages):
     shows = "throttled"
     stage = 6
-    spares = "its links were never full: {count} messages met it"
+    spares = "the limit was never reached: its links carried {count} messages"
 
     def configure(self, params: dict[str, Parameter], key: str) -> None:
         self.interval_ns = max(1, int(1_000_000_000 / float(params["per_second"])))
@@ -54,7 +54,8 @@ class _Steps(OnLinks):
 KIND = Kind(
     "throttle",
     "link",
-    "Limits the messages per second on each link of the target. The others wait, or are lost if too many wait.",
+    "Limits the messages per second on each link of the target. Excess messages are queued, and dropped if the queue "
+    "is too long.",
     "throttle the links of {targets} to {per_second} messages/s",
     {
         "per_second": ParameterSpec(200, 1, 1_000_000, about="messages per second on each link"),

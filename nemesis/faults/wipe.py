@@ -8,8 +8,8 @@ from nemesis.faults.kind import Kind
 KIND = Kind(
     "wipe",
     "disk",
-    "Cuts the power and empties the disk; the node restarts when the fault ends. A replica of the built-in Paxos then does not"
-    " vote until it is readmitted by decree; a separate acceptor or proposer never returns.",
+    "Cuts the power and empties the disk; the node restarts when the fault ends. A replica of the built-in Paxos "
+    "then does not vote until the cluster readmits it; a separate acceptor or proposer never returns.",
     "wipe the disk of {targets}",
     lasts=False,
     leaves="down",

@@ -36,7 +36,7 @@ STRATEGIES: dict[str, Strategy] = {
     name: Strategy(name, about, _module_of(name), weight)
     for name, about, weight in (
         ("calm", "no faults, to check the setup", 0.02),
-        ("fast_uniform", "any kind of fault on any target, one about every election timeout", 0.1),
+        ("fast_uniform", "a random fault on a random target, about once per election timeout", 0.1),
         ("swarm", "like fast_uniform, but each plan uses only some kinds, at its own pace", 0.1),
         ("aimed", "faults at critical steps: at the leader, with a bare quorum left, between append and sync", 0.2),
         (
@@ -44,59 +44,76 @@ STRATEGIES: dict[str, Strategy] = {
             "leaders are replaced while they are alive and working; some of their messages arrive much later",
             0.09,
         ),
-        ("succession", "several leaders in a row, each of which reaches only a few agents", 0.08),
+        ("succession", "several leaders in a row, each of which reaches only a few nodes", 0.08),
         ("scatter", "each leader loses many of its messages, and is soon replaced", 0.1),
-        ("relay", "agents are away in turn, so each must catch up from others that missed something too", 0.1),
-        ("islands", "random directed links are cut, and others about every election timeout", 0.1),
+        ("relay", "nodes go down in turn, so each must catch up from others that have gaps too", 0.1),
+        ("islands", "random one-way links are cut, and the set changes about once per election timeout", 0.1),
         ("brink", "a bare quorum with slow disks crashes, and crashes again during recovery", 0.12),
-        ("relapse", "an agent crashes again while it recovers from a crash", 0.08),
-        ("laggard", "an agent falls so far behind that it needs a snapshot, and is disturbed while it gets one", 0.1),
-        ("castaway", "a leader that is cut off keeps voting alone, and returns to a log that has other values", 0.12),
-        ("molasses", "long trouble on all links and disks until the heal; then the cluster must recover", 0.1),
+        ("relapse", "a node crashes again while it recovers from a crash", 0.08),
+        ("laggard", "a node falls so far behind that it needs a snapshot, and faults hit while it fetches one", 0.1),
+        (
+            "castaway",
+            "an isolated leader keeps accepting its own proposals, and returns to a log with other values",
+            0.12,
+        ),
+        ("molasses", "all links and disks are slow for a long time; the cluster must recover after the heal", 0.1),
         ("untimely", "single messages are lost, held back for long, or repeated much later", 0.08),
         ("pct", "links have random priorities: messages on fast links overtake those on slow ones", 0.03),
         (
             "margins",
-            "like another strategy, with extreme sizes: even clusters, tiny pages, short queues, full lists",
+            "like another strategy, with extreme sizes: even node counts, tiny pages, short queues, full lists",
             0.15,
         ),
-        ("doubt", "clients lose their answers and give up; their requests arrive again later, at other agents", 0.1),
+        ("doubt", "replies are lost and clients give up; their requests arrive again later, at other nodes", 0.1),
         ("echo", "catch-up messages arrive a second time, much later", 0.06),
-        ("palimpsest", "an agent restarts and loses power again before its first sync, several times in a row", 0.1),
+        ("palimpsest", "a node restarts and loses power again before its first sync, several times in a row", 0.1),
         ("coup", "a series of random leaders, each elected by a random quorum and heard by few", 0.08),
-        ("twins", "two leaders with ballots of the same round, each heard by other agents", 0.12),
-        ("legacy", "only one agent knows what is chosen, passes on part of it, and never returns", 0.06),
-        ("gaps", "a leader's value reaches nobody and its next one few: later leaders must close the gap", 0.12),
+        ("twins", "two leaders with ballots of the same round, each reaching different nodes", 0.12),
+        ("legacy", "only one node knows what was chosen; it passes on part of it and never returns", 0.06),
+        (
+            "gaps",
+            "a leader's proposal reaches no node and its next one only a few, so later leaders must fill the gap",
+            0.12,
+        ),
         ("schism", "two leaders leave different values in one slot; the third must choose the right one", 0.12),
         (
             "hangover",
-            "lost elections and wrong clocks until the heal; then timers and backoffs must not block anybody",
+            "failed elections and wrong clocks until the heal; afterwards timers and backoffs must not block progress",
             0.08,
         ),
         (
             "heir",
-            "the next leader does not know what another agent has already cut from its log",
+            "the next leader lacks slots that another node has already compacted",
             0.09,
         ),
-        ("power_sweep", "one power cut, at one append or sync of one agent", 0.05),
-        ("portfolio", "one of the above, by their weights; most plans also have a fault at the first leader", 0.0),
-        ("sizes", "a plan of the portfolio with many keys, large values, many clients, slow machines and links", 0.0),
-        ("forgetful", "a plan of the portfolio in which a disk is lost, or the newest record on it is damaged", 0.0),
+        ("power_sweep", "one power cut, at one append or sync of one node", 0.05),
         (
-            "reads",
-            "a plan of the portfolio in which leaders answer reads from their state, and are cut off, stopped or replaced",
+            "portfolio",
+            "the default for simulating the built-in Paxos: picks another strategy by weight, usually adding a fault "
+            "at the first leader",
             0.0,
         ),
-        ("members", "a plan of the portfolio in which members are added, removed and replaced at bad moments", 0.0),
-        ("checksums", "a plan of the portfolio in which replicas compare their states, and memory is damaged", 0.0),
-        ("epochs", "a plan of the portfolio whose commands are refused after a leader change", 0.0),
-        ("multi_ops", "a plan of the portfolio with transactions, transfers, and guards and lists of any shape", 0.0),
-        ("together", "a plan of the portfolio with several of: members, lost disks, leases, checksums, epochs", 0.0),
-        ("second_try", "a candidate reuses the pages of a failed phase 1, though another has led since", 0.0),
+        ("sizes", "like portfolio, with many keys, large values, many clients, and slow machines and links", 0.0),
+        ("forgetful", "like portfolio, and a disk is lost or its newest record is corrupted", 0.0),
+        (
+            "reads",
+            "like portfolio, with read-index or lease reads while leaders are isolated, paused or replaced",
+            0.0,
+        ),
+        ("members", "like portfolio, and members are added, removed and replaced at critical moments", 0.0),
+        ("checksums", "like portfolio, with state checksums and memory corruption", 0.0),
+        ("epochs", "like portfolio, with commands that are refused after a leader change", 0.0),
+        ("multi_ops", "like portfolio, with transactions, transfers and random multi-key commands", 0.0),
+        (
+            "together",
+            "like portfolio, combining several of: membership changes, lost disks, leases, checksums, epochs",
+            0.0,
+        ),
+        ("second_try", "a candidate reuses the promises of a failed phase 1, although another node has led since", 0.0),
         ("long_promise", "a candidate needs many pages from a bare quorum, and is interrupted between them", 0.0),
-        ("heavy", "a few values so long that every bound in bytes is reached, with faults between the pieces", 0.0),
-        ("malformed", "a plan of the portfolio whose clients also send requests that must be refused", 0.0),
-        ("jepsen", "for comparison: one kind at a time, a fault every five election timeouts or slower", 0.0),
+        ("heavy", "values large enough to reach every size limit, with faults while they are transferred", 0.0),
+        ("malformed", "like portfolio, and clients also send malformed requests", 0.0),
+        ("jepsen", "for comparison: one fault at a time, at least five election timeouts apart", 0.0),
         (
             "jepsen_fixed",
             "for comparison: like jepsen, with one cluster and one load of usual size, and a longer run",
@@ -110,7 +127,11 @@ STRATEGIES: dict[str, Strategy] = {
             " Paxos, the same as outside",
             0.0,
         ),
-        ("outside", "for a system file: crashes, pauses, poor links, partitions, lost power", 0.0),
+        (
+            "outside",
+            "for a system file: a fixed sequence of crashes, pauses, lossy links, partitions and power cuts",
+            0.0,
+        ),
         (
             "boundaries",
             "for a system file: all nodes lose power at the 1st write after a start, at the 2nd write after a later"
@@ -143,7 +164,7 @@ def generate(name: str, seed: int, frame: Frame | None = None) -> Plan:
     strategy = STRATEGIES.get(released(name))
     if strategy is None:
         raise UnknownStrategy(
-            f"unknown strategy {name!r}{did_you_mean(name, STRATEGIES)}; there are: {', '.join(STRATEGIES)}"
+            f"unknown strategy {name!r}{did_you_mean(name, STRATEGIES)}; the strategies are: {', '.join(STRATEGIES)}"
         )
     frame = frame or Frame()
     plan: Plan = import_module(strategy.module).generate(seed, frame)

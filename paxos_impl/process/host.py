@@ -64,10 +64,10 @@ EXIT_STORAGE = 10
 EXIT_VIOLATION = 11
 EXIT_RECORD = 12
 EXIT_MEANINGS = {
-    EXIT_STOPPED: "stopped in good order",
+    EXIT_STOPPED: "stopped cleanly",
     EXIT_CRASHED: "crashed; its log has the traceback",
     EXIT_STORAGE: "stopped by a storage fault",
-    EXIT_VIOLATION: "saw that safety is broken and stopped",
+    EXIT_VIOLATION: "detected a safety violation and stopped",
     EXIT_RECORD: "could not write its record; free space where the runs are stored",
 }
 
@@ -80,10 +80,10 @@ _SENT_KINDS: dict[type, str] = {
 _TOLD_KINDS = frozenset({"chosen", "applied", "installed", "leader", "members"})
 """What the panel tells of."""
 _SAID = {
-    "state_damaged": "a majority has another state after slot {slot}: this one was damaged and is learned anew",
-    "state_doubted": "others have another state after slot {slot}, and no majority tells which one is right: this replica "
-    "waits for the others; start those that are down. Or restart it: its disk holds no damage",
-    "state_trusted": "the state is that of the others again, up to slot {slot}",
+    "state_damaged": "a majority has a different state after slot {slot}: this one is damaged and is being replaced",
+    "state_doubted": "states differ after slot {slot}, and no majority agrees on one. Start the replicas that are down, or "
+    "restart this one: its disk is not corrupted",
+    "state_trusted": "the state matches the other replicas again, up to slot {slot}",
 }
 """Steps that also stand in the process's log, for whoever runs it."""
 _SENT_BITS = sum(WATCH_BITS[kind] for kind in _SENT_KINDS.values())

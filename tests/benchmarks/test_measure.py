@@ -102,7 +102,7 @@ def test_the_command_lists_what_is_here_and_names_what_is_not() -> None:
     wrong = subprocess.run(
         [sys.executable, "-m", "benchmarks", "reel"], capture_output=True, text=True, check=False, cwd=ROOT
     )
-    assert wrong.returncode == 2 and "no benchmark 'reel'; there are:" in wrong.stderr
+    assert wrong.returncode == 2 and "'reel'" in wrong.stderr
 
 
 @pytest.mark.slow

@@ -165,7 +165,7 @@ def test_a_trigger_that_does_not_come_is_not_waited_for_behind_the_planned_time(
         Fault("kill", "one", at_ns=1000 * MS, duration_ns=100 * MS),
         Fault("pause", "agent:r1", at_ns=1300 * MS, duration_ns=100 * MS),
     )
-    assert "did not come" in run.evidence(2)["not_begun"], "without a bug nobody would forget"
+    assert "did not fire" in run.evidence(2)["not_begun"], "without a bug nobody would forget"
 
 
 def test_the_last_fault_goes_on_until_somebody_was_served_meanwhile() -> None:

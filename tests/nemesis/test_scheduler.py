@@ -297,14 +297,14 @@ def test_a_trigger_that_came_too_late_is_noted() -> None:
     stage = Stage(Fault("kill", "it", trigger="leader", after_ns=5 * MS))
     stage.conductor.observe(0, "replica", "leader", 0, 3 * MS)
     stage.conductor.heal_all()
-    assert [(row[0], row[4]) for row in stage.rows] == [("note", {"not_begun": "trigger 'leader' came too late"})]
+    assert [(row[0], row[4]) for row in stage.rows] == [("note", {"not_begun": "trigger 'leader' fired too late"})]
 
 
 def test_a_trigger_that_never_came_is_noted_once() -> None:
     stage = Stage(Fault("kill", "it", trigger="9th leader"))
     stage.conductor.heal_all()
     stage.conductor.heal_all()
-    assert [(row[0], row[4]) for row in stage.rows] == [("note", {"not_begun": "trigger '9th leader' did not come"})]
+    assert [(row[0], row[4]) for row in stage.rows] == [("note", {"not_begun": "trigger '9th leader' did not fire"})]
 
 
 def test_what_a_world_cannot_do_is_evidence() -> None:

@@ -23,7 +23,7 @@ WORDS = {
     "linearizability": "Violation found",
     "inconclusive": "Inconclusive",
     "interrupted": "Inconclusive",
-    "error": "The harness broke",
+    "error": "The harness failed",
     "hostile": "Violation found",
 }
 SECTIONS = ["reproduce", "counterexample", "timeline", "faults", "agreement", "coverage", "files"]

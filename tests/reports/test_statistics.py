@@ -111,7 +111,7 @@ def test_a_share_is_pooled_over_pairs_also_where_most_hold_none() -> None:
     assert pooled_ratio(base, head, floor=0.05).worse
     assert not pooled_ratio(head, base, floor=0.05).worse
     assert not pooled_ratio([(0, 100)] * 9, [(0, 100)] * 9, floor=0.05).worse
-    with pytest.raises(ValueError, match="holds nothing"):
+    with pytest.raises(ValueError, match="is zero"):
         pooled_ratio([(0, 0)] * 9, [(0, 100)] * 9, floor=0.05)
 
 

@@ -96,11 +96,11 @@ class BoxesBackend(WithLoad, BoxedCluster):
         arguments = (encode_plan(self.plan), self.cluster, node, REPLACE_S)
         helper = self.run_in_clients_box(replace_node, *arguments)
         if not self._wait(lambda: not helper.alive(), REPLACE_S + END_S, for_system=True):
-            return f"replace() has not come back within {REPLACE_S + END_S:g} s"
+            return f"replace() did not return within {REPLACE_S + END_S:g} s"
         try:
             failure: str = msgspec.msgpack.decode(helper.queue.get(block=False))
         except (queue.Empty, EOFError):
-            return f"the process that replaces it died; see {self.directory / 'logs'}"
+            return f"the process that ran replace() died; see {self.directory / 'logs'}"
         return failure
 
     # -- looked at from outside ---------------------------------------------------------------------------------------

@@ -94,7 +94,7 @@ class BoxedCluster(RealTimeBackend[BoxedNode]):
         self.unsupported = unsupported()
         names = members(plan.cluster)
         if len(names) > NODES_MAX:
-            raise BackendError(f"{len(names)} nodes: at most {NODES_MAX} fit into the network of the boxes")
+            raise BackendError(f"{len(names)} nodes are too many: boxes support at most {NODES_MAX}")
         self._folders = Folders(self.data, own_disks=not abilities().disks)
         self.cluster = make_cluster(system, [name for name, _ in names], node_address, self._folders.seen)
         nodes = [
@@ -357,7 +357,7 @@ class BoxedCluster(RealTimeBackend[BoxedNode]):
                 for one in mortal
                 if one.alive
             ]
-            raise BackendError(f"killed, but not gone within {GONE_S:g} s: {', '.join(left)}")
+            raise BackendError(f"these processes were killed but did not exit within {GONE_S:g} s: {', '.join(left)}")
         return evidence
 
     @contextmanager
@@ -424,7 +424,8 @@ class BoxedCluster(RealTimeBackend[BoxedNode]):
     def _await_start(self, parts: Sequence[Member]) -> None:
         if not self._wait(lambda: not any(part.alive and part.victim is None for part in parts), START_S):
             raise BackendError(
-                f"not started within {START_S:g} s: {', '.join(one.name for one in parts if not one.up)}"
+                f"these processes did not start within {START_S:g} s: "
+                f"{', '.join(one.name for one in parts if not one.up)}"
             )
 
     def _must_run(self, member: BoxedNode) -> None:
@@ -515,7 +516,7 @@ class BoxedCluster(RealTimeBackend[BoxedNode]):
                 victim.process.resume()  # their parent must reap them, also on a paused node
         with self._disks_released([member for member, _, _ in mortal]):
             if not self._wait(lambda: not any(part.alive for _, part, _ in mortal), GONE_S):
-                raise BackendError(f"process {process} was killed, but is not gone within {GONE_S:g} s")
+                raise BackendError(f"process {process} was killed but did not exit within {GONE_S:g} s")
         return {member.name: {"state": victim.state(), "process": process} for member, _, victim in mortal}
 
     def restart_process(self, agents: list[int], process: str) -> Evidence:
@@ -607,7 +608,7 @@ def must_protect_host(system: System) -> None:
     """Raises UserError if this machine cannot keep the system's nodes away from its own files."""
     found = abilities()
     if found.boxes:
-        raise BackendError(f"this machine has no boxes: {found.boxes}")
+        raise BackendError(f"this machine cannot run boxes: {found.boxes}")
     if found.private:
         raise UserError(
             f"nothing was started, because nodes could overwrite this machine's files. The cause: {found.private}"

@@ -52,7 +52,7 @@ class Abilities(msgspec.Struct, frozen=True):
 def abilities() -> Abilities:
     """Tried once; takes some 100 ms."""
     if sys.platform != "linux":
-        return Abilities(boxes=f"{sys.platform} has no namespaces: programs run in boxes on Linux only")
+        return Abilities(boxes=f"{sys.platform} has no namespaces: boxes need Linux")
     try:
         done = subprocess.run(
             python(__spec__.name),
@@ -64,9 +64,9 @@ def abilities() -> Abilities:
         return msgspec.json.decode(done.stdout, type=Abilities)
     except subprocess.CalledProcessError as error:
         said = (error.stderr.strip().splitlines() or ["no word"])[-1]
-        return Abilities(boxes=f"trying them out failed: {said}")
+        return Abilities(boxes=f"the namespace probe failed: {said}")
     except (subprocess.TimeoutExpired, msgspec.DecodeError) as error:
-        return Abilities(boxes=f"trying them out failed: {error}")
+        return Abilities(boxes=f"the namespace probe failed: {error}")
 
 
 def why_no_boxes() -> str:
@@ -171,16 +171,16 @@ def _advice(error: OSError) -> str:
             "this container forbids namespaces: start it with --security-opt seccomp=unconfined --security-opt "
             "apparmor=unconfined --security-opt systempaths=unconfined --device /dev/net/tun --device /dev/fuse"
         )
-    return "the kernel forbids namespaces to this user"
+    return "the kernel does not let this user create namespaces"
 
 
 def _device_advice(device: str, module: str) -> str:
     if Path(device).exists() and not os.access(device, os.R_OK | os.W_OK):
-        return f"{device} is closed to this user: sudo chmod 666 {device}"
+        return f"this user may not open {device}: sudo chmod 666 {device}"
     if _in_container():
         return f"start the container with --device {device}"
     if not Path(device).exists():
-        return f"{device} is not there: sudo modprobe {module}"
+        return f"{device} does not exist: sudo modprobe {module}"
     return f"the kernel does not let this user use {device}"
 
 

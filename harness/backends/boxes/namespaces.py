@@ -47,7 +47,7 @@ class Mount(IntFlag):
 
 def unshare(spaces: Space) -> None:
     """Give this process new ones; new PROCESSES count for its next children. Raises OSError."""
-    _check(_libc.unshare(int(spaces)), f"no new namespace for {_names(spaces)}")
+    _check(_libc.unshare(int(spaces)), f"cannot create a namespace for {_names(spaces)}")
 
 
 def enter(fd: int, space: Space) -> None:
@@ -130,7 +130,7 @@ def become_root_of_new_users() -> None:
         _, status = os.waitpid(mapper, 0)
     if status:
         code = os.waitstatus_to_exitcode(status)
-        raise OSError(code, f"{os.strerror(code)}: the users of a user namespace cannot be set")
+        raise OSError(code, f"{os.strerror(code)}: cannot set the uid map of the user namespace")
 
 
 def become_user(user: int, group: int) -> None:

@@ -39,7 +39,7 @@ def remove_device(name: str) -> None:
 def lengthen_queue(name: str, packets: int) -> None:
     """Of packets that wait for whoever reads the device."""
     body = _LINK + _text(_LINK_NAME, name) + _attribute(_LINK_QUEUE, struct.pack("I", packets))
-    _ask(_NEW_LINK, body, 0, f"the queue of {name} cannot be lengthened")
+    _ask(_NEW_LINK, body, 0, f"cannot set the queue length of {name}")
 
 
 def add_route(address: str, bits: int, device: str, table: int = MAIN_TABLE) -> None:
@@ -55,11 +55,11 @@ def add_route(address: str, bits: int, device: str, table: int = MAIN_TABLE) -> 
 
 def add_rule(priority: int, table: int, from_device: str = "") -> None:
     """Packets (that came in there) are routed by that table; the lowest priority is asked first."""
-    _ask(_NEW_RULE, _rule(priority, table, from_device), _CREATE | _EXCLUSIVE, "no rule for routes")
+    _ask(_NEW_RULE, _rule(priority, table, from_device), _CREATE | _EXCLUSIVE, "cannot add a routing rule")
 
 
 def remove_rule(priority: int, table: int) -> None:
-    _ask(_DELETE_RULE, _rule(priority, table, ""), 0, "cannot remove a rule for routes")
+    _ask(_DELETE_RULE, _rule(priority, table, ""), 0, "cannot remove a routing rule")
 
 
 def _rule(priority: int, table: int, from_device: str) -> bytes:

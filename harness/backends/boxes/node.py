@@ -60,7 +60,7 @@ def run_node(
         _make_machine(setup, order, network)
     except OSError as error:
         name = setup.nodes[order.node].name
-        tell(Failed(f"the box of {name} cannot be made: {error}"))
+        tell(Failed(f"cannot create the box of {name}: {error}"))
         return CANNOT_RUN
     if order.programs[0].name and channel is not None:
         return _NamedPrograms(order, channel, tell).run(outputs)
@@ -219,7 +219,7 @@ def _become(order: Start, program: Program, output: int) -> str:
         if order.user:
             become_user(order.user, order.group)
     except OSError as error:
-        return f"its process cannot be set up as user {order.user}: {error}"
+        return f"cannot run its process as user {order.user}: {error}"
     name = program.command[0]
     try:
         os.execvpe(name, program.command, program.environment)

@@ -404,7 +404,7 @@ class Supervisor:
             self.process.wait(timeout=1)
         lines = self.log.read_text("utf-8", "replace").strip().splitlines()
         said = f": {lines[-1]}" if lines else ""
-        return f"the supervisor of the boxes is gone (exit code {self.process.poll()}){said}; see {self.log}"
+        return f"the supervisor of the boxes has exited (exit code {self.process.poll()}){said}; see {self.log}"
 
 
 def main() -> None:

@@ -147,7 +147,7 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
                     raise BackendError(f"{silent.name}: {why}")
             busy = stillness.used_s > self.system.start_timeout_s or waited_s > START_MAX_S
             if busy or stillness.idle_s > IDLE_MAX_S:
-                does = "is still busy" if busy else "waits for something, or did not flush its answer"
+                does = "is still busy" if busy else "is idle; it may not have flushed its reply"
                 raise BackendError(
                     f"{silent.name}: {waited_s:.0f} s after its start {SILENT} and {does}; see {self.directory / 'logs'}"
                 )
@@ -213,7 +213,7 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
             self._line.listen()
         except EOFError:
             log = self.directory / "logs" / self.switch_log
-            raise BackendError(f"the host of the nodes has died; see {log}") from None
+            raise BackendError(f"the process that delivers the nodes' messages died; see {log}") from None
         while self._line.heard:
             self._on_notice(*self._line.heard.popleft()[2])
         self.hear_load()

@@ -277,7 +277,11 @@ class Host:
         try:
             program = Program(number, name, incarnation, self.setting.command, log, started_ns)
         except OSError as error:
-            foreign = "it was built for another system or processor" if error.errno == errno.ENOEXEC else error.strerror
+            foreign = (
+                "it was built for another operating system or processor"
+                if error.errno == errno.ENOEXEC
+                else error.strerror
+            )
             self._tell("failed", number, incarnation, f"{self.setting.command[0]} cannot be started: {foreign}")
             return
         self.nodes[number] = program

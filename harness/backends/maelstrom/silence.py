@@ -100,7 +100,7 @@ def why_silent(command: Sequence[str], init: bytes, starts_s: float = 0.0) -> st
     if b"init_ok" not in said:
         return ""
     if not said.endswith(b"\n"):
-        return "its answer to init does not end with a newline: every message must"
+        return "its reply to init does not end with a newline; end every message with one"
     return (
         "it answers init only when its input ends: flush standard output after each message "
         "(Python: print(…, flush=True), Ruby: STDOUT.flush)"

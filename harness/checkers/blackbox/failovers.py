@@ -33,7 +33,7 @@ def check(case: Case) -> CheckResult | None:
     stats = {"failovers": len(changes), "median_failover_ns": median_ns, "reached": reached}
     if not changes:
         return CheckResult(NAME, Verdict.PASS, f"{NONE}: {_advice(case, leaders[-1])}", (), stats, ABOUT)
-    took = "" if median_ns is None else f", {median_ns / 1e9:.2g} s after the fault at the median"
+    took = "" if median_ns is None else f", a median of {median_ns / 1e9:.2g} s after the fault"
     return CheckResult(NAME, Verdict.PASS, f"{_counted(len(changes))}{took}", (), stats, ABOUT)
 
 
@@ -60,16 +60,16 @@ def _took_ns(case: Case, old: FaultEvent, new: FaultEvent) -> int | None:
 def _advice(case: Case, leader: FaultEvent) -> str:
     name = ", ".join(leader.targets)
     if note(case, "workload").get("failover_s") == 0:
-        return f"{name} led throughout, as the system file says (failover_s = 0)"
+        return f"{name} stayed leader throughout, as the system file expects (failover_s = 0)"
     waited_ns = max((fault.duration_ns for fault in case.plan.faults if fault.until == "failover"), default=0)
     if waited_ns:
         return (
-            f"{name} still led after a fault of up to {waited_ns / 1e9:g} s; if the system needs longer, raise failover_s in "
-            "its file, and if it never fails over, set failover_s = 0"
+            f"{name} was still leader after a fault of up to {waited_ns / 1e9:g} s; if the system needs "
+            "longer, raise failover_s in its file, and if it never fails over, set failover_s = 0"
         )
     return (
-        f"{name} led throughout; to get one, use the default strategy with partition, kill or pause among the faults, or "
-        'give a fault on the leader "until": "failover"'
+        f"{name} stayed leader throughout; to force a failover, use the default strategy with partition, kill or "
+        'pause among the faults, or give a fault on the leader "until": "failover"'
     )
 
 

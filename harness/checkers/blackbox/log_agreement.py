@@ -175,7 +175,10 @@ def _digests(case: Case) -> tuple[list[Violation], str, str]:
                 "",
             )
         if len(holders) > 1:
-            gap = "the state digests kept changing after the load stopped; leave out what changes by itself, such as times"
+            gap = (
+                "the state digests kept changing after the load stopped; exclude timestamps and similar values from "
+                "digest()"
+            )
         compared = max(compared, len(row.evidence["digests"]))
     if compared < min(2, len(case.roster.names)):
         node, error = next(iter(rows[-1].evidence["errors"].items()), ("", ""))

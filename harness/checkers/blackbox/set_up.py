@@ -19,7 +19,7 @@ NAME = "set-up"
 ABOUT = "Clients are served, and the program keeps its files where power loss reaches them."
 SURELY = 10
 """If this many operations of one function all fail, that is not chance."""
-NO_ANSWER = "the client did not come back in time"
+NO_ANSWER = "the client did not return in time"
 REACH_DISKS = ("power", "corrupt", "wipe", "disk_full", "sync_error", "slow_sync")
 
 
@@ -35,7 +35,10 @@ def check(case: Case) -> CheckResult:
     }
     if elsewhere and any(row.kind in REACH_DISKS and row.edge == "begin" for row in case.faults):
         name, files = next(iter(elsewhere.items()))
-        text = f"{name} writes to {files[0]} and nothing to its folder, so power loss cannot affect it; use node.folder"
+        text = (
+            f"{name} writes to {files[0]} but not to node.folder, so power loss cannot affect it; point its data "
+            "directory at node.folder"
+        )
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats, ABOUT)
     return CheckResult(NAME, Verdict.PASS, "; ".join(remarks) or "clients are served", (), stats, ABOUT)
 

@@ -71,12 +71,13 @@ def guess_model(history: History) -> str:
     strange = sorted(used - known)
     if strange:
         raise ValueError(
-            f"no model knows {', '.join(strange)}; the known functions are {', '.join(sorted(known))}. Translate it "
-            f"or skip it: --names {strange[0]}=read or --names {strange[0]}=ignore"
+            f"no model supports the function {', '.join(strange)}; the known functions are "
+            f"{', '.join(sorted(known))}. Translate it or skip it: --names {strange[0]}=read or --names "
+            f"{strange[0]}=ignore"
         )
     raise ValueError(
-        f"no model knows all of {', '.join(sorted(used))} (torture list models); skip those that belong to another object: "
-        f"--names {min(used)}=ignore"
+        f"no single model supports all of {', '.join(sorted(used))} (torture list models); skip those that belong to "
+        f"another object: --names {min(used)}=ignore"
     )
 
 
@@ -166,7 +167,7 @@ def make_model(name: str, init: Any = None, level: str | None = None) -> Model:
     elif name in MODELS:
         model = MODELS[name]
     else:
-        there = f"there are {', '.join(MODELS)}, or FILE.py:Class of your own"
+        there = f"the models are {', '.join(MODELS)}, or your own FILE.py:Class"
         raise ValueError(f"unknown model {name!r}{did_you_mean(name, MODELS)}; {there}")
     if init == ANY and not model.takes_any_first:
         takers = ", ".join(name for name, model in MODELS.items() if model.takes_any_first)

@@ -41,7 +41,7 @@ class AppendList(Model):
                 return items
             return Illegal(f"the append cannot return length {op.result}: the list then has {len(items)} values")
         if op.f != "read":
-            return Illegal(f"a list has no function {op.f!r}")
+            return Illegal(f"a list does not support the function {op.f!r}")
         if op.result is UNKNOWN or (op.result or ()) == state:
             return state
         return Illegal(f"cannot read {op.result!r} from the list {state!r}")
@@ -75,7 +75,7 @@ class SetModel(Model):
         if op.f == "add":
             return state | {op.value}
         if op.f != "read":
-            return Illegal(f"a set has no function {op.f!r}")
+            return Illegal(f"a set does not support the function {op.f!r}")
         if op.result is UNKNOWN:
             return state
         read = op.result or ()
@@ -147,7 +147,7 @@ class Counter(Model):
                 return made
             return Illegal(f"cannot return {op.result!r}: it changes the counter from {state} to {made}")
         if op.f != "read":
-            return Illegal(f"a counter has no function {op.f!r}")
+            return Illegal(f"a counter does not support the function {op.f!r}")
         if op.result is UNKNOWN or op.result == state:
             return state
         return Illegal(f"cannot read {op.result!r} from a counter of {state}")
@@ -174,7 +174,7 @@ class FifoQueue(Model):
                 return ()
             return Illegal(f"cannot drain {show_value(op.result or ())} from a queue that holds {show_value(state)}")
         if op.f != "dequeue":
-            return Illegal(f"a queue has no function {op.f!r}")
+            return Illegal(f"a queue does not support the function {op.f!r}")
         if op.result is UNKNOWN:
             return state[1:]
         if not state:
@@ -271,7 +271,7 @@ class UnorderedQueue(Model):
 
     def step(self, state: Any, op: Op) -> Any:
         if op.f not in self.functions:
-            return Illegal(f"a queue has no function {op.f!r}")
+            return Illegal(f"a queue does not support the function {op.f!r}")
         if self.is_query(op):
             return state
         counts = dict(state)
@@ -315,4 +315,4 @@ class Mutex(Model):
             return Illegal("cannot acquire a lock that is held") if state is True else True
         if op.f == "release":
             return Illegal("cannot release a lock that is free") if state is False else False
-        return Illegal(f"a lock has no function {op.f!r}")
+        return Illegal(f"a lock does not support the function {op.f!r}")

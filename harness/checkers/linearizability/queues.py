@@ -113,7 +113,7 @@ def check_unordered(ops: list[Op], failed: Iterable[Op], first: frozenset[Any]) 
             if value is None:
                 continue
             if value in left:
-                return QueueFinding("dequeued-twice", f"{show_value(value)} came out twice", (left[value], op))
+                return QueueFinding("dequeued-twice", f"{show_value(value)} was dequeued twice", (left[value], op))
             left[value] = op
             enqueue = came.get(value)
             if enqueue is None and value not in first:
@@ -167,7 +167,7 @@ def _taken(enqueue: Op, left: dict[Any, Op]) -> int:
 
 
 def _out_of_order(first: Op, second: Op, taken: Op, later: Op | None) -> QueueFinding:
-    end = "never came out" if later is None else "came out later"
+    end = "was never dequeued" if later is None else "was dequeued later"
     why = f"{show_value(first.value)} was enqueued before {show_value(second.value)}, and {end}"
     others = [] if later is None or later is taken else [later]
     return QueueFinding("out-of-order", why, (taken, first, second, *others))
@@ -198,7 +198,7 @@ def _found_empty(
         if may_be_empty(drain.call) or (at < len(empty) and empty[at] <= drain.ret):
             continue
         lost = max(spans, key=lambda value: (spans[value][0] < drain.call, spans[value][1]))
-        told = f"{show_value(lost)} was in the queue, and yet it was found empty"
+        told = f"{show_value(lost)} was still in the queue, but the queue was reported as empty"
         if lost not in left:
             told = f"{show_value(lost)} is lost: it was enqueued but never dequeued, although the queue was drained"
         return QueueFinding("lost", told, (came[lost], drain) if lost in came else (drain,))

@@ -57,7 +57,7 @@ class CasRegister(Model):
             return tombstone(op.value)
         if op.f == "cas":
             return self._compare_and_set(state, op)
-        return Illegal(f"a register has no function {op.f!r}")
+        return Illegal(f"a register does not support the function {op.f!r}")
 
     def _compare_and_set(self, state: Any, op: Op) -> Any:
         expected, new = op.value
@@ -140,7 +140,7 @@ class VersionedRegister(Model):
         if op.f == "write":
             return version + 1, new
         if op.f != "cas":
-            return Illegal(f"a register has no function {op.f!r}")
+            return Illegal(f"a register does not support the function {op.f!r}")
         expected, new = new
         if value == expected:
             return version + 1, new
@@ -175,7 +175,7 @@ class Text(Model):
             return str(op.value)
         if op.f == "append":
             return state + str(op.value)
-        return Illegal(f"a text has no function {op.f!r}")
+        return Illegal(f"a text does not support the function {op.f!r}")
 
 
 class MultiRegister(Model):

@@ -7,7 +7,7 @@ from harness.record.availability import Availability, availability, window_width
 from harness.record.results import CheckResult, Verdict
 
 NAME = "availability"
-ABOUT = "Share of time windows with a success, and the longest outage (numbers, not a verdict)."
+ABOUT = "The share of time windows with a successful operation, and the longest outage. It never fails a run."
 NOT_SIMULATED = "it gives numbers and no verdict"
 
 

@@ -156,7 +156,7 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     shadowed = len(faults) - stats["landed"]
     text = f"all {len(faults)} faults took effect" if len(faults) > 1 else "the fault took effect"
     if shadowed:
-        text = f"{stats['landed']} of {len(faults)} faults took effect; {shadowed} found nothing to affect"
-        text += " or waited for an event that did not come" * any(fault.begin_ns is None for fault in faults)
-    summary = f"{text}; {stats['ok_inside']} successes while they were active (summed per fault)"
+        text = f"{stats['landed']} of {len(faults)} faults took effect; {shadowed} had nothing to affect"
+        text += " or waited for an event that never happened" * any(fault.begin_ns is None for fault in faults)
+    summary = f"{text}; {stats['ok_inside']} operations succeeded during faults (summed per fault)"
     return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)

@@ -92,7 +92,7 @@ def judge_history(case: Case, history: History, model: Model) -> CheckResult:
     details = around(case, window[0] + began_ns, window[1] + began_ns) if window else None
     told = _as_recorded(case, to_check_result(result, history, model, details))
     if case.problems["history"]:
-        text = f"the record is incomplete ({case.problems['history'][0]}); what it shows: {result.sentence}"
+        text = f"the record is incomplete ({case.problems['history'][0]}); in the recorded part: {result.sentence}"
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), told.stats, ABOUT)
     return told
 

@@ -104,7 +104,7 @@ def _edge(judgement: Judgement, before: int, kind: int, after: int, in_ns: bool)
             if told and told[0] == kind:
                 return told[1]
         if kind == NEXT and before in key.final and after in key.final:
-            return f"{{a}} replaced in {_value(name)} what it had read, before {{b}} wrote there"
+            return f"{{a}} read and overwrote {_value(name)} before {{b}} wrote to it"
     return "the reads imply this order"
 
 

@@ -30,7 +30,7 @@ from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.rows import AgentEvent
 
 NAME = "crashes"
-ABOUT = "No agent exits on its own, unless a fault of the plan broke its disk."
+ABOUT = "No node exits on its own, unless a planned fault broke its disk."
 NOT_SIMULATED = "the simulator notes an agent that ends by itself at that moment"
 
 _DISK_FAULTS = frozenset({"disk_full", "sync_error", "corrupt"})
@@ -55,7 +55,7 @@ def check(case: Case) -> CheckResult:
     stats: dict[str, Any] = {"by_planned_disk_faults": planned}
     if outside and not violations:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, outside[0], (), stats | {"others": outside[1:20]}, ABOUT)
-    summary = "no agent exited on its own" + (f", except {planned} after planned disk faults" if planned else "")
+    summary = "no node exited on its own" + (f", except {planned} after planned disk faults" if planned else "")
     return conclude(NAME, ABOUT, case, (), violations, summary, stats)
 
 
@@ -63,7 +63,7 @@ def failed_disks(case: Case) -> list[str]:
     """Disks that failed although no fault of the plan made them: above all, a disk that is really full."""
     if case.deterministic:
         return []
-    where = ", which is in memory (more room: `--disk disk`, or `docker run --shm-size`)"
+    where = ", which is in memory (for more space, use `--disk disk`, or `docker run --shm-size`)"
     return [
         f"the disk of {name}{where if case.plan.disk.kind == 'memory' else ''} failed though no fault was planned: "
         f"{row.extra['error']}"
@@ -113,7 +113,7 @@ def excused(result: CheckResult, outside: list[str]) -> CheckResult:
     return msgspec.structs.replace(
         result,
         verdict=Verdict.INCONCLUSIVE,
-        summary=f"{outside[0]}; so the cluster may not be to blame: {result.summary}",
+        summary=f"{outside[0]}; so this may not be a bug in the cluster: {result.summary}",
         violations=(),
         stats=result.stats | {"suspicions": [violation.rule for violation in result.violations]},
     )

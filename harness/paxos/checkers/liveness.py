@@ -53,7 +53,9 @@ LARGE_STATE_BYTES = 1 << 18
 """A snapshot of a larger state waits until the log has outgrown it."""
 _KEEPS_THE_LOG = frozenset({"corrupt", "disk_full", "sync_error"})
 """Faults after which a snapshot may have to wait for the next one."""
-ABOUT = "Within the stated time after the heal every client makes progress and all learners converge."
+ABOUT = (
+    "Within the plan's settle time after the faults are healed, every client makes progress and all learners converge."
+)
 
 
 def check(case: Case) -> CheckResult:
@@ -126,8 +128,8 @@ def _unsettled(case: Case, healed: int) -> list[Violation]:
     return [
         Violation(
             "liveness/unsettled",
-            f"{late[0][1]} took over {(late[0][0] - healed) / 1e9:.3f} s after the heal, "
-            f"{SETTLED_TIMEOUTS} election timeouts is the limit for leadership to settle",
+            f"{late[0][1]} took over {(late[0][0] - healed) / 1e9:.3f} s after the heal, but leadership "
+            f"must settle within {SETTLED_TIMEOUTS} election timeouts",
             late[0][0],
             agents=tuple(name for _, name in late[:6]),
             details={"leaders": len(late)},

@@ -79,7 +79,7 @@ def check(case: Case) -> CheckResult:
         named[client] = now
         if why is None:
             executed[client] = now
-    summary = f"{len(opened)} sessions lasted as long as they had to"
+    summary = f"{len(opened)} sessions, none expired early or late"
     return conclude(NAME, ABOUT, case, ("decided",), violations, summary, {"sessions": len(opened)})
 
 
@@ -97,8 +97,10 @@ def _opened_twice(command: Command, slot: int, before: int, learner: Learner, ro
 def _expired_early(command: Command, slot: int, most: int, learner: Learner, row: AgentEvent) -> Violation:
     return Violation(
         rule="sessions/expired-early",
-        sentence=f"slot {slot}: {learner[0]} rejected operation {command.seq} of client {command.client} as expired, though "
-        f"fewer than {most} other sessions were used since its last one",
+        sentence=(
+            f"slot {slot}: {learner[0]} rejected operation {command.seq} of client {command.client} as expired, "
+            f"although fewer than {most} other sessions were used since its last one"
+        ),
         time_ns=row.time_ns,
         slot=slot,
         agents=(learner[0],),
@@ -108,8 +110,10 @@ def _expired_early(command: Command, slot: int, most: int, learner: Learner, row
 def _outlived(command: Command, slot: int, most: int, learner: Learner, row: AgentEvent) -> Violation:
     return Violation(
         rule="sessions/outlived",
-        sentence=f"slot {slot}: {learner[0]} executed operation {command.seq} of client {command.client}, though {most} other "
-        "sessions were used since its last one: its own must be gone",
+        sentence=(
+            f"slot {slot}: {learner[0]} executed operation {command.seq} of client {command.client}, although {most} "
+            "other sessions were used since its last one, so its session should have expired"
+        ),
         time_ns=row.time_ns,
         slot=slot,
         key=command.key,

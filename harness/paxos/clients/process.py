@@ -162,5 +162,5 @@ def run_client(plan: Plan, directory: Path, queue: SeqQueue, address: int, proce
     try:
         return ClientProcess(plan, directory, Mailbox(queue, address, 1), processes).run()
     except OSError as error:
-        say(f"the history cannot be written: {error}; free space where the runs are stored")
+        say(f"the history cannot be written: {error}; free some disk space in the store")
         return EXIT_RECORD

@@ -72,7 +72,7 @@ def confirm(
     whole = killing_plan(trial)
     shrunk = shrink(whole, budget=SHRINK_BUDGET)
     if shrunk.rule is None:
-        raise UserError(f"{trial.mutant}: seed {trial.seed} does not kill it any more; run the matrix again")
+        raise UserError(f"{trial.mutant}: seed {trial.seed} no longer finds this bug; run the matrix again")
     here, there = simulated(shrunk.plan), in_lockstep(shrunk.plan)
     why_not = not_free(trial.mutant)
     made, rule = (0, "") if why_not or not tries else _freely(*plan_for_free(trial, shrunk), tries, freely)
@@ -177,12 +177,14 @@ def table(confirmations: Sequence[Confirmation]) -> str:
     lockstep_share = sum(one.lockstep for one in confirmations) / max(1, len(confirmations))
     free_share = sum(bool(one.free_rule) for one in tried) / max(1, len(tried))
     most = max((one.free_tries for one in tried), default=0)
-    freely = f"of the {len(tried)} tried on free processes {free_share:.0%} kill there too, in at most {most} tries"
+    freely = (
+        f"of the {len(tried)} that were also tried in real time, {free_share:.0%} failed there too, within {most} tries"
+    )
     lines = [
         f"{lockstep_share:.0%} of {len(confirmations)} shrunk plans give the same violation and digest in lockstep, at the "
-        f"first try; {freely if tried else 'none was tried on free processes'}.",
+        f"first try; {freely if tried else 'none was tried in real time'}.",
         "",
-        "| id | rule | faults: drawn | shrunk | lockstep | free: tries | free: rule |",
+        "| id | rule | faults: generated | shrunk | lockstep | real time: tries | real time: rule |",
         "|---|---|---:|---:|---|---:|---|",
     ]
     for one in sorted(confirmations, key=lambda one: one.mutant):

@@ -24,12 +24,16 @@ def document(recorded: Recorded) -> str:
     lines = [
         "# The kill matrix",
         "",
-        "Generated from `docs/kill-matrix.json`; do not edit. A *kill* counts only if the same plan passes on the unmodified",
-        "code. *Clients* is the share of kills that the history alone shows, without traces and logs.",
-        "A bug in an optional rule gets most of its plans from [the strategy for that rule](mutants.md#measure-many).",
+        "Generated from `docs/kill-matrix.json`; do not edit. It shows how many *schedules* (simulated runs) it "
+        "takes to *kill* (detect) each planted bug.\n"
+        "A *trial* is one search with its own seeds. A kill counts only if the same plan passes on the unmodified",
+        "code. *Fired first* is the rule that detected the bug. *Clients* is the share of kills that are visible in "
+        "the client history alone.",
+        "A bug in an optional feature gets most of its plans from [the strategy for that "
+        "feature](mutants.md#measure-many).",
         "",
-        f"{len(real)} planted bugs and pairs measured with the portfolio, {len(killed)} of them killed in every trial; "
-        f"median of the medians: {typical} schedules. {_within(real)}{_outlived(real)}",
+        f"{len(real)} planted bugs and pairs were measured with the default strategy, {len(killed)} of them killed "
+        f"in every trial. The median bug takes {typical} schedules. {_within(real)}{_outlived(real)}",
         "",
         "This is a score after tuning: strategies were improved with the surviving bugs in view. A few trials say little",
         "about a single row, and bugs without a row have not been measured. For a forecast, see the",
@@ -40,7 +44,7 @@ def document(recorded: Recorded) -> str:
         "|---|---|---|---:|---:|---:|---:|---:|---:|---|---:|",
     ]
     lines += [_line(row, known) for row in sorted(real, key=lambda row: (row.schedules_mean, row.mutant))]
-    lines += ["", "## Equivalent mutants", "", "They break nothing, and must not be killed.", ""]
+    lines += ["", "## Equivalent mutants", "", "These changes are harmless, so a kill would be a false alarm.", ""]
     lines += ["| id | change | why it is harmless | schedules survived | killed |", "|---|---|---|---:|---:|"]
     for row in rows:
         if row.mutant in known and known[row.mutant].equivalent:
@@ -83,7 +87,7 @@ def _within(rows: Sequence[MatrixRow]) -> str:
     """How many of them half of the trials kill within few schedules, and within more."""
     medians = [_or_infinite(row.schedules_median) for row in rows]
     counts = [f"{sum(one <= most for one in medians)} within {most}" for most in (1, 5, 20, 100)]
-    return f"By their medians {', '.join(counts)}."
+    return f"Bugs killed, by median number of schedules:  {', '.join(counts)}."
 
 
 def _outlived(rows: Sequence[MatrixRow]) -> str:
@@ -111,7 +115,7 @@ def _strategies(rows: Sequence[MatrixRow]) -> list[str]:
     for row in rows:
         if not is_equivalent(find(row.mutant)):
             by_strategy[row.strategy].append(row)
-    lines = ["| strategy | mutants | killed | mean of log schedules to a kill, as a number |", "|---|---:|---:|---:|"]
+    lines = ["| strategy | mutants | killed | schedules to a kill (geometric mean) |", "|---|---:|---:|---:|"]
     for strategy, many in sorted(by_strategy.items()):
         logs = [math.log(row.schedules_mean) for row in many if row.killed]
         typical = f"{math.exp(fmean(logs)):.1f}" if logs else "-"

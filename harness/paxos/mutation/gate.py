@@ -79,12 +79,14 @@ def gate(
         else:
             tasks.append(Task(name, "portfolio", GATE_BASE, math.ceil(factor * _expected(rows[name]))))
     result = run_tasks(tasks, jobs=jobs, state=state, progress=progress)
-    failures = [f"survived {factor} times its expected schedules: {label}" for label in result.survivors]
+    failures = [
+        f"survived {factor} times as many runs as it usually takes to detect it: {label}" for label in result.survivors
+    ]
     failures += [f"equivalent mutant killed: {label}" for label in result.killed_equivalents]
     failures += [
         f"unmodified code: {rule} with strategy {name}, seed {seed}" for name, seed, rule in result.clean_violations
     ]
-    unknown += [f"does not behave the same twice: {label}" for label in result.unsteady]
+    unknown += [f"is not deterministic: {label}" for label in result.unsteady]
     if result.interrupted:
         unknown.append("interrupted before all trials ended")
     return GateResult(len(result.trials), tuple(failures), tuple(unknown), tuple(deep))

@@ -180,7 +180,8 @@ def sentence(calls: Sequence[MethodCalls]) -> str:
     if never:
         verb = "was" if len(never) == 1 else "were"
         told.append(
-            f"{', '.join(never)} {verb} never called: no schedule reaches it (is the option it needs on? which deployment?)"
+            f"{', '.join(never)} {verb} never called; check that the plans use the option and the deployment that "
+            "this bug needs"
         )
     return f"{calls[0].of} schedules; {', '.join(told)}"
 
@@ -188,5 +189,7 @@ def sentence(calls: Sequence[MethodCalls]) -> str:
 def _times(one: MethodCalls) -> str:
     times = "once" if one.calls == 1 else f"{one.calls} times"
     return (
-        times if one.otherwise is None else f"{times}, {one.otherwise or 'never'} with another answer than the rule's"
+        times
+        if one.otherwise is None
+        else f"{times}, {one.otherwise or 'never'} with a different result than the correct code"
     )

@@ -26,8 +26,8 @@ from paxos_impl.mutants.waiting import PAIRS
 
 PORTFOLIO = "portfolio"
 RIVALS = {
-    "jepsen": "The same clusters and loads, only the faults differ",
-    "jepsen_fixed": "As commonly run: one usual cluster, one usual load, sixty election timeouts a run",
+    "jepsen": "Same clusters and loads, different faults",
+    "jepsen_fixed": "As usually run: one typical cluster and load, sixty election timeouts per run",
 }
 """Strategy -> what is compared."""
 RESAMPLES = 2000
@@ -160,9 +160,9 @@ def table(result: PowerResult) -> str:
         f"{_number(result.high)}) over "
         f"{len(result.ratios)} bugs; {result.bounds} ratios are lower bounds (the Jepsen-style nemesis never killed).",
         "",
-        f"{measured} of {planted} planted bugs and pairs were measured, at least {trials} of each bug and side, of at most "
-        f"{result.budget:,} schedules of the portfolio and {result.rival_budget:,} of the other; left out, since the "
-        f"portfolio did not kill them in that: {left_out}.",
+        f"{measured} of {planted} planted bugs and pairs were measured, with at least {trials} per bug and strategy. "
+        f"The budget was {result.budget:,} schedules for the portfolio and {result.rival_budget:,} for the other "
+        f"strategy. Omitted because the portfolio did not find them within its budget: {left_out}.",
         "",
         "| id | events to a kill, portfolio | Jepsen-style | ratio |",
         "|---|---:|---:|---:|",

@@ -35,7 +35,7 @@ def read_recorded(path: Path) -> Recorded:
         return msgspec.json.decode(path.read_bytes(), type=Recorded)
     except OSError as error:
         raise UserError(
-            f"{path} cannot be read ({error.strerror}); go to the project's directory, or record one with "
+            f"{path} cannot be read ({error.strerror}); run this in the project's directory, or record one with "
             "`torture matrix --write`"
         ) from error
     except msgspec.DecodeError as error:

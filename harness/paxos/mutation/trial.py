@@ -162,7 +162,7 @@ def common_deployments(mutants: Sequence[Mutant]) -> tuple[str, ...]:
     """Deployments in which all of these bugs can be planted."""
     common = tuple(name for name in DEPLOYMENTS if all(name in one.deployments for one in mutants))
     if not common:
-        raise MutantError(f"{'+'.join(one.id for one in mutants)}: no deployment has a place for all of them")
+        raise MutantError(f"{'+'.join(one.id for one in mutants)}: no deployment supports all of these bugs together")
     return common
 
 
@@ -229,7 +229,7 @@ def run_trial_apart(task: Task, make: Callable[[int], Executor]) -> Trial:
             plan = plan_for(task.strategy, seed, mutants)
             if not mutants or not _survives_unmodified(plan, make):
                 raise HarnessFault(
-                    f"strategy {task.strategy} seed {seed}: {how}, with no bug planted too; {LITTLE_MEMORY}"
+                    f"strategy {task.strategy} seed {seed}: {how}, even without a planted bug; {LITTLE_MEMORY}"
                 ) from error
             trial = Trial(
                 task.mutant, hash_of(mutants), task.strategy, task.base, 1, True, 1, 0, "harness/worker", how, seed,

@@ -83,7 +83,10 @@ class AcceptorMemory:
         """It says that what it told at ballot ``since`` of the slots below ``start`` still holds. So it has not voted since."""
         for slot, voted in self.latest.get(agent, {}).items():
             if slot < start and since <= voted < ballot:
-                what = f"says that nothing below slot {start} has changed since {show(since)}, but it voted at {show(voted)} "
+                what = (
+                    f"claims that nothing below slot {start} has changed since {show(since)}, but it voted at "
+                    f"{show(voted)} "
+                )
                 what += f"in slot {slot}"
                 self._incomplete(agent, time_ns, ballot, slot, voted, what)
                 return

@@ -125,8 +125,8 @@ class Answers:
             if extra not in self.executed:
                 self.sink.add(
                     "answer/not-executed",
-                    f"{self.sink.name(agent)} answers that command {extra[1]} of client {extra[0]} is done, but nobody has "
-                    "applied it",
+                    f"{self.sink.name(agent)} answers that command {extra[1]} of client {extra[0]} is done, but no "
+                    "node has applied it",
                     time_ns,
                     (agent,),
                 )

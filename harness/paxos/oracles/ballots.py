@@ -60,8 +60,8 @@ class Ballots:
         if ballot[0] < highest:
             self.sink.add(
                 "ballot/forgotten",
-                f"{self.sink.name(agent)} (incarnation {inc}) restarts as if it had tried no round above {ballot[0]}, "
-                f"though others know its {show((highest, agent))}",
+                f"{self.sink.name(agent)} (incarnation {inc}) restarts as if it had tried no round above "
+                f"{ballot[0]}, although other nodes have seen its {show((highest, agent))}",
                 time_ns,
                 (agent,),
                 ballot=(highest, agent),

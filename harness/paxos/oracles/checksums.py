@@ -111,7 +111,7 @@ class Checksums:
             return
         computed, at_ns = self.computed.get(agent, (0, 0))
         if not self.every:
-            self._unnoticed(agent, time_ns, since, "has a damaged state, and without checksums nobody notices it")
+            self._unnoticed(agent, time_ns, since, "has a corrupted state, which goes undetected without checksums")
         elif computed > since and time_ns - at_ns > self.patience_ns:
             what = f"was damaged after slot {since}, has computed the checksum of slot {computed}, and is still damaged"
             self._unnoticed(agent, time_ns, since, what)

@@ -115,8 +115,8 @@ class Elections:
         if waited_ns > IDLE_TIMEOUTS * self.timeout_ns:
             self.sink.add(
                 "election/idle",
-                f"{self.sink.name(agent)} heard no leader and did nothing for {waited_ns / 1e9:.3f} s, "
-                f"{waited_ns / self.timeout_ns:.1f} election timeouts",
+                f"{self.sink.name(agent)} heard no leader and started no election for {waited_ns / 1e9:.3f} "
+                f"s, {waited_ns / self.timeout_ns:.1f} election timeouts",
                 time_ns,
                 (agent,),
                 ballot=ballot,

@@ -69,7 +69,7 @@ class GoneLearners:
         if time_ns >= watch.due[0]:
             if stable < watch.due[1]:
                 what = (
-                    f"calls slots up to {stable} stable; the reachable learners have snapshots of slot {watch.due[1]}"
+                    f"reports slot {stable} as stable, but the reachable learners have snapshots of slot {watch.due[1]}"
                 )
                 self.sink.add(
                     "stable/held-up", f"{self.sink.name(agent)} {what}", time_ns, (agent,), stable, ballot=ballot

@@ -159,7 +159,8 @@ class Heartbeats:
             self.sink.add(
                 "leader/overtaken",
                 f"{self.sink.name(agent)} still leads {show(ballot)} with commit index {commit}, "
-                f"{(time_ns - since_ns) / 1e9:.3f} s after it heard that all slots up to {floor} are compacted",
+                f"{(time_ns - since_ns) / 1e9:.3f} s after it learned that all slots up to {floor} are "
+                "compacted",
                 time_ns,
                 (agent,),
                 floor,

@@ -124,8 +124,8 @@ class MemberChanges:
         if (term.first > slot or members != frozenset(term.agents)) and self.electorate.window:
             self.sink.add(
                 "members/not-as-decreed",
-                f"{self.sink.name(agent)} has {self._names(members)} as members from slot {slot} on; by the decrees these are "
-                f"{self._names(term.agents)}, since slot {term.first}",
+                f"{self.sink.name(agent)} has {self._names(members)} as members from slot {slot} on; according to "
+                f"the log they are {self._names(term.agents)}, since slot {term.first}",
                 time_ns,
                 (agent,),
                 slot,
@@ -170,7 +170,10 @@ class MemberChanges:
     def _must_know_members(self, agent: int, inc: int, time_ns: int, slot: int) -> None:
         learned, window = self.decisions.learned_by(agent, inc), self.electorate.window
         if learned is not None and slot > learned + window:
-            what = f"proposes in slot {slot} and has learned {learned}: it knows the members of {window} further slots only"
+            what = (
+                f"proposes in slot {slot} but has learned only up to slot {learned}, so it knows the members of just "
+                f"the next {window} slots"
+            )
             self.sink.add("members/not-known", f"{self.sink.name(agent)} {what}", time_ns, (agent,), slot)
 
     def _must_fill_up(self, agent: int, time_ns: int, ballot: Ballot, commit: int) -> None:

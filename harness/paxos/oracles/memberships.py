@@ -102,10 +102,14 @@ class Memberships:
         # Once other decrees are in force, the replicas do not keep those before them.
         later = decreed is not None and slot > decreed and slot in self.electorate.changed_at
         if self.electorate.window and decreed != slot and not later:
-            what = "no decree has made it a member" if decreed is None else f"its decree says from slot {decreed} on"
+            what = (
+                "no membership change has admitted it"
+                if decreed is None
+                else f"it was admitted only from slot {decreed} on"
+            )
             self.sink.add(
                 "members/not-admitted",
-                f"{self.sink.name(agent)}, which had lost its memory, votes again from slot {slot} on, but {what}",
+                f"{self.sink.name(agent)}, which had lost its disk, votes again from slot {slot} on, but {what}",
                 time_ns,
                 (agent,),
                 slot,

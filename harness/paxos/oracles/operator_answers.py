@@ -75,6 +75,6 @@ class OperatorAnswers:
                 )
             return
         name, members = self.sink.name, terms[-1].agents
-        claim = f"{name(remove)} is no member" if remove in members else f"{name(add)} is a member"
+        claim = f"{name(remove)} is not a member" if remove in members else f"{name(add)} is a member"
         sentence = f"{name(agent)} tells an operator that {claim}, but the members in force are {', '.join(map(name, members))}"
         self.sink.add("members/wrong-answer", sentence, time_ns, (agent,), self.open_slot)

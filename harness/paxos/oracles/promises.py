@@ -144,7 +144,8 @@ class Promises:
             have = (promised & members.bits).bit_count()
             self.sink.add(
                 "promise/no-quorum",
-                f"{self.sink.name(agent)} leads {show(ballot)} on {have} promises; a quorum is {members.quorum}",
+                f"{self.sink.name(agent)} became leader of {show(ballot)} with only {have} promises; a quorum is "
+                f"{members.quorum}",
                 time_ns,
                 (agent,),
                 ballot=ballot,

@@ -79,11 +79,11 @@ class Reads:
             self.came[agent][client, seq] = latest
         last_open = self.first_own.get(agent, 1) - 1
         if slot < applied:
-            rule, why = "read/old", f"when the read came, slot {applied} had been applied"
+            rule, why = "read/old", f"when the read arrived, slot {applied} had already been applied"
         elif slot < last_open:
             rule, why = "read/inherited", f"its phase 1 found slots up to {last_open}"
         elif proof != "lease" and not self._is_confirmed(agent, ballot, max(index, slot) + 1, came_ns):
-            rule, why = "read/not-confirmed", "no quorum has followed that ballot since the read came"
+            rule, why = "read/not-confirmed", "no quorum has confirmed that ballot since the read arrived"
         else:
             return
         what = f"answers read {seq} of client {client} at {show(ballot)} from its state after slot {slot}"

@@ -158,7 +158,7 @@ class Retransmissions:
     ) -> None:
         self.sink.add(
             "proposal/not-repeated",
-            f"{self.sink.name(agent)} leads {show(ballot)} and has not asked {whom} again for slot {slot} for "
+            f"{self.sink.name(agent)} leads {show(ballot)} and has not resent its Accept to {whom} for slot {slot} for "
             f"{(time_ns - since_ns) / 1e9:.3f} s, though {why}",
             time_ns,
             (agent,),

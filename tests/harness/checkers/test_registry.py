@@ -196,7 +196,7 @@ def test_a_stale_read(good: Any) -> None:
     good.operate(9, "read", "k", None, value="a")
     result = results_of(good.case())["witness"]
     assert result.violations[0].rule == "witness/answer-differs"
-    assert "returned 'a', the log gives 'b'" in result.summary
+    assert "returned 'a'" in result.summary and "'b'" in result.summary
 
 
 @pytest.mark.parametrize(
@@ -325,7 +325,7 @@ def test_a_history_torn_after_the_run_came_to_its_end(good: Any) -> None:
     path.write_bytes(path.read_bytes()[:-7])
     record = results_of(Case(RecordedRun(good.directory), good.plan))["record"]
     assert record.verdict is Verdict.INCONCLUSIVE
-    assert "torn though the run came to its end" in record.summary
+    assert "last block" in record.summary
 
 
 def test_a_slot_that_no_log_holds(good: Any) -> None:

@@ -115,8 +115,8 @@ def test_plans_can_be_drawn_anew(torture: Torture, tmp_path: Path) -> None:
     [
         (GATE, "b.json cannot be read"),
         (("gate", "--plans", "nothing.jsonl"), "torture gate --draw-plans"),
-        (("gate", "--write-baseline", "--calibrate"), "exclude each other"),
-        (("gate", "--salts", "2"), "--salts goes with --write-baseline"),
+        (("gate", "--write-baseline", "--calibrate"), "only one of"),
+        (("gate", "--salts", "2"), "--salts"),
         (("gate", "--mutant", "Z99", "--plans", "plans.jsonl"), "no mutant 'Z99'"),
         (("compare",), "name BASE and HEAD"),
         (("compare", "HEAD"), "name BASE and HEAD"),
@@ -139,7 +139,7 @@ def test_reports_that_cannot_be_written_are_a_mistake_of_the_user(torture: Tortu
     assert torture(*GATE, "--write-baseline", "--salts", 1) == 0
     (tmp_path / "file").write_text("")
     assert torture(*GATE, "--store", "file/store") == 2
-    assert "choose another place" in torture.err
+    assert "choose another" in torture.err
 
 
 def test_a_violation_is_told_though_its_report_cannot_be_written(

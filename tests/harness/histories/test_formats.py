@@ -351,7 +351,7 @@ def test_a_first_value_for_a_model_that_does_not_fit_is_the_users_mistake(tmp_pa
     text = "\n".join(f"{{:type :{type_}, :process 0, :f :{f}, :value {value}}}" for type_, f, value in rows)
     path = write(tmp_path / "h.edn", text)
     for init in ("7", "{:x 0 :y 0}"):
-        with pytest.raises(ValueError, match="the model multi-register does not know cas"):
+        with pytest.raises(ValueError, match=r"the model multi-register .* cas"):
             check_file(path, model="multi-register", init=parse_init(init))
 
 
@@ -489,7 +489,7 @@ def test_models_that_do_not_fit(tmp_path: Path) -> None:
     path = write(tmp_path / "h.edn", EDN)
     with pytest.raises(ValueError, match="unknown model 'regster'"):
         make_model("regster")
-    with pytest.raises(ValueError, match="does not know cas"):
+    with pytest.raises(ValueError, match="not support cas"):
         check_file(path, model="register")
 
 

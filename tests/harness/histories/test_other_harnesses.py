@@ -150,7 +150,7 @@ def test_a_queue_that_was_emptied_by_dequeues(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "what"),
     [
-        ("{:valid? false, :workload {:valid? false}}", "results of a test .* name its history.edn"),
+        ("{:valid? false, :workload {:valid? false}}", "results of a test .*history.edn"),
         (
             '{"type": "invoke", "process": 0, "f": "write", "value": 1}\n{"process": 0, "f": "write", "value": 1}\n',
             "line 2: unknown type ''",

@@ -77,13 +77,13 @@ def test_a_store_folder_plain_and_packed(tmp_path: Path) -> None:
     for path in (test, tmp_path / "store", *tmp_path.glob("*.*")):
         assert verdict(path) is Verdict.FAIL, path
     put(tmp_path / "store" / "register" / "20240102T000000" / "history.edn", EDN)
-    with pytest.raises(FormatError, match=r"holds 2 histories .*; name one of them"):
+    with pytest.raises(FormatError, match=r"2 histories"):
         read_history(tmp_path / "store")
 
 
 @pytest.mark.parametrize(
     ("begin", "what"),
-    [(b"JEPSEN\0\1", "history.edn that lies beside it"), (b"\x28\xb5\x2f\xfd", "zstd -dc FILE"), (b"%PDF-1", "a PDF")],
+    [(b"JEPSEN\0\1", "history.edn"), (b"\x28\xb5\x2f\xfd", "zstd -dc FILE"), (b"%PDF-1", "a PDF")],
 )
 def test_what_is_no_text_is_named(tmp_path: Path, begin: bytes, what: str) -> None:
     (tmp_path / "file").write_bytes(begin)
@@ -133,7 +133,7 @@ def test_fields_and_functions_can_be_named(tmp_path: Path) -> None:
     with pytest.raises(ValueError, match="--names 0=read"):
         check_file(path, fields=fields)
     assert verdict(path, fields=fields, names={"0": "write", "1": "read"}) is Verdict.PASS
-    with pytest.raises(FormatError, match="no such field; there are who, what, arg, begun, over"):
+    with pytest.raises(FormatError, match=r"no such field.* who, what, arg, begun, over"):
         read_history(path, fields={"op": "wat"})
 
 

@@ -40,7 +40,7 @@ def test_a_store_that_is_a_file_is_the_users_mistake(tmp_path: Path) -> None:
 @pytest.mark.skipif(os.geteuid() == 0, reason="root may write everywhere")
 def test_a_store_that_cannot_be_written_is_the_users_mistake(tmp_path: Path) -> None:
     (tmp_path / "store").mkdir(mode=0o500)
-    with pytest.raises(UserError, match=r"Permission denied; choose another place with --store DIR"):
+    with pytest.raises(UserError, match=r"Permission denied.*--store"):
         new_run_directory(tmp_path / "store", "test", 0)
 
 

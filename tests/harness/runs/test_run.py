@@ -213,7 +213,7 @@ def test_faults_begin_at_the_very_moment_an_agent_does_something(tmp_path: Path)
     (dropped,) = events(outcome, 3, "end")
     assert dropped.evidence["dropped"] == 1
     (foreseen,) = events(outcome, 5, "note")
-    assert "did not come" in foreseen.evidence["not_begun"], "free processes foresee nothing"
+    assert "did not fire" in foreseen.evidence["not_begun"], "free processes foresee nothing"
 
 
 def test_a_drawn_fault_that_met_nothing_begins_again_and_the_plan_tells_what_was_run(tmp_path: Path) -> None:
@@ -228,7 +228,7 @@ def test_a_drawn_fault_that_met_nothing_begins_again_and_the_plan_tells_what_was
     assert (plan.faults[1].trigger, plan.faults[1].target) == (None, "one")
     assert plan.duration_ns > 1500 * MS
     assert len(events(outcome, 0, "begin")) == 1, "readers leave out the try that did nothing"
-    assert "chance spared" in results.faults[0].evidence["begun_again"]
+    assert "by chance" in results.faults[0].evidence["begun_again"]
 
 
 def test_a_users_fault_that_met_nothing_leaves_the_run_inconclusive(tmp_path: Path) -> None:
@@ -368,7 +368,7 @@ def test_a_killed_harness_leaves_no_process_also_no_stopped_one(tmp_path: Path) 
     harness.assert_nothing_left()
     results = check_run(directory)
     assert results.verdict is Verdict.INCONCLUSIVE, told(results)
-    assert "its harness was killed" in results.sentence
+    assert "harness was killed" in results.sentence
 
 
 def test_no_room_for_the_record_ends_the_run_with_a_clear_error_and_keeps_what_there_is(tmp_path: Path) -> None:
@@ -376,7 +376,7 @@ def test_no_room_for_the_record_ends_the_run_with_a_clear_error_and_keeps_what_t
     harness = HarnessProcess(plan_of(seconds=60), tmp_path / "run", before=limit)
     interrupted, error, *_ = harness.result()
     assert interrupted == "False"
-    assert "free space" in error
+    assert "disk space" in error
     results = check_run((harness.store / "latest").resolve())
     assert results.verdict is Verdict.ERROR
     assert results.counts["by_type"]["ok"] > 0

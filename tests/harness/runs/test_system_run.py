@@ -217,7 +217,7 @@ def test_a_program_in_the_background_that_is_not_ready_is_told_first(tmp_path: P
 def test_files_outside_of_the_folder_make_power_cuts_worthless(tmp_path: Path) -> None:
     program = f"log = open({str(tmp_path / 'elsewhere')!r}, 'w')\n{FINE}"
     results = run(tmp_path, program, faults=(Fault("power", "all", at_ns=990 * MILLISECOND),))
-    assert "elsewhere and nothing to its folder" in said(results, "set-up")
+    assert "elsewhere but not to node.folder" in said(results, "set-up")
 
 
 def test_a_flood_of_output_is_cut_and_mentioned(tmp_path: Path) -> None:
@@ -234,13 +234,13 @@ def test_a_client_that_hangs_is_given_up_and_replaced(tmp_path: Path) -> None:
     assert results.counts["by_type"]["ok"] > 2
     assert results.verdict is Verdict.INCONCLUSIVE
     assert "operations write failed" in results.sentence
-    assert "did not come back in time" in results.sentence
+    assert "did not return" in results.sentence
 
 
 def test_a_client_that_hangs_from_the_start_is_told_with_the_line_where_it_waits(tmp_path: Path) -> None:
     file = FILE.replace("return Client(", "import time; time.sleep(60)\n        return Client(")
     told = mistake(tmp_path, file=file.replace("start_timeout_s = 2.0", "start_timeout_s = 6.0"))
-    assert "has not come back for" in told
+    assert "blocked for" in told
     assert "it waits in connect, " in told
     assert "mine.py, line 12" in told
 

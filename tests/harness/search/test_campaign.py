@@ -272,7 +272,7 @@ def test_two_digests_of_one_plan_break_the_harness(tmp_path: Path, monkeypatch: 
 def test_two_digests_under_a_bug_of_the_users_own_are_his_mistake(
     tmp_path: Path, planted: Callable[[str], Plant]
 ) -> None:
-    with pytest.raises(UserError, match=r":RANDOM does not behave the same twice \(strategy small, seed 5\): .* self"):
+    with pytest.raises(UserError, match=r":RANDOM is not deterministic \(strategy small, seed 5\): .* self"):
         run_campaign(iter([small(5, planted("RANDOM"))]), store=tmp_path, jobs=1)
 
 

@@ -75,12 +75,12 @@ def test_nodes_are_called_n1_n2_n3() -> None:
 @pytest.mark.parametrize(
     ("text", "told"),
     [
-        ("", "describes no system"),
+        ("", "no system"),
         ("x = 1\nprint(y)\n", "line 2: NameError"),
         ("def f(:\n", "line 1"),
         ("import no_such_module_here\n", "line 1: ModuleNotFoundError"),
         (WHOLE.replace("def command", "def comand"), "did you mean command?"),
-        (WHOLE.replace("def connect", "def join"), "does not say how a client asks it"),
+        (WHOLE.replace("def connect", "def join"), "add the method connect"),
         (WHOLE + WHOLE[WHOLE.index("class MyStore") :].replace("MyStore", "Other"), ":Other"),
         (
             WHOLE.replace("        return Client()", "        return Client()\n\n    def __init__(self): ..."),

@@ -59,7 +59,7 @@ def test_prepare_runs_only_on_an_empty_disk() -> None:
 @pytest.mark.parametrize(
     ("body", "named"),
     [
-        ("def command(self, node, cluster): return 'store --port 1'", "list of words"),
+        ("def command(self, node, cluster): return 'store --port 1'", "list of strings"),
         ("def command(self, node, cluster): return [node.adress]", "mine.py, line 3"),
         ("def processes(self, node, cluster): return [['store']]", "names"),
         (COMMAND + "def setup(self, node, cluster): ...", r"setup\(self, cluster\)"),

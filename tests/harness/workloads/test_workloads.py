@@ -81,7 +81,7 @@ def test_a_workload_of_ones_own(tmp_path: Path) -> None:
         (OWN, "votes.py:Vote", "has no class 'Vote'; did you mean Votes?"),
         (OWN, "votes.py:Request", "is not a workload"),
         ("x = 1", "votes.py", "no class that is a workload"),
-        (OWN + OWN.replace("Votes", "More"), "votes.py", "several; say which"),
+        (OWN + OWN.replace("Votes", "More"), "votes.py", "several"),
         ("import os\nraise ValueError('no')", "votes.py", "votes.py, line 2 cannot be loaded: ValueError: no"),
         ("def :", "votes.py", "line 1 cannot be loaded: SyntaxError"),
         (OWN, "other.py", "No such file"),

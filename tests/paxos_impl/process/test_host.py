@@ -217,4 +217,4 @@ def test_whoever_runs_it_reads_in_its_log_that_its_state_is_damaged(
     far.close()
     first, second = capsys.readouterr().err.splitlines()
     assert "after slot 7" in first and "damaged" in first
-    assert "start those that are down" in second
+    assert "that are down" in second

@@ -27,7 +27,7 @@ WORDS = {
     "linearizability": "Violation found",
     "inconclusive": "Inconclusive",
     "interrupted": "Inconclusive",
-    "error": "The harness broke",
+    "error": "The harness failed",
     "hostile": "Violation found",
 }
 SMALL_TEXT = """[...document.querySelectorAll("main *")]

@@ -33,7 +33,7 @@ def _open(browser: Any, run: Path) -> None:
     write_page(run / "report.html", report_html(load(run), [], []))
     browser.open(run / "report.html")
     assert browser.problems == []
-    assert "could not be made" not in browser.run("document.body.innerText")
+    assert "could not be built" not in browser.run("document.body.innerText")
 
 
 @pytest.mark.parametrize("story", ["agreement", "linearizability", "lost_write", "divergence"])

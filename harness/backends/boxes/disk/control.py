@@ -165,7 +165,7 @@ class DiskControl:
         try:
             self._socket.send(encode(Order(name, list(arguments))))
         except OSError as error:
-            raise DiskGone(f"the server of a disk is gone ({error.strerror})") from error
+            raise DiskGone(f"the disk server has exited ({error.strerror})") from error
         self._unanswered += 1
         while self._unanswered > 1:  # an earlier wait was interrupted
             self._answer(name, within_s)
@@ -173,7 +173,7 @@ class DiskControl:
         answer = self._answer(name, within_s)
         self._unanswered -= 1
         if answer.error:
-            raise DiskGone(f"the server of a disk failed at {name}: {answer.error}")
+            raise DiskGone(f"the disk server failed to execute {name}: {answer.error}")
         return answer.value
 
     def _answer(self, name: str, within_s: float) -> Answer:
@@ -185,7 +185,7 @@ class DiskControl:
             elif notice is not None:
                 return notice
             elif not self.wait(until - time.monotonic()):
-                raise DiskGone(f"the server of a disk did not answer {name} within {within_s:g} s")
+                raise DiskGone(f"the disk server did not answer {name} within {within_s:g} s")
 
     def wait(self, timeout_s: float) -> bool:
         """Whether something was reported in time."""
@@ -200,7 +200,7 @@ class DiskControl:
         except BlockingIOError:
             return None
         except OSError as error:
-            raise DiskGone(f"the server of a disk is gone ({error.strerror})") from error
+            raise DiskGone(f"the disk server has exited ({error.strerror})") from error
         if not data:
-            raise DiskGone("the server of a disk has ended")
+            raise DiskGone("the disk server has exited")
         return decode_notice(data)

@@ -17,7 +17,7 @@ def take_in(folder: Path, uid: int, gid: int) -> Volume:
     the names of its files are lost."""
     store = folder / STORE
     if store.exists():
-        raise FileExistsError(f"{store} was left by a disk server that was killed; remove it, or take another folder")
+        raise FileExistsError(f"{store} was left by a disk server that was killed; remove it, or use another directory")
     found = sorted(folder.iterdir())
     store.mkdir()
     volume = Volume(store, uid, gid)

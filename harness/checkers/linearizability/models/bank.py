@@ -98,7 +98,7 @@ class CurrentBank(Model):
     def describe(self, state: Any) -> str:
         seen, held = state
         told = ", ".join(f"{account}: {balance}" for account, balance in sorted(held))
-        return f"{{{told}}}" if seen else f"not known, and moved since: {{{told}}}"
+        return f"{{{told}}}" if seen else f"unknown initial balances, changed by: {{{told}}}"
 
     def step(self, state: Any, op: Op) -> Any:
         seen, items = state

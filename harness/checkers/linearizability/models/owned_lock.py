@@ -39,7 +39,7 @@ class OwnedLock(Model):
         if op.f == "acquire":
             return who if state is None else Illegal(f"{show_value(who)} cannot acquire a lock {held_by(state)}")
         if op.f != "release":
-            return Illegal(f"a lock has no function {op.f!r}")
+            return Illegal(f"a lock does not support the function {op.f!r}")
         if state == who:
             return None
         return Illegal(f"{show_value(who)} cannot release a lock that is {held_by(state)}")

@@ -31,7 +31,7 @@ class ReentrantLock(OwnedLock):
                 return who, state[1] + 1
             return Illegal(f"{show_value(who)} cannot acquire a lock {self.describe(state)}")
         if op.f != "release":
-            return Illegal(f"a lock has no function {op.f!r}")
+            return Illegal(f"a lock does not support the function {op.f!r}")
         if state is None or state[0] != who:
             return Illegal(f"{show_value(who)} cannot release a lock that is {self.describe(state)}")
         return (who, state[1] - 1) if state[1] > 1 else None

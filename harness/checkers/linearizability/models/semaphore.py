@@ -44,7 +44,7 @@ class Semaphore(Model):
                 return Illegal(f"cannot acquire {count}: {state} of {self.permits} permits are held")
             return state + count
         if op.f != "release":
-            return Illegal(f"a semaphore has no function {op.f!r}")
+            return Illegal(f"a semaphore does not support the function {op.f!r}")
         return state - count if state >= count else Illegal(f"cannot release {count}: {state} permits are held")
 
     def judge(self, history: History) -> Result | None:

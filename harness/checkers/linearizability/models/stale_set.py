@@ -38,7 +38,7 @@ class StaleSet(OwnCheck):
             latest = max(late, key=lambda element: late[element])
             span = f"{late[latest] / 1e6:.1f} ms" if history.times_are_ns else f"{late[latest]} events"
             stats |= {"latest_element": show_value(latest), "late_by": late[latest]}
-            told += f"; {len(late)} came late, {show_value(latest)} by {span}"
+            told += f"; {len(late)} appeared late, the latest ({show_value(latest)}) by {span}"
         return told, stats
 
 

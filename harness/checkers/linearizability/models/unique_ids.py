@@ -21,5 +21,5 @@ class UniqueIds(OwnCheck):
                 continue
             before = given.setdefault(op.result, op)
             if before is not op:
-                raise Broken("given-twice", f"{show_value(op.result)} was given twice", before, op)
-        return (f"{len(given)} identities, each given once", {}) if given else None
+                raise Broken("given-twice", f"{show_value(op.result)} was returned twice", before, op)
+        return (f"{len(given)} ids, all unique", {}) if given else None

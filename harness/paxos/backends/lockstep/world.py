@@ -268,7 +268,7 @@ class LockstepProcess(SimulatedProcess):
         self.kill()
         self.lockstep_disk.write_through()
         how = "exit code" if found.si_code == os.CLD_EXITED else "signal"
-        return _as_raised("exit", f"its process ended by itself, {how} {found.si_status}")
+        return _as_raised("exit", f"its process exited unexpectedly, {how} {found.si_status}")
 
 
 class LockstepWorld(SimulatedWorld):
@@ -277,7 +277,7 @@ class LockstepWorld(SimulatedWorld):
     def __init__(self, plan: Plan, directory: Path, **options: Any) -> None:
         if plan.costs is not None:
             raise UserError(
-                "costs: only the simulator knows them; replay this plan there, or leave them out for lockstep"
+                "costs: only the simulator supports them; replay this plan there, or remove them to use lockstep"
             )
         self.directory = directory
         self.forks = 0

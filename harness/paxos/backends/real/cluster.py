@@ -190,7 +190,9 @@ class RealWorld(RealTimeBackend[_Member]):
 
     def _on_exited(self, notice: Exited) -> None:
         if notice.role == "switchboard":
-            raise BackendError(f"the switchboard died ({_meaning(notice.code)}); see {self.directory / 'logs'}")
+            raise BackendError(
+                f"the message proxy (switchboard) died ({_meaning(notice.code)}); see {self.directory / 'logs'}"
+            )
         if notice.role == "client":
             self._clients_alive.discard(notice.address)
             if notice.code != EXIT_STOPPED:
@@ -360,7 +362,9 @@ class RealWorld(RealTimeBackend[_Member]):
         try:
             self._line.order(address, *content)
         except (queue.Full, EOFError):
-            raise BackendError(f"the switchboard is gone or stuck; see {self.directory / 'logs'}") from None
+            raise BackendError(
+                f"the message proxy (switchboard) has exited or is stuck; see {self.directory / 'logs'}"
+            ) from None
 
     # -- disks --------------------------------------------------------------------------------------------------------
 

@@ -208,7 +208,7 @@ class Launcher:
         if code >= 0:
             return f"its exit code is {code}"
         return f"it was killed by signal {-code}, not by the harness" + (
-            "; the system does so when memory runs out" if code == -signal.SIGKILL else ""
+            "; the kernel does this when memory runs out" if code == -signal.SIGKILL else ""
         )
 
 

@@ -547,17 +547,19 @@ class SimulatedCluster:
     def _crash(self, process: SimulatedProcess, rule: str, text: str) -> None:
         process.die()
         process.crashed = text
-        sentence = f"{process.name} (incarnation {process.incarnation}) stopped by itself: {text}"
+        sentence = f"{process.name} (incarnation {process.incarnation}) exited unexpectedly: {text}"
         self._found(rule, sentence, (process.name,))
 
     def _misaddressed(self, target: int, source: int, message: AnyMessage) -> None:
         sender = self.processes[source].name if source < FIRST_CLIENT_ADDRESS else "a client"
-        self._found("crash/no-such-node", f"{sender} sent {type(message).__name__} to node {target}: there is none", ())
+        self._found(
+            "crash/no-such-node", f"{sender} sent {type(message).__name__} to node {target}, which does not exist", ()
+        )
 
     def _unsendable(self, message: object) -> Any:
         """Called when the digest meets a message that could not be sent over a network."""
         name = type(message).__name__
-        self._found("crash/unsendable", f"an agent sent an object of type {name}, which cannot travel", ())
+        self._found("crash/unsendable", f"a node sent an object of type {name}, which cannot be serialised", ())
         return name
 
     def _found(self, rule: str, sentence: str, agents: tuple[str, ...]) -> None:

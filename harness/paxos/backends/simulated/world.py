@@ -209,15 +209,17 @@ class SimulatedWorld(FaultyCluster):
             self.crashes.append(
                 Violation(
                     "liveness/not-converged",
-                    f"{self.plan.settle_ns / 1e9:g} s after everything was healed {slowest} has applied slot "
-                    f"{reached[slowest]}, others {max(reached.values())}",
+                    f"{self.plan.settle_ns / 1e9:g} s after all faults were healed, {slowest} had applied "
+                    f"only slot {reached[slowest]}; others had reached {max(reached.values())}",
                     self.loop.now_ns,
                     agents=tuple(reached),
                 )
             )
         if lost and not self.crashes:
             self.crashes.append(
-                Violation("liveness/down", f"{', '.join(lost)} did not come back after the heal", self.loop.now_ns)
+                Violation(
+                    "liveness/down", f"{', '.join(lost)} did not restart after the faults were healed", self.loop.now_ns
+                )
             )
 
     def _must_have_rejoined(self) -> None:
@@ -232,7 +234,7 @@ class SimulatedWorld(FaultyCluster):
             if expected and not self._majority_is_lost():
                 self._found(
                     "liveness/not-rejoined",
-                    f"{process.name} lost its memory and has not become a new member since the heal",
+                    f"{process.name} lost its disk and was not readmitted after the faults were healed",
                     (process.name,),
                 )
 

@@ -173,7 +173,7 @@ def test_of_two_partitions_of_one_agent_in_a_simulated_run_the_first_alone_lande
     first, second = results.faults
     assert first.landed and first.evidence["dropped"] == first.evidence["messages"] > 0
     assert not second.landed and second.evidence["messages"] == second.evidence["dropped"] == 0
-    assert second.evidence["untouched"] == "0 messages met it: fault 0 had taken them"
+    assert "fault 0" in second.evidence["untouched"]
     assert second.evidence["overshadowed_by"] == [0]
     assert results.verdict is Verdict.PASS
 

@@ -54,7 +54,7 @@ def test_a_run_whose_harness_was_killed_did_not_come_to_its_end_and_lost_nothing
     killed = builder.case()
     assert durability.check(killed).verdict is Verdict.INCONCLUSIVE
     assert check(killed).verdict is Verdict.INCONCLUSIVE
-    assert "its harness was killed" in check(killed).summary
+    assert "harness was killed" in check(killed).summary
     builder.directory = builder.directory.with_name("ended")
     builder.end()
     assert durability.check(builder.case()).verdict is Verdict.FAIL

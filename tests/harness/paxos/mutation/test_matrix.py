@@ -539,7 +539,7 @@ def test_what_does_not_behave_the_same_twice_is_no_kill(tmp_path: Path, monkeypa
     assert run_matrix(["P28"], ("calm",), 9000, bases=1, state=state).known == 1
     monkeypatch.setattr("harness.paxos.mutation.trial.first_violation", always_after(80, 81))
     judged = gate(Recorded(1, (row("P28"),)), ids=["P28"], clean_schedules=0)
-    assert judged.exit_code == 3 and judged.unknown[0].startswith("does not behave the same twice: P28/portfolio base")
+    assert judged.exit_code == 3 and "not deterministic: P28/portfolio" in judged.unknown[0]
 
 
 def test_of_what_hangs_the_clients_are_not_asked(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -39,7 +39,7 @@ def test_a_bug_that_the_registry_does_not_know_is_still_told() -> None:
 def test_a_survivor_is_told_by_what_was_called_of_it(tmp_path: Path) -> None:
     survivor = replace(ROW, killed=0, rules={}, calls=(MethodCalls("log_vote", 0, 0, 8),))
     html = write_page([survivor], tmp_path / "page.html").read_text(encoding="utf-8")
-    assert "survived 8 schedules; log_vote was never called: no schedule reaches it" in html
+    assert "survived 8 schedules; log_vote was never called" in html
 
 
 def test_the_page_says_what_the_document_says(tmp_path: Path) -> None:

@@ -73,6 +73,6 @@ def test_each_rival_has_a_comparison_of_its_own_and_the_worst_decides() -> None:
 
 def test_the_budgets_of_both_sides_are_told() -> None:
     longer = msgspec.structs.replace(trial("A02", "portfolio", 0, 100), budget=400)
-    assert "400 schedules of the portfolio and 100 of the other" in table(
+    assert "400 schedules for the portfolio and 100 " in table(
         compare([longer, trial("A02", "jepsen", 0, 400)], "jepsen", resamples=10)
     )

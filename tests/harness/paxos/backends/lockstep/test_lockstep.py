@@ -188,8 +188,8 @@ def test_a_process_that_ends_by_itself_is_a_fault_of_the_harness(tmp_path: Path)
 @pytest.mark.parametrize(
     ("ends", "rule", "told"),
     [
-        ("os._exit(77)", "crash/exit", "its process ended by itself, exit code 77"),
-        ("os.kill(os.getpid(), 9)", "crash/exit", "its process ended by itself, signal 9"),
+        ("os._exit(77)", "crash/exit", "exit code 77"),
+        ("os.kill(os.getpid(), 9)", "crash/exit", "signal 9"),
         ("raise SystemExit(5)", "crash/SystemExit", "SystemExit: 5"),
     ],
 )

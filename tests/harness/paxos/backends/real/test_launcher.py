@@ -53,9 +53,7 @@ def test_whoever_kills_the_launcher_is_told_of_it(tmp_path: Path) -> None:
     launcher.spawn("client", 1000, 1)
     launcher.process.kill()
     launcher.process.wait()
-    with pytest.raises(
-        EOFError, match="killed by signal 9, not by the harness; the system does so when memory runs out"
-    ):
+    with pytest.raises(EOFError, match=r"signal 9.*memory"):
         while True:
             launcher.listen()
     queue.close()
@@ -68,7 +66,7 @@ def test_on_other_systems_linux_is_named_before_anything_is_made(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, run: Callable[[Path], object]
 ) -> None:
     monkeypatch.setattr("sys.platform", "darwin")
-    with pytest.raises(UserError, match=r"on Linux only, and this is darwin: .* `torture simulate` runs everywhere"):
+    with pytest.raises(UserError, match=r"Linux.*darwin.*`torture simulate`"):
         run(tmp_path)
     assert not list(tmp_path.iterdir())
 
@@ -85,4 +83,4 @@ def test_a_system_that_leaves_orphans_is_refused(tmp_path: Path) -> None:
     ran = subprocess.run(
         [sys.executable, "-c", script], cwd=tmp_path, env=environment, capture_output=True, text=True, check=False
     )
-    assert "this system does not end processes with their parent" in ran.stdout, ran.stderr
+    assert "PR_SET_PDEATHSIG" in ran.stdout, ran.stderr

@@ -99,5 +99,5 @@ def test_a_negative_price_is_refused() -> None:
 
 
 def test_lockstep_says_that_it_cannot(tmp_path: Path) -> None:
-    with pytest.raises(UserError, match="costs: only the simulator knows them"):
+    with pytest.raises(UserError, match=r"costs: .*simulator"):
         run_in_lockstep(msgspec.structs.replace(SHORT, costs=Costs()))
