@@ -1,7 +1,6 @@
-"""The command line, ``torture``. One module for each command, imported when it is used: ``--help`` answers at once.
+"""The command line, ``torture``. Each command is a module that is imported on first use, which keeps ``--help`` fast.
 
-Exit codes: 0 pass, 1 a violation, 2 wrong usage or a bad file, 3 inconclusive or not reproduced, 4 worse than the
-baseline, 70 the harness broke, 130 interrupted.
+docs/verdicts.md lists the exit codes.
 """
 
 from __future__ import annotations

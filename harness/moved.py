@@ -1,7 +1,7 @@
-"""Modules that have moved since the first release: programs written for it go on importing them at their old places.
+"""Keep modules that have moved since the first release importable under their old names.
 
-``import harness.gate`` gives the module ``harness.regression.gate`` itself, not a copy: what is replaced in one is replaced in
-the other. ``python -m`` works with old names too. Where a package now has the name of an old module (``harness.record``), its
+``import harness.gate`` gives the module ``harness.regression.gate`` itself, not a copy, so patching either name affects
+both. ``python -m`` works with old names too. Where a package now has the name of an old module (``harness.record``), its
 ``__init__`` offers that module's names by ``names_of``.
 """
 

@@ -1,18 +1,18 @@
-"""Carries out a plan that the harness drew itself, and makes sure that every fault takes effect.
+"""Execute a generated plan, and adapt it so that every fault takes effect.
 
-By chance a drawn fault may meet nothing: a link on which nothing is sent, or an agent that is down already. A plan of a
-*user* is carried out exactly (``scheduler.py``). A drawn plan may be changed, so here
+A generated fault may have no effect by chance: its link may carry no messages, or its target may already be down. A user's
+plan runs exactly as written (``scheduler.py``), but a generated one may be changed in these ways:
 
-* a fault *waits* while all agents that it would hit are down or stopped, unless they stay so until the end,
-* a link fault that has touched no message *lasts longer*, up to ``LONGER`` times its length, and so does the last fault
-  if no operation has succeeded while a fault was on,
-* a fault that has still met nothing *begins again*, in a form that can hardly miss (``surer``),
-* a kind that this machine cannot inject is *replaced* by one of the plan that it can,
-* a fault whose trigger has not come when the planned time is over begins without it.
+* A fault *waits* while all its targets are down or paused, unless they stay so until the end.
+* A link fault that has affected no message is *extended*, up to ``LONGER`` times its duration. So is the last fault if no
+  operation has succeeded during any fault.
+* A fault that still had no effect is *retried* in a form that is more likely to take effect (``surer``).
+* A kind that this machine cannot inject is *replaced* by another kind from the plan.
+* A fault whose trigger has not fired by the planned end starts without it.
 
-The run goes on until all have taken effect, up to a limit of its host. The record shows which ones have not. ``plan``
-is always what was really run. Tries without effect are not part of it: a note in the record marks them, and readers
-leave them out (``harness.record.rows.last_tries``).
+The run continues until all faults have taken effect, up to a limit that the caller sets. The record shows which have not.
+``plan`` is always what really ran. Attempts without effect are not part of it; a note in the record marks them, and readers
+skip them (``harness.record.rows.last_tries``).
 """
 
 from __future__ import annotations

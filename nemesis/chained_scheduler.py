@@ -1,9 +1,11 @@
-"""Carries out faults that depend on what the system does: the fields ``from_ns``, ``within_ns``, ``until`` and ``linger_ns``.
+"""Carries out faults that depend on what the system does: the fields ``from_ns``, ``within_ns``, ``until`` and
+``linger_ns``.
 
-* At ``from_ns`` the aliases of a fault get their meaning, and its trigger starts to count. After ``within_ns`` it is given up.
-* ``until`` counts from the beginning of the fault. When it comes, the fault ends ``linger_ns`` later, or at ``duration_ns`` if
-  that is sooner. ``until: failover`` waits for a leader that the fault does not hit.
-* Two events are derived here. ``failover``: a node other than the last known leader leads. ``served``: a change succeeded.
+* At ``from_ns`` the aliases of a fault are bound to nodes, and its trigger starts to count. After ``within_ns`` it is
+  skipped.
+* ``until`` counts from the beginning of the fault. When it comes, the fault ends ``linger_ns`` later, or at ``duration_ns``
+  if that is sooner. ``until: failover`` waits for a leader that the fault does not hit.
+* Two events are derived here. ``failover``: a node other than the last known leader leads. ``served``: a write succeeded.
   The clients' counts are sampled on a fixed grid, so a deterministic backend repeats the run however it is stepped.
 """
 

@@ -1,4 +1,4 @@
-"""Faults in words: one sentence each, times in units a human reads."""
+"""Describe a fault in one sentence, with times in readable units."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Draws built on ``random.Random.random`` alone, the only method whose sequence is the same in every Python version.
+"""Random choices built only on ``random.Random.random``, the one method whose sequence is the same in every Python version.
 
-Every function takes ``draw``, a callable that returns a float in [0, 1), and calls it a number of times that depends on
-the arguments only: a stream stays aligned whatever was drawn.
+Every function takes ``draw``, a callable that returns a float in [0, 1). The number of calls depends only on the arguments,
+so later choices do not shift when an earlier one has a different result.
 """
 
 from __future__ import annotations

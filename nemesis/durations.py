@@ -1,4 +1,4 @@
-"""Durations as people write them: ``500ms``, ``3s``, ``2m``."""
+"""Parse durations such as ``500ms``, ``3s`` and ``2m``."""
 
 from __future__ import annotations
 

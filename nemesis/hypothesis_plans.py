@@ -1,6 +1,7 @@
-"""Plans for Hypothesis: ``@given(plans())``. Every plan drawn is valid; they shrink towards few, short, early, simple faults.
+"""Plans for Hypothesis: ``@given(plans())``. Every plan drawn is valid; they shrink towards few, short, early, simple
+faults.
 
-Imported on its own, so that nobody else pays for Hypothesis. Example::
+This is a separate module, so that other code need not import Hypothesis. Example::
 
     @given(plans(kinds=("kill", "partition"), most_faults=5))
     def test_my_cluster_survives(plan): ...

@@ -4,13 +4,13 @@ The simulated network and the switchboard of real processes use the same ``Links
 
 Rules
 -----
-* A link is directed: (source id, target id). All clients together are one end, ``CLIENTS``; the link from an agent to
-  itself is never faulted.
+* A link is directed: (source id, target id). All clients together count as one endpoint, ``CLIENTS``; the link from an agent
+  to itself is never faulted.
 * What happens to a message is decided when it is sent. A message that is on its way when a partition begins arrives; one
   that was delayed when a fault ends still arrives late, so a heal is complete only when the longest delay has passed.
-* Several faults on one link act in the order of their stages: cut, lose, copy, delay, hold back, throttle.
+* Several faults on one link act in the order of their stages: partition, drop, duplicate, delay, reorder, throttle.
 * Each fault draws from a random stream of its own on each link, so that removing a fault from a plan leaves the draws of all
-  others as they were. A cut and a throttle draw nothing.
+  others as they were. Partitions and throttles use no random numbers.
 * A message that one fault has dropped never reaches the faults after it. Their evidence says which fault dropped it.
 * A link without faults costs one dictionary look-up: ``links.by_link.get((source, target))`` is None. The dictionary stays
   the same object, so a caller may keep its ``get``.

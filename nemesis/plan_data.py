@@ -3,7 +3,7 @@
 All times are nanoseconds of the run's own time (virtual in the simulator). A plan made for the simulator runs in real time
 after its times are multiplied by ``timing.scale``, since real pauses are up to 10 ms longer or shorter than asked for.
 
-The text below a field is its description in docs/plans.md.
+A field's docstring is its description in docs/reference/plan-format.md.
 """
 
 from __future__ import annotations

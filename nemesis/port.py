@@ -1,8 +1,8 @@
 """The port: the primitives with which faults are injected. Every backend implements it.
 
-The scheduler (``scheduler.py``) decides when and to whom, a fault's kind (``faults/``) says which primitives to use, and the
-backend carries them out. Every method returns evidence, a JSON-able dict, or raises ``NotSupported``, which is never a silent
-pass. Healing is idempotent, and never raises for a node that is gone.
+The scheduler (``scheduler.py``) decides when and where, a fault's kind (``faults/``) says which primitives to use, and the
+backend carries them out. Every method returns evidence, a JSON-able dict, or raises ``NotSupported``, which is never a
+silent pass. Healing is idempotent, and never raises for a node that is gone.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Faults of real processes, by psutil: kill, stop, stutter, hog. Each one is confirmed by looking at the process, and
+"""Faults of real processes, using psutil: kill, pause, stutter and hog. Each one is confirmed from the process's state, and
 can be undone.
 
 Injected: SIGKILL; SIGSTOP and SIGCONT; repeated short stops; one CPU shared with busy loops. Not injected: anything

@@ -1,14 +1,13 @@
 """Stops and continues one process at a duty cycle, in a process of its own (run by ``processes.py``, not imported).
 
-Why a process: a thread in the harness would be late whenever the harness is busy and would die with it, leaving its
-victim stopped. This one learns of the harness's death by its standard input, which that closes (or by finding itself
-with another parent), and continues the victim. Standard library only, so that it starts in a few milliseconds.
+A thread in the harness would be late whenever the harness is busy, and would die with it, leaving the target stopped. This
+process notices that the harness has died, because its standard input closes or its parent changes, and resumes the target.
+Standard library only, so that it starts in a few milliseconds.
 
-Arguments: pid, start time (field 22 of /proc/PID/stat), share of time running, period in ns, pid of the harness; then perhaps
-``tree``: the victim is not that process but all that live below it.
-Commands, one byte each: ``h`` hold (leave the victim to somebody else who stops it), ``g`` go on, ``q`` quit; ``h`` and
-``g`` are answered by the same byte. At the end one line of JSON says what was done; quitting continues the victim
-unless it is held.
+Arguments: pid, start time (field 22 of /proc/PID/stat), share of time running, period in ns, pid of the harness; optionally
+``tree``, to target all descendants of that process instead. Commands, one byte each: ``h`` hold (another fault is pausing
+the target), ``g`` go on, ``q`` quit; ``h`` and ``g`` are answered by the same byte. At the end one line of JSON says what
+was done; quitting resumes the target unless it is held.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Did you mean …? For words a user mistyped."""
+""" "Did you mean …?" suggestions for mistyped names."""
 
 from __future__ import annotations
 

@@ -11,13 +11,13 @@ Grammar (words separated by blanks; parts in brackets may be left out)::
     2nd acceptor promised            the second promise given by acceptors, all of them counted together
     agent r1 applied slot 5          r1 applies slot 5
     3rd agent r0 appended            r0 has appended for the third time and has not synced yet
-    3rd agent r0 appended in a life  the same, counted anew whenever r0 is started again
+    3rd agent r0 appended in a life  the same, counted from r0's latest start
 
 A replica plays every role. ``which`` counts the events that fit the rest of the sentence, from the start of the run, or
-for each life of each agent. Each trigger fires once.
+per incarnation with "in a life". Each trigger fires once.
 
 An event is observed at the moment it happens: before the messages it sends leave the host, and before the next effect
-of the same step. A fault aimed at one message (``limit: 1``) at ``sent_accept`` therefore meets that very message.
+of the same step. A fault aimed at one message (``limit: 1``) at ``sent_accept`` therefore affects that very message.
 """
 
 from __future__ import annotations

@@ -45,11 +45,11 @@ from paxos_impl.messages import (
 
 NEVER_NS = -(1 << 62)
 PAGES_AT_ONCE = 4
-"""Pages of a promise that answer one Prepare, at least. Heartbeats would wait behind all at once."""
+"""The minimum number of promise pages sent per Prepare. Sending all at once would delay heartbeats."""
 
 
 def promise_pages_at_once(config: Config) -> int:
-    """The proposer asks for more when so many have come."""
+    """The proposer asks for more after it has received this many."""
     return max(PAGES_AT_ONCE, config.pages_at_once)
 
 
@@ -95,8 +95,9 @@ class Acceptor(Grants):
             self.send(source, promise)
 
     def may_answer(self, message: AnyMessage) -> bool:
-        """Asked when this acceptor has lost its memory. It neither promises nor votes, and is no sign of life for a leader that
-        needs a quorum: to the others it is like a dead one (Paxos Made Live, section 5.1)."""
+        """Called when this acceptor has lost its disk. It neither promises nor votes, and does not count towards a leader's
+        quorum, so the others treat it as dead (Paxos Made Live, section 5.1).
+        """
         return False
 
     def may_promise(self, ballot: Ballot) -> bool:
@@ -110,8 +111,9 @@ class Acceptor(Grants):
         self.trace("promised", ballot)
 
     def log_promise(self, ballot: Ballot) -> None:
-        """The promise is durable before the answer is sent: the gate holds the answer back until this record is synced
-        (PTP section 2.3, nextBal)."""
+        """The promise is durable before the answer is sent: the send barrier holds the answer back until this record is
+        synced (PTP section 2.3, nextBal).
+        """
         self.context.log.append(PromiseRecord(ballot))
 
     def promise_content(self, slot: int) -> list[PastVote]:
@@ -143,20 +145,23 @@ class Acceptor(Grants):
         yield Promise(message.ballot, start, True, self.floor_to_report(), tuple(votes), since)
 
     def floor_to_report(self) -> int:
-        """Slots up to this are chosen, and a promise need not tell their values. For a new member these are all slots of its
-        old self: it has no votes there, and keeps their values only until it installs a snapshot."""
+        """Slots up to this are chosen, so a promise need not report their values. For a readmitted node this covers all
+        slots before its readmission: it has no votes there, and keeps their values only until it installs a snapshot.
+        """
         return max(self.floor, self.context.votes_from - 1)
 
     def is_same_promise(self, message: Prepare) -> bool:
-        """The pages of the ballot that is promised hold until its candidate leads, also if this acceptor has restarted
-        meanwhile. Otherwise it would send the first pages again and again."""
+        """The pages for the promised ballot stay valid until its candidate leads, even if this acceptor has restarted
+        meanwhile. Otherwise it would resend the first pages forever.
+        """
         return message.since == message.ballot and all(
             vote[0] != message.ballot for vote in reversed(self.votes.values())
         )
 
     def holds_since(self, ballot: Ballot) -> bool:
-        """What was told with the promise of ``ballot`` still holds if no vote was cast since. Such a vote would have that
-        ballot or a higher one (P1a)."""
+        """What was reported with the promise of ``ballot`` still holds if no vote was cast since. Such a vote would have
+        that ballot or a higher one (P1a).
+        """
         return self.precedes(self.voted, ballot)
 
     # -- phase 2b -----------------------------------------------------------------------------------------------------
@@ -190,8 +195,9 @@ class Acceptor(Grants):
         return not self.precedes(ballot, self.promised)
 
     def may_vote_in(self, slot: int) -> bool:
-        """Asked about slots before the decree that made this node a new member: there its old self was one, and may have voted
-        for something else."""
+        """Whether the slot precedes this node's readmission. It may have voted there before it lost its disk, so it must not
+        vote again.
+        """
         return False
 
     def raise_promise(self, ballot: Ballot) -> None:
@@ -212,8 +218,9 @@ class Acceptor(Grants):
         self.trace("accepted", ballot, slot, value)
 
     def keep_chosen(self, slot: int, value: Value) -> None:
-        """A late Accept of a ballot in between may have another value than the chosen one. The log then keeps the
-        chosen value beside the vote, or a restart would take the vote for it."""
+        """A late Accept from an intermediate ballot may carry a value other than the chosen one. The log then stores the
+        chosen value next to the vote; otherwise a restart would mistake the vote for the chosen value.
+        """
         chosen = self.decided.get(slot)
         if chosen is not None and chosen is not value and chosen != value:
             self.context.log.append(ChosenRecord(slot, chosen))
@@ -236,26 +243,28 @@ class Acceptor(Grants):
         self.send(source, PreVoteReply(message.ballot, granted, self.promised))
 
     def may_pre_vote(self, ballot: Ballot) -> bool:
-        """Only if a Prepare would succeed, and no leader was heard for an election timeout."""
+        """Grant a pre-vote only if a Prepare would succeed, and no leader was heard for an election timeout."""
         quiet_ns = self.context.now_ns - self.leader_heard_ns
         if self.is_leased_to_others(ballot):
             return False
         return self.precedes(self.promised, ballot) and quiet_ns >= self.config.election_timeout_ns
 
     def is_caught_up(self, learned: int) -> bool:
-        """A candidate that lags would make all clients wait until it has what it misses. It may be as far behind as values
-        are kept for peers that are a little behind. The replica that has learned most is refused by nobody, so somebody
-        can always lead. (Ongaro's thesis, section 3.6.1, asks the same for safety, which phase 1 gives here.)"""
+        """A lagging candidate would make all clients wait while it catches up, so it may be at most ``keep_slots`` behind.
+        The most advanced replica is never refused, so some node can always lead. (Ongaro's thesis, section 3.6.1, requires
+        the same for safety, which phase 1 provides here.)
+        """
         own = self.local.learned()
         return learned < 0 or own is None or own - learned <= max(self.config.keep_slots, self.config.window)
 
     def is_deposed(self, ballot: Ballot) -> bool:
-        """The leader's ballot is lower than the promised one. It is told so, and no longer protected from elections."""
+        """The leader's ballot is lower than the promised one. Send it a Nack, and stop protecting it from elections."""
         return self.precedes(ballot, self.promised)
 
     def may_confirm(self, message: Heartbeat) -> bool:
-        """A new member confirms no leader that is still in the slots of its old self, which may have promised a higher
-        ballot."""
+        """A readmitted node does not confirm a leader that is still in slots before the readmission, because it may have
+        promised a higher ballot there.
+        """
         return message.commit + 1 >= self.context.votes_from
 
     def on_heartbeat(self, source: int, message: Heartbeat) -> None:
@@ -317,7 +326,7 @@ class Acceptor(Grants):
     # -- recovery -----------------------------------------------------------------------------------------------------
 
     def recover_checkpoint(self, checkpoint: Checkpoint) -> None:
-        """Restore promise, cut and votes as they were when the checkpoint was written."""
+        """Restore the promise, the compaction point and the votes as they were when the checkpoint was written."""
         self.promised = checkpoint.promised
         self.floor = max(checkpoint.floor, checkpoint.slot)
         for slot, ballot, value in checkpoint.votes:

@@ -57,8 +57,7 @@ class Config(msgspec.Struct, frozen=True):
     by_decree: bool = False
     """A node that lost its memory comes back as a new member, by decree (``members.py``). Collapsed deployment only."""
     reads: str = "log"
-    """Which way reads go (``reads.py``, ``leases.py``): log, index or lease. If not log, then in the collapsed
-    deployment only."""
+    """How reads are served (``reads.py``, ``leases.py``): log, index or lease. The last two need the collapsed deployment."""
     clock_drift: float = 0.1
     """No clock runs faster or slower than real time by more than this share. Only leases rely on it (``leases.py``)."""
     founded: bool = False
@@ -67,8 +66,9 @@ class Config(msgspec.Struct, frozen=True):
 
     @property
     def pages_at_once(self) -> int:
-        """Pages that are sent without waiting for the next question. Small ones are meant for slow links, where heartbeats
-        would wait behind them."""
+        """The number of pages sent without waiting for the next request. Small pages are meant for slow links, where
+        heartbeats would queue behind them.
+        """
         return max(1, min(8, self.page_bytes // 4096))
 
     @property
@@ -98,15 +98,15 @@ class Context:
         self.trace = trace
         self.incarnation = incarnation
         self.forgot = ""
-        """Why this node takes no part: it may have forgotten what it promised or voted (``marker.py``). Empty: it has not."""
+        """Why this node abstains: it may have forgotten promises or votes (``marker.py``). Empty if it does not abstain."""
         self.marker: Marker | None = None
         self.votes_from = 0
-        """This node votes in slots from here on. Before them its old self was the member."""
+        """This node votes from this slot on. Earlier slots precede its readmission."""
         self.now_ns = 0
         self.timers: dict[str, int] = {}
         self.timer_handlers: dict[str, Callable[[], None]] = {}
         self.discarded: list[object] = []
-        """Values that were cut. ``Node`` frees a few after each batch of events: a million commands take 200 ms."""
+        """Compacted values. ``Node`` frees a few after each batch of events: a million commands take 200 ms."""
 
     def discard(self, by_slot: dict[int, Any], floor: int) -> None:
         """Delete the entries of slots up to ``floor``."""
@@ -117,7 +117,7 @@ class Context:
 
 
 def slots_above(slots: Collection[int], floor: int) -> list[int]:
-    """In order. Of a long log these are few, and only they are sorted."""
+    """The entries in slot order. Only these few are sorted, not the whole log."""
     return sorted([slot for slot in slots if slot > floor])
 
 
@@ -125,8 +125,8 @@ class LocalRoles:
     """What a role may ask the other roles in its own process. This base class is for a role that has a process of its
     own (classic deployment).
 
-    Only what needs no durable log is asked directly. Everything else is a message to the own node, which waits at the
-    gate like any other.
+    Only calls that need no durability are direct. Everything else is a message from the node to itself, which waits at the
+    send barrier like any other.
     """
 
     def progress(self) -> tuple[int, int]:
@@ -150,14 +150,14 @@ class LocalRoles:
         return None
 
     def behind(self, source: int, floor: int) -> None:
-        """Node ``source`` has cut its log up to slot ``floor``, which is above what is known here."""
+        """Node ``source`` has compacted its log up to slot ``floor``, which is above what is known here."""
 
     def backs_another(self) -> bool:
         """The acceptor of this process has promised a ballot of another node within the last election timeout."""
         return False
 
     def ask_for_news(self) -> None:
-        """This node is no member, as far as it knows, and hears no leader."""
+        """This node believes that it is not a member, and hears no leader."""
 
     def news_ns(self) -> int:
         """When the learner of this process last got something that it was missing, or began to ask for it."""
@@ -194,7 +194,7 @@ class LocalRoles:
 
 
 Household = LocalRoles
-"""Its released name."""
+"""An alias for the name that earlier releases used."""
 
 Handler = Callable[[int, Any], None]
 
@@ -254,10 +254,10 @@ class Agent:
         """Restore what earlier incarnations logged."""
 
     def flush(self) -> None:
-        """All events at hand are handled: send what is better sent once for all of them."""
+        """Called after a batch of events, to send messages that cover the whole batch."""
 
     def rest(self) -> None:
-        """Do what was postponed because no other process waits for it."""
+        """Do the postponed work that no other process is waiting for."""
 
     def on_checkpoint_durable(self, slot: int) -> None:
         """A checkpoint that covers ``slot`` survives a power cut from now on."""
@@ -297,7 +297,9 @@ class Agent:
         return first < second
 
     def is_quorum(self, members: Collection[int]) -> bool:
-        """Any two quorums meet: a majority of the acceptors, each counted once (The Part-Time Parliament, section 2.1, B2)."""
+        """Any two quorums intersect: a majority of the acceptors, each counted once (The Part-Time Parliament, section 2.1,
+        B2).
+        """
         return len(members) >= self.quorum_size
 
     def is_stale(self, source: int, incarnation: int) -> bool:

@@ -30,7 +30,7 @@ from paxos_impl.messages import (
 from paxos_impl.sessions import APPLIED, DUPLICATE, Outcome, StateMachine
 
 FORGET_EVERY = 64
-"""After so many slots the sessions drop old results that are long."""
+"""The number of slots after which the sessions drop old, large results."""
 _encode = msgspec.msgpack.Encoder().encode
 
 
@@ -57,7 +57,7 @@ class Applier(Agent):
         return zlib.crc32(b"%d" % self.outcomes, self.machine.digest())
 
     def apply_ready(self) -> None:
-        """Apply as far as no slot is missing."""
+        """Apply chosen values up to the first missing slot."""
         while self.may_apply(self.applied + 1):
             self.apply(self.applied + 1)
 
@@ -89,7 +89,7 @@ class Applier(Agent):
         """``slot`` is the last one applied now."""
 
     def answers_clients(self) -> bool:
-        """Of collapsed replicas only the leader answers."""
+        """Among collapsed replicas, only the leader answers clients."""
         return self.local.answers_clients()
 
     def answer(self, command: Command, outcome: Outcome) -> None:

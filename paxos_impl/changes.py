@@ -1,13 +1,13 @@
-"""Changes: the part of a proposer that changes the members when an operator asks for it.
+"""Membership changes: the part of a proposer that handles an operator's request to add or remove a member.
 
 Rules (The Part-Time Parliament, section 3.3.6; Ongaro's thesis, section 4.2)
-* An agent is added only when it has **caught up**: it is a learner until then. Otherwise slots would wait for its vote.
-* No change that leaves the new members **without a quorum** that is there and has caught up.
-* A new leader changes nothing until it has applied every slot that it took over: one of them may hold a change.
-* The leader does one change after the other, and answers ``ok`` when it is in force and a quorum of the new members has that on
-  its disks. Only then may a removed agent be switched off. Until then the operator asks again (``operator.py``).
-* The last answer is like a **read** of the members: a quorum must confirm the leader after the operator first asked.
-* A node that has lost its memory asks to be a new member by itself (``marker.py``).
+* A node is added only when it has **caught up**, and is a learner until then. Otherwise slots would wait for its vote.
+* A change is accepted only if a **quorum** of the new members is reachable and has caught up.
+* A new leader changes nothing until it has applied every slot that it inherited, because one of them may hold a change.
+* The leader makes one change at a time. It answers ``ok`` when the change is in force and durable on a quorum of the new
+  members. Only then may a removed node be switched off. Until then the operator retries (``operator.py``).
+* The final answer is like a **read** of the membership: a quorum must confirm the leader after the operator's first request.
+* A node that has lost its disk asks to be readmitted without an operator (``marker.py``).
 """
 
 from __future__ import annotations

@@ -1,21 +1,22 @@
-"""Checksums: replicas compare their states after the same slot, so that damaged memory is noticed.
+"""Checksums: replicas compare their states after the same slot, to detect corrupted memory.
 
 Rules (Paxos Made Live, section 6.2)
-* From time to time the leader proposes a **checksum decree** (``own_decrees.py``). Every learner computes the checksum of its
-  state after *exactly that slot* (``state_sum.py``) and tells all others.
-* A learner whose checksum is not that of a **majority of the members** has a damaged state. It throws that away,
-  and learns everything anew: from the others, and from the log as far as that was not cut.
-* If two differ and there is no majority yet, nobody knows who is right: both wait for the others **and do not guess**.
-* If all are in doubt, each at another slot, no leader asks for a further checksum. So a learner in doubt whose **state stands
-  still** computes one of that state, and the others do the same when it asks them.
-* Whoever has a damaged state, or may have one, answers no client, does not lead, and a damaged one sends no snapshots. It goes
-  on voting: what it promised and voted for is not part of the state.
-* A snapshot is taken where a checksum is, and **counts only when a majority has confirmed it**. Before that it is neither
-  written to the disk nor sent to others. So damage never outlives a restart. The one exception is the snapshot with which a
-  node that lost its memory rejoins; damage in that one is noticed at the next decree, unless a majority has fetched it by then.
-* So no log is cut without such a majority. A classic cluster that is to lose a learner for long needs three.
+* The leader periodically proposes a **checksum decree** (``own_decrees.py``). Every learner computes the checksum of its
+  state after *exactly that slot* (``state_sum.py``) and sends it to all others.
+* A learner whose checksum differs from that of a **majority of the members** has a damaged state. It discards the state, and
+  rebuilds it from its peers and from the uncompacted part of its log.
+* If two checksums differ and neither has a majority yet, both learners are *in doubt*. They **wait for the others**.
+* If all learners are in doubt, each at a different slot, no leader proposes another decree. So a learner in doubt whose
+  **state has stopped advancing** computes a checksum of that state, and asks the others to do the same.
+* A learner that is damaged or in doubt answers no clients and does not lead; a damaged one also sends no snapshots. It keeps
+  voting, because promises and votes are not part of the state.
+* Snapshots are taken at checksum slots, and are written or sent **only after a majority has confirmed the checksum**. Damage
+  therefore never survives a restart. The exception is the snapshot with which a node rejoins after losing its disk. Damage
+  in that one is detected at the next decree, unless a majority has fetched it by then.
+* Logs therefore cannot be compacted without such a majority. A classic cluster needs three learners to tolerate a long
+  outage of one.
 
-Without checksum decrees (``checksum_every`` 0) snapshots count at once, and nothing is compared.
+With ``checksum_every`` 0, nothing is compared and snapshots are used immediately.
 """
 
 from __future__ import annotations

@@ -38,7 +38,7 @@ from paxos_impl.messages import (
 OUTDATED = "a new epoch has begun"
 """Why an operation that was bound to an epoch has failed."""
 LOCAL_READ = "local-read"
-"""A function of the client alone: read the state of some learner, not older than what this client has seen."""
+"""A client-side operation: read the state of any learner, but never an older state than this client has seen."""
 
 OutcomeType = Literal["ok", "fail", "info"]
 
@@ -66,8 +66,9 @@ class Finished(msgspec.Struct, frozen=True):
 
 
 class ClientSession:
-    """A client with one operation at a time. The host takes ``outbox``, hands in replies, and calls ``on_time`` at
-    ``deadline_ns``."""
+    """A client with one operation at a time. The host takes ``outbox``, delivers replies, and calls ``on_time`` at
+    ``deadline_ns``.
+    """
 
     def __init__(self, client: int, config: ClientConfig, draw: Callable[[], float]) -> None:
         self.client = client
@@ -80,11 +81,11 @@ class ClientSession:
         self.version = 0
         """Highest slot that answered a local read: the next one must not be older."""
         self.epoch: int | None = None
-        """The last one that a leader told (``epochs.py``)."""
+        """The latest epoch that a leader has reported (``epochs.py``)."""
         self._draw = draw
         self._operation: Command | None = None
         self._is_open = False
-        """The operation is to be bound to an epoch that is not known yet, so nobody was asked for it."""
+        """The operation must be bound to an epoch that is not known yet, so it has not been sent."""
         self._give_up_ns = 0
         self._unanswered = 0
         self._refused = 0
@@ -194,7 +195,7 @@ class ClientSession:
         return None
 
     def outcome_of_expiry(self) -> OutcomeType:
-        """An earlier attempt may have been executed before the session expired, and nobody knows any more."""
+        """An earlier attempt may have been executed before the session expired, so the outcome is unknown."""
         return "info"
 
     def must_turn_away(self) -> bool:
@@ -208,8 +209,9 @@ class ClientSession:
         return self._unanswered == self._refused and not self.config.links_may_duplicate
 
     def next_in_turn(self, asked: int) -> int:
-        """Servers are tried in turn, whatever refusals have named meanwhile: two servers that are cut off may name each
-        other for ever. ``asked``: the server that did not help just now."""
+        """Try the servers in turn, ignoring redirects, because two isolated servers may redirect to each other forever.
+        ``asked`` is the server that just failed to help.
+        """
         for _ in range(2):
             self._turn = self.next_server(self._turn)
             if self._turn != asked:
@@ -243,7 +245,9 @@ class ClientSession:
         self.deadline_ns = min(self._give_up_ns, now_ns + self.config.retry_ns)
 
     def bind(self, operation: Command) -> Command:
-        """Once, to the last epoch that is known; all attempts then name the same one (Paxos Made Live, section 5.3)."""
+        """Bind the operation once, to the latest known epoch, so that all attempts name the same one (Paxos Made Live,
+        section 5.3).
+        """
         return operation if self.epoch is None or not is_open(operation) else bound_to(operation, self.epoch)
 
     def _ask_reader(self, operation: Command, now_ns: int) -> None:

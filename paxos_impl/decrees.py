@@ -1,6 +1,6 @@
-"""Decrees: commands that the cluster gives itself, through the log like any other.
+"""Decrees: internal commands, such as membership changes, that go through the log like client commands.
 
-A leader proposes them. No client can ask for one, and nobody is answered.
+Only a leader proposes them, and they have no reply.
 """
 
 from __future__ import annotations

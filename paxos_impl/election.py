@@ -28,12 +28,13 @@ from paxos_impl.messages import NO_BALLOT, NO_BEAT, Ballot, Heartbeat, Heartbeat
 
 FOLLOWING, POLLING, PREPARING, LEADING = "following", "polling", "preparing", "leading"
 MAX_BACKOFF = 4
-"""A wait is shorter than twice as many election timeouts, so that ten timeouts without faults are enough to elect a
-leader."""
+"""The maximum backoff factor. A wait is below twice this many election timeouts, so ten timeouts without faults suffice to
+elect a leader.
+"""
 
 
 ROUNDS_APART = 1000
-"""A new member begins so many rounds above all that it has heard of."""
+"""A readmitted member starts this many rounds above the highest that it has seen."""
 
 
 class Election(Agent):
@@ -48,9 +49,9 @@ class Election(Agent):
         super().__init__(context)
         self.state = FOLLOWING
         self.ballot: Ballot = NO_BALLOT
-        """The own ballot of the latest try."""
+        """This node's ballot in its latest attempt."""
         self.round = 0
-        """The highest round known: of own tries (which are durable) and of others."""
+        """The highest known round, from this node's attempts (which are durable) or from other nodes."""
         self.leader: int = -1
         self.leader_ballot: Ballot = NO_BALLOT
         self.polled: Ballot = NO_BALLOT
@@ -88,7 +89,7 @@ class Election(Agent):
         return self.randomised_ns(self.config.election_timeout_ns) * self.backoff_factor()
 
     def backoff_factor(self) -> int:
-        """After lost tries wait longer, at random and bounded (Paxos Made Simple, section 2.4)."""
+        """After failed elections, wait longer, for a random but bounded time (Paxos Made Simple, section 2.4)."""
         if self.failures == 0:
             return 1
         return 1 + int(self.context.draw() * min(MAX_BACKOFF, 1 << min(self.failures, MAX_BACKOFF)))
@@ -140,12 +141,13 @@ class Election(Agent):
         self.ask_for_pre_votes()
 
     def may_try(self) -> bool:
-        """Whether this node is one of those who may lead."""
+        """Whether this node may become leader."""
         return True
 
     def may_stand(self) -> bool:
-        """Asked when this node has lost its memory. It could use a ballot again, for another value (PTP section 2.3,
-        lastTried)."""
+        """Called when this node has lost its disk. It must not campaign, because it could reuse a ballot for another value
+        (PTP section 2.3, lastTried).
+        """
         return False
 
     def on_phase_1_timeout(self) -> None:
@@ -162,11 +164,11 @@ class Election(Agent):
         self.await_leader()
 
     def electors(self) -> Collection[int]:
-        """Whose pre-votes and promises a candidate needs."""
+        """The nodes whose pre-votes and promises a candidate needs."""
         return self.config.acceptors
 
     def position(self) -> int:
-        """What the acceptors need to know to keep a replica that lags from leading; -1 for a proposer without a learner."""
+        """The last slot learned here, which lets acceptors refuse a lagging candidate; -1 for a proposer without a learner."""
         learned = self.local.learned()
         return -1 if learned is None else learned
 
@@ -184,11 +186,15 @@ class Election(Agent):
         return self.is_quorum(self.pre_votes)
 
     def counts_pre_vote(self, message: PreVoteReply) -> bool:
-        """It must be granted, and for the ballot asked about now. The answer to an earlier question may be out of date."""
+        """A pre-vote counts only if it is granted, and for the current ballot. The answer to an earlier request may be out
+        of date.
+        """
         return self.state == POLLING and message.granted and message.ballot == self.polled
 
     def next_ballot(self) -> Ballot:
-        """Above every round seen and every round ever tried, and this node's own (PTP section 2.3, lastTried)."""
+        """The next ballot has this node's id, and a round above every round that it has seen or tried (PTP section 2.3,
+        lastTried).
+        """
         return (self.round + 1, self.node)
 
     def log_round(self, ballot: Ballot) -> None:
@@ -214,10 +220,10 @@ class Election(Agent):
         raise AssertionError("the proposer says what")
 
     def on_leading(self) -> None:
-        """Phase 1 has ended, and every open slot was taken over: prepare what only a leader has."""
+        """Initialise the leader's state, after phase 1 has ended and every open slot has been taken over."""
 
     def begin_beat(self) -> None:
-        """Each heartbeat has its own number, so an answer tells which one was heard."""
+        """Each heartbeat has its own number, so that each reply identifies its heartbeat."""
         self.beat += 1
 
     def hears_quorum(self) -> bool:
@@ -228,7 +234,7 @@ class Election(Agent):
         )
 
     def voters(self) -> Collection[int]:
-        """Who counts for the quorum that a leader must hear."""
+        """The nodes that count towards the quorum that a leader must hear from."""
         return self.config.acceptors
 
     def on_clock_set_back(self, by_ns: int) -> None:
@@ -275,13 +281,14 @@ class Election(Agent):
         self.await_leader()
 
     def on_stepped_down(self) -> None:
-        """Clear what only a leader or candidate has."""
+        """Clear the state of a leader or candidate."""
 
     # -- recovery -----------------------------------------------------------------------------------------------------
 
     def begin_as_new_member(self) -> None:
-        """A ballot of the old self would do no harm, since it proposed in other slots. But readers of the record should be able
-        to tell them apart."""
+        """Reusing a ballot from before the disk loss would be safe, because it was used in other slots. A new one is easier
+        to read in the record.
+        """
         self.round += ROUNDS_APART
         self.trace("recovered_round", (self.round, self.node))
 

@@ -1,13 +1,13 @@
-"""Epochs: an operation that waited through a change of masters can be refused.
+"""Epochs: a client can ask that its operation be refused if the leader changes before it executes.
 
 Rules (Paxos Made Live, section 5.3)
-* **The epoch is an entry of the database.** The first own value of each new leader contains a decree that changes it
-  (``own_decrees.py``). Its number is the slot of that decree, so no two leaders have one epoch, and it only grows.
-* **Bound operations**: a MultiOp with the test ``["epoch", "", NUMBER]`` is executed only if that is the epoch *at its place in
-  the log*, whatever it was when a leader took it. Otherwise the client is told that a new one has begun.
-* **One epoch for all attempts**: a client that leaves the number open asks for it first, and then repeats its operation as it
-  is. So a refusal proves that no attempt was executed and none will be: the session would know of an earlier one, and the epoch
-  never comes back.
+* **The epoch is an entry of the database.** The first new value that each leader proposes contains a decree that changes it
+  (``own_decrees.py``). Its number is the slot of that decree, so no two leaders share an epoch, and it only grows.
+* **Bound operations**: a MultiOp with the test ``["epoch", "", NUMBER]`` is executed only if that is the epoch *at its place
+  in the log*, whatever the epoch was when a leader received it. Otherwise the client is told that a new epoch has begun.
+* **One epoch for all attempts**: a client that leaves the number open asks for it first, and then retries its operation
+  unchanged. So a refusal proves that no attempt was executed and none will be: the session would know of an earlier one, and
+  the epoch never comes back.
 """
 
 from __future__ import annotations

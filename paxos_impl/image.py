@@ -3,7 +3,7 @@
 Rules
 * It holds the state after one slot, however many slots are applied before its last piece is done. A stored value is never
   changed in place, so it is enough to freeze the dictionary.
-* A piece takes about a millisecond, so that a leader is heard meanwhile.
+* A piece takes about a millisecond, so that it does not delay heartbeats.
 
 Source: Paxos Made Live, section 5.5 (snapshots are taken while the replica goes on).
 """

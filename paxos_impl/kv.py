@@ -11,8 +11,8 @@ append   value is added to the list of that key (lists are bounded: oldest dropp
 multi    several of these on several keys at once (``multi_op.py``)                      [guard held, their results]
 =======  ==============================================================================  ========================
 
-A read returns None for a key never written, ``{"tombstone": id}`` for a deleted one, a list for a key appended to: reading
-nothing is as unambiguous as reading something.
+A read returns None for a key never written, ``{"tombstone": id}`` for a deleted one, a list for a key appended to. So the
+result of every read identifies the write that it saw.
 """
 
 from __future__ import annotations

@@ -44,7 +44,7 @@ from paxos_impl.tally import QuorumTest, Tally
 __all__ = ["FETCH_TRIES", "PAGES_ON_THE_WAY", "SCAN_SLOTS", "Learner"]
 
 SCAN_SLOTS = 256
-"""How many slots after the first missing one are compared with own votes at once."""
+"""How many slots after the first missing one are compared with this node's votes in one step."""
 
 
 class Learner(Checksums):
@@ -61,7 +61,7 @@ class Learner(Checksums):
         self.commit_source = -1
         self.asked = self.learned_when_asked = 0
         self.pages_came = 0
-        """Pages of chosen values since the last question for them."""
+        """The number of pages of chosen values received since the last request."""
         self.handlers = {
             Vote: self.on_vote,
             Heartbeat: self.on_heartbeat,
@@ -92,7 +92,9 @@ class Learner(Checksums):
                 self.tell_position()
 
     def tell_position(self) -> None:
-        """A classic learner with a large state spares the next leader all that it has applied (``learner_watch.py``)."""
+        """A classic learner with a large state reports what it has applied, so that the next leader's phase 1 can skip it
+        (``learner_watch.py``).
+        """
         if self.is_large():
             for proposer in self.config.proposers:
                 self.send(proposer, Applied(self.applied, self.summing is not None))
@@ -122,13 +124,13 @@ class Learner(Checksums):
             self.set_timer("catch_up", 0)
 
     def on_state_checksum(self, source: int, message: StateChecksum) -> None:
-        """Whoever asks for the checksum after a slot has applied it."""
+        """A node that requests the checksum after a slot has applied that slot."""
         if message.asks:
             self.hear_commit(source, message.slot)
         super().on_state_checksum(source, message)
 
     def is_chosen_vote(self, vote: tuple[Ballot, Value], ballot: Ballot) -> bool:
-        """An own vote is the chosen value only if it was cast in the ballot whose leader reports the slot as chosen."""
+        """This node's vote is the chosen value only if it was cast in the ballot whose leader reports the slot as chosen."""
         return vote[0] == ballot
 
     def learn(self, slot: int, ballot: Ballot | None, value: Value) -> None:
@@ -174,8 +176,9 @@ class Learner(Checksums):
         self.ask_next_peer()
 
     def ask_next_peer(self) -> None:
-        """Those who are no members get no Accepts, and learn everything by asking. In turns they would mostly ask each other,
-        so they begin with the leader again as long as they get on."""
+        """Non-members get no Accepts, and must fetch every value. In strict rotation they would mostly ask each other, so
+        they return to the leader as long as they make progress.
+        """
         if (
             self.learned > self.learned_when_asked
             and self.config.collapsed
@@ -201,7 +204,7 @@ class Learner(Checksums):
         return peers[(self.asked - 1) % len(peers)] if peers else self.node
 
     def on_catch_up(self, source: int, message: CatchUp) -> None:
-        """Send chosen values, in order; or a snapshot, if they are cut here."""
+        """Send chosen values, in order; or a snapshot, if they have been compacted."""
         if self.is_cut(message.slot):
             self.begin_transfer(source)
             return
@@ -240,8 +243,9 @@ class Learner(Checksums):
                 self.go_on_asking(source, message)
 
     def go_on_asking(self, source: int, message: Learn) -> None:
-        """Several pages answer one question, and the next one is asked when they are there. A page that is lost is asked for
-        after a while."""
+        """One request is answered by several pages, and the next request is sent when they have arrived. A lost page is
+        requested again after a timeout.
+        """
         self.pages_came += 1
         if self.pages_came >= self.config.pages_at_once or message.slot + len(message.values) > message.commit:
             self.ask_for_values(source)

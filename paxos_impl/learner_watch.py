@@ -1,14 +1,14 @@
 """Learner watch: what a proposer knows of the learners and keeps for them.
 
-It matters in the classic deployment, where they have processes of their own and log nothing but snapshots.
+It matters in the classic deployment, where learners are separate processes that store only snapshots.
 
 Rules (Paxos Made Simple, sections 2.3 and 3; Paxos Made Live, section 5.5)
-* Slots are **stable** when a majority of the learners that are there has them in durable snapshots. The leader keeps all later
+* Slots are **stable** when a majority of the reachable learners has them in durable snapshots. The leader keeps all later
   values for learners that miss them. If one learner is left, its disk alone has these slots until another one is back.
-* Snapshots of a large state are rare, and a new leader would fetch and propose again all that was chosen since. So its phase 1
-  **leaves out what a learner has applied**, if that learner has just said so.
-* That learner may restart, or be gone. If a learner **asks for such a slot in vain**, the leader begins phase 1 again, for
-  all slots that are not stable.
+* Snapshots of a large state are rare, and a new leader would fetch and propose again all that was chosen since. So its phase
+  1 **leaves out what a learner has applied**, if that learner has just said so.
+* That learner may restart, or be gone. If a learner **cannot get such a slot from any peer**, the leader begins phase 1
+  again, for all slots that are not stable.
 """
 
 from __future__ import annotations

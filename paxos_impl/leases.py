@@ -1,22 +1,19 @@
-"""Leases: for a short time nobody else can become leader, so the leader answers reads at once.
+"""Leases: for a short time no other node can become leader, so the leader can answer reads immediately.
 
 Rules (Paxos Made Live, section 5.2)
-* An acceptor that answers a heartbeat **grants a lease** for an election timeout. Until that ends by its own clock, it
-  promises no ballot of another node: it refuses the Prepare itself, not only the pre-vote. Several leaders may hold one,
-  since an acceptor may hear an old leader and a new one; then none of them gets a new ballot promised before the others'
-  leases end.
-* **Restart**: an acceptor does not know any more whether it granted one. So for the same time after each start it
-  promises nothing new to anybody.
-* The leader **counts a lease from when it sent the heartbeat**, which was before the acceptor began to count, and ends it
-  earlier by what the clocks may drift. With leases of a quorum it answers reads at once, and without them as ``reads.py``
-  says.
-* A leader that gives up has no lease any more.
-* Who has just promised another node's ballot begins no phase 1. It would depose that leader and then wait for its lease.
+* An acceptor that answers a heartbeat **grants a lease** for one election timeout, by its own clock. Until then it refuses
+  the pre-votes and Prepares of all other nodes. It may grant leases to an old and a new leader at once; then neither gets a
+  promise for a new ballot until the other's lease ends.
+* **Restart**: leases are not logged, so after each start an acceptor makes no new promise for one lease period.
+* The leader **counts a lease from when it sent the heartbeat**, which is before the acceptor began to count, and shortens it
+  by the allowed clock drift. With the leases of a quorum it answers reads immediately; otherwise it uses ``reads.py``.
+* A leader that steps down gives up its leases.
+* A node that has just promised another node's ballot does not start phase 1. It would depose that leader and then have to
+  wait for its lease.
 
-**What this asks of clocks.** Within a lease no clock runs more than ``Config.clock_drift`` too fast or too slow, and none
-jumps. If one does, another leader may be elected and choose new values while the old one still answers from its state:
-clients read old values. Nothing else is at risk, since votes and promises do not depend on clocks. Real processes use the
-monotonic clock, which nobody sets. With reads by index no clock matters.
+**Clock assumptions.** During a lease, no clock may jump, or drift by more than ``Config.clock_drift``. Otherwise a new
+leader may choose values while the old one still serves reads, which are then stale. Nothing else is at risk, because votes
+and promises do not depend on clocks. Real processes use the monotonic clock. Read-index reads need no clock assumptions.
 """
 
 from __future__ import annotations

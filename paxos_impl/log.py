@@ -142,7 +142,7 @@ class Log:
         self._pieces: Iterator[bytes] | None = None
         """What is still to be written of a large checkpoint."""
         self.on_failed_checkpoint: Callable[[int, str], None] = lambda slot, problem: None
-        """Told of the slot and the reason."""
+        """Called with the slot and the reason when a checkpoint fails."""
 
     # -- appending --------------------------------------------------------------------------------------------------
 
@@ -178,7 +178,7 @@ class Log:
         return not self._cut_unsynced
 
     def on_failed_append(self, name: str, error: OSError) -> None:
-        """A record that could not be written was never mentioned to anybody: stop."""
+        """Stop if a record cannot be written. No message that relies on it has been sent."""
         raise StorageFault(
             f"cannot append to {name}: {error}; free space or repair the disk, then restart the agent"
         ) from error
@@ -192,7 +192,7 @@ class Log:
         return False
 
     def sync_names(self) -> None:
-        """A file beside the log got its name: the next sync covers that too."""
+        """A file next to the log was created or renamed, so the next sync must cover the directory too."""
         self._directory_unsynced = True
 
     @property
@@ -470,14 +470,15 @@ class Log:
 
 
 def is_large(checkpoint: Checkpoint) -> bool:
-    """By its state or by its values: that of a classic acceptor has nothing but votes."""
+    """Whether a checkpoint is large, because of its state or its values. A classic acceptor's checkpoint holds only votes."""
     values = [value for _, _, value in checkpoint.votes] + [value for _, value in checkpoint.chosen]
     return any(size > LARGE_BYTES for size in accumulate(map(wire_bytes, values), initial=len(checkpoint.state)))
 
 
 def frame_in_pieces(checkpoint: Checkpoint) -> Iterator[bytes]:
     """The record of ``Log.frame(checkpoint, 0, 0)``, never all of it in memory. Empty pieces come while the checksum is
-    computed, which stands in the head."""
+    computed, because it is part of the header.
+    """
     crc, length = zlib.crc32(_BODY.pack(0, 0)), 0
     for piece in _joined(_encoded_parts(checkpoint), 4 * PIECE_BYTES):
         crc, length = zlib.crc32(piece, crc), length + len(piece)
@@ -487,7 +488,7 @@ def frame_in_pieces(checkpoint: Checkpoint) -> Iterator[bytes]:
 
 
 def _encoded_parts(checkpoint: Checkpoint) -> Iterator[bytes]:
-    """Its fields one by one; the state in slices, and each vote by itself."""
+    """Encode a checkpoint field by field: the state in slices, and each vote separately."""
     fields = (CHECKPOINT_TAG, *msgspec.structs.astuple(checkpoint))
     yield _array_head(len(fields))
     for field in fields:
@@ -502,7 +503,7 @@ def _encoded_parts(checkpoint: Checkpoint) -> Iterator[bytes]:
 
 
 def _array_head(count: int) -> bytes:
-    """What stands before so many items in msgpack."""
+    """The msgpack header of a sequence with this many items."""
     return _encode([None] * count).removesuffix(_encode(None) * count)
 
 

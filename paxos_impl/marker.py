@@ -1,21 +1,21 @@
-"""Marker: a small file beside the log, by which a node notices that it has forgotten something.
+"""The marker: a small file next to the log, with which a node detects that it has lost durable data ("lost its memory").
 
 Rules (Paxos Made Live, section 5.1)
-* Whoever creates a cluster leaves a marker on each disk. So a disk with neither marker nor log was lost.
-* The marker says **how far the log was durable**; 0: this node has never voted. A damaged record at the end of a log looks
-  like a write that a power cut tore. Only the marker tells that it was durable.
-* A node that has forgotten something **takes no part**: it may have promised or voted what it does not know any more. It
-  neither promises nor votes nor tries to lead, also not after further restarts, until it is a new member by decree
-  (``members.py``). It still learns what is chosen.
-* A log without a marker was written by an earlier release. Its node has forgotten nothing, and gets a marker.
+* Creating a cluster puts a marker on each disk, so a disk with neither marker nor log has been lost.
+* The marker records **how far the log was durable**; 0 means that the node has never voted. Without it, a damaged record at
+  the end of the log would look like a torn write.
+* A node that has lost data **abstains**, because it may have forgotten promises or votes. It does not promise, vote or
+  campaign, even after further restarts, until a decree readmits it as a new member (``members.py``). It still learns chosen
+  values.
+* A log without a marker comes from an earlier release. Its node has lost nothing, and gets a marker.
 
-Its lines are not synced, which would make every vote wait twice. So after a power cut it may say less than was durable, but
-never more: damage in the very last record goes unnoticed if the power fails before the operating system has written the
-marker back by itself (on Linux after half a minute).
+The marker's contents are not synced, because every vote would then wait for two syncs. After a power cut it may therefore
+understate what was durable, but never overstate it. Damage in the last records goes unnoticed if the power fails before the
+kernel has written the marker back (on Linux, after about 30 s).
 
-What must not be lost is in its name: ``marker-7`` belongs to a node that remembers everything since its incarnation 7,
-``marker-7-90`` to the same node when it votes again, in slots from 90 on, and ``marker-0`` to one that has never forgotten
-anything.
+The facts that must survive are in the file's name. ``marker-0`` belongs to a node that has never lost data. ``marker-7``
+belongs to one that remembers everything since its incarnation 7, and ``marker-7-90`` to the same node once it votes again,
+from slot 90 on.
 """
 
 from __future__ import annotations

@@ -1,15 +1,15 @@
-"""Members: who votes in which slot. They change by decree, through the log itself.
+"""Membership: which nodes vote in which slot. It changes by decree, through the log itself.
 
 Rules (Paxos Made Simple, section 3; The Part-Time Parliament, section 3.3.6)
-* A decree in slot n is **in force from slot n + window on**. A leader begins no slot further than that from what it has
+* A decree in slot n is **in force from slot n + window on**. A leader proposes at most ``window`` slots beyond what it has
   applied, so it knows the members of every slot in which it proposes.
-* A member is a node **since an incarnation**: the one from which on it remembers everything. A node that lost its memory comes
-  back as a new member. What its old self promised or voted for counts in earlier slots only, and the new one votes in
-  none of these. A node that was removed and has forgotten nothing may be added as what it was.
-* A quorum is one of the members of its slot, more than half of them. Phase 1 needs one in every membership whose slots it
-  covers. So the quorums of two memberships need not meet, and one node can take the place of another at once.
-* **One change at a time**: a decree that adds or removes somebody does nothing until the last change is in force. It names the
-  members that it changes, so a second copy of it does nothing either.
+* A member is a **node plus the incarnation** since which it remembers everything. A node that lost its disk returns as a new
+  member. Its earlier promises and votes count only in earlier slots, where the new member does not vote. A removed node that
+  has lost nothing can be added again as the same member.
+* A quorum is a majority of the members of a slot. Phase 1 needs a quorum in every membership whose slots it covers. The
+  quorums of two memberships therefore need not intersect, and one node can replace another in a single step.
+* **One change at a time**: a decree that adds or removes a node is ignored until the previous change is in force. It names
+  the membership that it changes, so a duplicate is ignored too.
 """
 
 from __future__ import annotations

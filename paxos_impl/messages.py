@@ -23,7 +23,7 @@ NO_BALLOT: Ballot = (-1, -1)
 FIRST_CLIENT_ADDRESS = 1000
 CLIENT_SERIAL_BITS = 32
 LAST_ADDRESS = 0xFFFF_FFFF
-"""No client's: the overseer of the processes has it."""
+"""The address reserved for the process supervisor; no client has it."""
 
 
 def client_address(client: int) -> int:
@@ -37,7 +37,7 @@ def is_client(client: int) -> bool:
 
 
 def client_name(client: int) -> str:
-    """A client id for readers: ``3``, or ``3b`` behind the second address, as in the reports."""
+    """Format a client id as in the reports: ``3``, or ``3b`` for the second client process."""
     place = client_address(client) - FIRST_CLIENT_ADDRESS
     if not 0 <= place < 26:
         return str(client)
@@ -45,7 +45,7 @@ def client_name(client: int) -> str:
 
 
 class Command(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """One client command. ``(client, seq)`` is unique and names the operation; ``session`` allows to recognise a retry."""
+    """One client command. ``(client, seq)`` is unique and names the operation; ``session`` identifies a retry."""
 
     client: int
     seq: int
@@ -68,7 +68,7 @@ class Message(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Request(Message, frozen=True, tag=1):
-    """A client asks for a command. A retry repeats it word for word."""
+    """A client's request to execute a command. A retry is identical."""
 
     command: Command
 
@@ -148,7 +148,7 @@ class Heartbeat(Message, frozen=True, tag=5):
 
 
 NO_BEAT = -1
-"""In the answer of a node that only tells how far it is. It cannot say that it has promised no higher ballot."""
+"""Marks the reply of a node that only reports its progress, and cannot confirm that it has promised no higher ballot."""
 
 
 class HeartbeatReply(Message, frozen=True, tag=6):
@@ -164,9 +164,10 @@ class HeartbeatReply(Message, frozen=True, tag=6):
 
 
 class Prepare(Message, frozen=True, tag=7):
-    """Phase 1a for all slots >= ``slot`` at once (The Part-Time Parliament, section 3.1: NextBallot). ``told``, if it is above
-    ``slot``: the proposer has what this acceptor told at ballot ``since`` about all slots below. If that still holds, the
-    acceptor goes on from there."""
+    """Phase 1a for all slots >= ``slot`` at once (The Part-Time Parliament, section 3.1: NextBallot). ``told``, if it is
+    above ``slot``: the proposer has what this acceptor reported at ballot ``since`` about all slots below. If that still
+    holds, the acceptor continues from there.
+    """
 
     ballot: Ballot
     slot: int
@@ -186,7 +187,8 @@ class PastVote(msgspec.Struct, frozen=True, array_like=True, gc=False):
 class Promise(Message, frozen=True, tag=8):
     """Phase 1b, in pages. A page covers all slots from ``start`` to that of its last vote; the ``last`` page covers all
     further slots too. So pages of several answers fit together. ``floor``: slots up to it are chosen, and their values
-    are deleted here. ``since``: what was told at that ballot about the slots below ``told`` of the Prepare still holds."""
+    are deleted here. ``since``: what was reported at that ballot about the slots below ``told`` of the Prepare still holds.
+    """
 
     ballot: Ballot
     start: int
@@ -229,7 +231,7 @@ class Nack(Message, frozen=True, tag=12):
 
 
 class Truncated(Message, frozen=True, tag=13):
-    """The slots up to ``floor`` are chosen and cut here. Learners must catch up from each other."""
+    """The slots up to ``floor`` are chosen and compacted here. Learners must catch up from each other."""
 
     ballot: Ballot
     floor: int
@@ -243,9 +245,9 @@ class Join(Message, frozen=True, tag=20):
 
 
 class ChangeMembers(Message, frozen=True, tag=30):
-    """From an operator to the leader: the agent ``add`` shall become a member, and ``remove`` shall be none any more; -1:
-    nobody. ``of`` names the members that this is to change, by their first slot. So a copy that arrives late changes nothing;
-    -1: the operator does not know them yet."""
+    """An operator asks the leader to add the node ``add`` and remove the node ``remove`` (-1: none). ``of`` identifies the
+    membership to change by its first slot, so that a late duplicate has no effect; -1 if the operator does not know it yet.
+    """
 
     client: int
     seq: int
@@ -255,8 +257,10 @@ class ChangeMembers(Message, frozen=True, tag=30):
 
 
 class MembersReply(Message, frozen=True, tag=31):
-    """The answer. ``ok``: as asked for, and in force; ``busy``: not yet, ask again; ``malformed``: never; ``why`` says more.
-    ``of``: the first slot of the latest members. ``not_leader``: ``leader`` names the node that may be."""
+    """The reply to an operator. ``ok``: the change is in force; ``busy``: retry later; ``malformed``: it is invalid;
+    ``not_leader``: ``leader`` names the likely leader. ``why`` gives details, and ``of`` is the first slot of the latest
+    membership.
+    """
 
     client: int
     seq: int
@@ -311,8 +315,9 @@ class SnapshotPage(Message, frozen=True, tag=17):
 
 
 class StateChecksum(Message, frozen=True, tag=24):
-    """The checksum of the sender's state after ``slot`` (Paxos Made Live, section 6.2). ``asks``: it misses that of the
-    receiver."""
+    """The checksum of the sender's state after ``slot`` (Paxos Made Live, section 6.2). ``asks``: the sender needs the
+    receiver's checksum.
+    """
 
     slot: int
     checksum: int

@@ -26,7 +26,7 @@ from paxos_impl.messages import AnyMessage
 from paxos_impl.parts import CORRECT, Parts
 
 T = TypeVar("T")
-"""A released name."""
+"""An alias for the name that earlier releases used."""
 FREED_AT_ONCE = 32
 
 
@@ -111,7 +111,7 @@ class Node:
             self._loop_back()
 
     def finish(self) -> None:
-        """The end of a batch of events. After most there is nothing to free or to settle."""
+        """End a batch of events. Usually there is nothing to free or to settle."""
         self.agent.flush()
         self.agent.rest()
         if self.context.discarded:
@@ -120,11 +120,11 @@ class Node:
             self.settle()
 
     def flush(self) -> None:
-        """All events at hand are handled: send what is better sent once for all of them, above all a leader's Accepts."""
+        """End a batch of events: send the messages that cover the whole batch, above all a leader's Accepts."""
         self.agent.flush()
 
     def rest(self) -> None:
-        """Do what no other process waits for."""
+        """Do the postponed work that no other process is waiting for."""
         self.agent.rest()
         if self.context.discarded:
             self._free_some()
@@ -134,7 +134,7 @@ class Node:
         del discarded[-max(FREED_AT_ONCE, len(discarded) // 256) :]
 
     def settle(self) -> None:
-        """Handle messages to the own node, and hand the log to the operating system."""
+        """Handle this node's messages to itself, and hand the log to the operating system."""
         if self.gate.loopback:
             self._loop_back()
         if self.log.pending:
@@ -195,7 +195,7 @@ class Node:
         return min(self.timers.values()) if self.timers else None
 
     def _loop_back(self) -> None:
-        """Handle messages to the own node, after their log records."""
+        """Handle this node's messages to itself, after their log records."""
         loopback = self.gate.loopback
         while loopback:
             self.agent.receive(self.id, self.incarnation, loopback.popleft())

@@ -1,12 +1,13 @@
-"""Own decrees: what a leader proposes without being asked for it.
+"""The decrees that a leader proposes on its own initiative: checksums and epochs.
 
 Rules
-* When ``checksum_every`` slots have passed since the last **checksum decree** that is known here, the next one goes before the
-  commands of a batch (Paxos Made Live, section 6.2). An idle cluster has none.
-* Reads may take no slot. So the next decree is also due after ``checksum_every`` heartbeat intervals with such reads,
+* When ``checksum_every`` slots have passed since the last **checksum decree** that is known here, the next one goes before
+  the commands of a batch (Paxos Made Live, section 6.2). An idle cluster has none.
+* Reads may bypass the log. So the next decree is also due after ``checksum_every`` heartbeat intervals with such reads,
   counted from when the last checksums are compared or overdue. Local reads do not reach the leader, and do not count.
-* The first own value of a new leader contains the decree that begins its **epoch** (Paxos Made Live, section 5.3).
-* A leader whose state is damaged or in doubt (``checksums.py``) stops to lead, and does not try again before that is over.
+* The first new value that a leader proposes contains the decree that begins its **epoch** (Paxos Made Live, section 5.3).
+* A leader whose state is damaged or in doubt (``checksums.py``) steps down, and does not campaign until its state is
+  verified.
 """
 
 from __future__ import annotations

@@ -16,7 +16,7 @@ import msgspec
 from paxos_impl.messages import Ballot, PastVote, Promise
 
 BEHIND_ALL = 1 << 62
-"""Stands for the end of a last page, which covers all further slots."""
+"""Represents the end of a last page, which covers all further slots."""
 
 
 class PromiseBook:
@@ -51,7 +51,7 @@ class PromiseBook:
             self.votes.setdefault(vote.slot, []).append(vote)
 
     def forget(self, source: int) -> None:
-        """Drop the pages of an acceptor: it has to tell everything again. What it has voted for stays reported."""
+        """Drop an acceptor's pages, so that it must report everything again. The votes that it reported are kept."""
         for known in (self.pages, self.last_page, self.floors):
             known.pop(source, None)
         self.whole.discard(source)
@@ -78,14 +78,14 @@ class Answers:
     def __init__(self) -> None:
         self.pages: list[Promise] = []
         self.came = 0
-        """How many have come. The others are from earlier ballots."""
+        """The number of pages received at this ballot. The others are from earlier ballots."""
         self.came_ns = 0
         self.asked: Counter[int] = Counter()
-        """Slot -> how often pages that came made the candidate ask for those from there on."""
+        """Slot -> how often an arriving page made the candidate request the pages from that slot on."""
 
 
 class ToldBefore:
-    """The pages of an acceptor from a ballot that came to nothing."""
+    """An acceptor's pages from a ballot that failed."""
 
     __slots__ = ("ballot", "pages", "told")
 
@@ -93,18 +93,20 @@ class ToldBefore:
         self.ballot = ballot
         self.pages = pages
         self.told = told
-        """They cover the slots from the first that was asked for up to this one, without it."""
+        """The pages cover the slots from the first requested one up to, but excluding, this one."""
 
     def at(self, ballot: Ballot) -> list[Promise]:
-        """The same pages for the present ballot. The acceptor tells what stands behind them, and vouches for
-        no page behind a gap."""
+        """Reuse these pages for the current ballot. The acceptor reports the slots after them, and does not vouch for pages
+        after a gap.
+        """
         held = [page for page in self.pages if page.votes and page.start < self.told]
         return [msgspec.structs.replace(page, ballot=ballot, last=False) for page in held]
 
 
 def told_up_to(pages: list[Promise], first_slot: int) -> int:
-    """The first slot that no page covers, from ``first_slot`` on. What a last page says of the slots behind its votes is told
-    again, since there may be votes now."""
+    """The first slot that no page covers, from ``first_slot`` on. The slots after the last page's votes must be reported
+    again, because they may have votes by now.
+    """
     told = first_slot
     for page in sorted(pages, key=lambda one: one.start):
         if page.start <= told and page.votes:

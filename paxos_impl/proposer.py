@@ -46,17 +46,21 @@ from paxos_impl.messages import (
 from paxos_impl.promises import BEHIND_ALL, Answers, PromiseBook, ToldBefore, told_up_to
 
 RECOVERY_WINDOW = 64
-"""Most slots in flight that were taken over from earlier leaders. All were open before, so a small window would only
-slow the failover down."""
+"""The maximum number of slots in flight that were inherited from earlier leaders. All were open before, so a small window
+would only slow the failover down.
+"""
 FLIGHT_BYTES = 1 << 18
-"""No further slot is begun while the values in flight are so long."""
+"""No new slot is started while the values in flight have this many bytes."""
 REPEATED_BYTES = 1 << 16
-"""Of values that are repeated in one retransmission interval, about."""
+"""The approximate number of bytes that are resent per retransmission interval."""
 SAME_QUESTIONS = 2
-"""How often the same pages of a promise are asked for without waiting. Else copies of pages would cause ever more copies."""
+"""How often the same promise pages may be requested without waiting. Without a limit, duplicate pages would cause ever more
+duplicates.
+"""
 PATIENCE_TIMEOUTS = 2
-"""How long a leader waits for values that others have cut, in election timeouts without any progress. Time enough to
-ask every peer."""
+"""How long a leader waits for values that others have compacted, in election timeouts without any progress. This is enough
+to ask every peer.
+"""
 
 __all__ = ["BEHIND_ALL", "GONE_TIMEOUTS", "PromiseBook", "Proposal", "Proposer"]
 
@@ -131,7 +135,7 @@ class Proposer(LearnerWatch):
             self.send(acceptor, self.prepare_for(acceptor))
 
     def prepare_for(self, acceptor: int) -> Prepare:
-        """Ask for what this acceptor has not told yet, at this ballot or at an earlier one."""
+        """Ask for what this acceptor has not reported yet, at this ballot or at an earlier one."""
         since, told = self.ballot, self.first_slot
         if acceptor in self.answers:
             told = told_up_to(self.answers[acceptor].pages, told)
@@ -154,7 +158,7 @@ class Proposer(LearnerWatch):
             self.ask_for_more(source)
 
     def go_on_from(self, source: int, message: Promise) -> None:
-        """Take over what the acceptor told at an earlier ballot, if it says that this still holds."""
+        """Reuse what the acceptor reported at an earlier ballot, if it confirms that this still holds."""
         answers = self.answers.setdefault(source, Answers())
         before = self.told_before.pop(source, None)
         if before is not None and self.still_holds(before, message):
@@ -170,7 +174,7 @@ class Proposer(LearnerWatch):
         return before.ballot == message.since
 
     def ask_for_more(self, source: int) -> None:
-        """An acceptor sends a few pages at a time. Phase 1 has an election timeout from each of them on."""
+        """An acceptor sends a few pages at a time. Each page restarts the timeout of phase 1."""
         self.set_timer("election", self.wait_ns)
         answers = self.answers[source]
         if answers.came % promise_pages_at_once(self.config) == 0:
@@ -202,7 +206,7 @@ class Proposer(LearnerWatch):
         self.pump()
 
     def heed_floors(self, floors: dict[int, int]) -> None:
-        """Slots that an acceptor has cut are chosen, although it cannot report their values. So none of them is free."""
+        """Slots that an acceptor has compacted are chosen, although it cannot report their values. So none of them is free."""
         source = max(floors, key=lambda one: floors[one], default=self.node)
         floor = floors.get(source, 0)
         if floor > self.commit:
@@ -210,7 +214,7 @@ class Proposer(LearnerWatch):
             self.on_floor(source, floor)
 
     def inherit(self) -> None:
-        """Take over every slot that phase 1 found open. New slots begin behind them."""
+        """Take over every slot that phase 1 found open. New slots begin after them."""
         self.proposals = {}
         self.inherited = deque()
         reported = self.promises.votes
@@ -246,8 +250,9 @@ class Proposer(LearnerWatch):
         return best.value
 
     def on_floor(self, source: int, floor: int) -> None:
-        """Node ``source`` has cut its log above what is known here. In the classic deployment only slots in durable
-        snapshots are cut."""
+        """Node ``source`` has compacted its log above what is known here. In the classic deployment only slots in durable
+        snapshots are cut.
+        """
         if not self.config.collapsed:
             self.stable = max(self.stable, floor)
         self.local.behind(source, floor)
@@ -259,9 +264,10 @@ class Proposer(LearnerWatch):
         super().on_heartbeat_due()
 
     def waits_in_vain(self) -> bool:
-        """Phase 1 left out the slots that an acceptor had cut, and now that acceptor is gone, so nothing after them can
-        be applied here. But another acceptor voted for each of these values, and phase 1 with the nodes that are left
-        finds them (any two quorums meet)."""
+        """Phase 1 skipped the slots that an acceptor had compacted, and that acceptor is now unreachable, so no later slot
+        can be applied here. Another acceptor voted for each of these values, so a new phase 1 with the remaining nodes finds
+        them (any two quorums intersect).
+        """
         learned = self.local.learned()
         if learned is None or learned >= self.commit:
             return False
@@ -282,8 +288,9 @@ class Proposer(LearnerWatch):
             self.begin_phase_1()
 
     def resign(self, slot: int) -> None:
-        """This leader was removed, and every slot before is chosen. It says so once more, since the others may have to do
-        without it from now on (Ongaro's thesis, section 4.2.2)."""
+        """This leader was removed, and every slot before is chosen. It announces that once more, because it may be switched
+        off afterwards (Ongaro's thesis, section 4.2.2).
+        """
         self.send_heartbeat()
         self.step_down(f"it is no member from slot {slot} on")
 
@@ -331,21 +338,26 @@ class Proposer(LearnerWatch):
             self.fill_up()
 
     def has_room(self) -> bool:
-        """Few bytes are in flight. With more the acceptors would be busy for so long that the leader takes them for dead."""
+        """Limit the bytes in flight. Otherwise the acceptors would be busy for so long that the leader would consider them
+        dead.
+        """
         size = 0
         for proposal in self.proposals.values():
             size += proposal.size_bytes
         return size < FLIGHT_BYTES
 
     def fill_up(self) -> None:
-        """No-ops up to the first slot of the new members, or these would wait until clients ask for enough."""
+        """Propose no-ops up to the first slot of the new membership. Otherwise it would take effect only when clients send
+        enough commands.
+        """
         while self.next_slot < self.local.members().last_change and self.may_begin(self.next_slot):
             self.next_slot += 1
             self.propose(self.next_slot - 1, NO_OP)
 
     def may_begin(self, slot: int) -> bool:
         """No slot is begun further than ``window`` from the first one that is not known to be chosen (Paxos Made Simple,
-        section 3: a leader may be alpha commands ahead). So one slow slot bounds what stands behind it."""
+        section 3: a leader may be alpha commands ahead). This limits how many slots can wait behind a slow one.
+        """
         if self.config.by_decree and not self.knows_members_of(slot):
             return False
         return slot <= self.commit + self.config.window
@@ -409,10 +421,11 @@ class Proposer(LearnerWatch):
             self.chosen_above.remove(self.commit)
 
     def on_truncated(self, source: int, message: Truncated) -> None:
-        """An acceptor has cut slots in which this leader proposed. So they were chosen, perhaps with another value in a
-        higher ballot. A replica must apply these values, so it steps down, and a new phase 1 begins above them. A
-        proposer without a learner leaves them to the learners. If the slots are known to be chosen, an Accept was late
-        or repeated, and nothing is to be done."""
+        """An acceptor has compacted slots in which this leader proposed. So they were chosen, perhaps with another value in
+        a higher ballot. A replica must apply these values, so it steps down, and a new phase 1 begins above them. A proposer
+        without a learner leaves them to the learners. If the slots are known to be chosen, an Accept was late or repeated,
+        and nothing is to be done.
+        """
         if self.state != LEADING or message.ballot != self.ballot or message.floor <= self.commit:
             return
         self.on_floor(source, message.floor)
@@ -452,8 +465,9 @@ class Proposer(LearnerWatch):
         return answers is None or self.context.now_ns - answers.came_ns >= self.config.retransmit_ns
 
     def retransmit(self) -> None:
-        """Repeat what is undecided, with the same value, slot and ballot, to the acceptors that did not answer. Long values
-        are more often slow than lost, and copies of all would make them slower still."""
+        """Repeat what is undecided, with the same value, slot and ballot, to the acceptors that did not answer. Large values
+        are more often delayed than lost, and resending all of them would delay them further.
+        """
         before_ns, room = self.context.now_ns - self.config.retransmit_ns, REPEATED_BYTES
         for slot, proposal in self.proposals.items():
             if proposal.sent_ns <= before_ns and room > 0:

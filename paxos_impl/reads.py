@@ -1,18 +1,19 @@
-"""Reads: the part of a leader that answers reads from its state, so that they take no slot of the log.
+"""Reads: the part of a leader that answers reads from its state, without using a log slot.
 
 Rules (Ongaro's thesis, section 6.4)
-* **Read index**: a read must see everything that was chosen before it came. So the leader notes the last slot that it knows as
-  chosen, and never one below the last that phase 1 found open: an earlier leader may have answered for it.
-* **Still leading**: others may have elected another leader and chosen more. So a quorum must answer a heartbeat that was sent
-  after the read came, or vote for a value that was proposed after it. All reads that wait share one round.
-* **Applied**: the read is answered when the slot that was noted is applied.
-* A read stands behind what its client asked for before. While such a command is in progress, the read takes a slot behind it.
-* A leader that gives up refuses the reads that wait. They changed nothing, so another leader may answer them.
+* **Read index**: a read must see everything that was chosen before it arrived. The leader notes the last slot that it knows
+  to be chosen, or the last slot that phase 1 found open if that is higher, because an earlier leader may have acknowledged
+  it.
+* **Still leading**: another leader may have been elected and chosen more values. So a quorum must answer a heartbeat, or
+  vote for a proposal, that was sent after the read arrived. All waiting reads share one such round.
+* **Applied**: the read is answered when the noted slot has been applied.
+* A read must follow its client's earlier commands. While one of them is in progress, the read goes through the log.
+* A leader that steps down refuses the waiting reads. They changed nothing, so another leader can answer them.
 
-Such reads need no session, and keep none from expiring. Only plain reads are answered like this; one within a MultiOp takes a
-slot with its command.
+These reads need no session, and do not keep one alive. Reads inside a MultiOp go through the log with their command.
 
-``Config.reads`` says which way reads go. Collapsed deployment only: a proposer without a learner has no state to read.
+``Config.reads`` selects the mode. It needs the collapsed deployment, because a proposer without a learner has no state to
+read.
 """
 
 from __future__ import annotations

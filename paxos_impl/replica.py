@@ -5,7 +5,7 @@ The roles send each other messages, which wait at the send barrier like all othe
 votes show which values a leader's commit index confirms, and chosen values go into the acceptor's promises.
 
 A replica that has lost its memory (``marker.py``) keeps learning and asks the leader to admit it as a new member
-(``members.py``). It votes again once it has a snapshot of every slot in which its former self was the member.
+(``members.py``). It votes again once it has a snapshot of every slot from before its readmission.
 
 A replica that is not a member also learns, and announces itself to the leader (``changes.py``). It keeps answering
 candidates: it may have been added without knowing it yet, and its vote counts in slots where it was a member.
@@ -83,8 +83,7 @@ class Replica(Agent, LocalRoles):
             self.noted[source, message.ballot] = message.commit
 
     def rest(self) -> None:
-        """Learn what the leaders' Accepts report as chosen. That comes last, since the leader waits for the vote and
-        nobody waits for this."""
+        """Learn what the leaders' Accepts report as chosen. This is done last, because the vote is more urgent."""
         if self.noted:
             noted, self.noted = self.noted, {}
             for (source, ballot), commit in noted.items():
@@ -115,7 +114,7 @@ class Replica(Agent, LocalRoles):
     # -- members ------------------------------------------------------------------------------------------------------
 
     def note_members(self) -> None:
-        """Record who is a member when that has changed."""
+        """Record the membership if it has changed."""
         members = self.members()
         if members.latest.keys() != self.told_members:
             self.told_members = frozenset(members.latest)
@@ -123,15 +122,16 @@ class Replica(Agent, LocalRoles):
             self.on_join_due()
 
     def log_change(self) -> None:
-        """That new members are in force is durable before the leader is told. Otherwise the slots before would be open again
-        after a restart, and their members may be switched off by then."""
+        """A membership change is durable before it is acknowledged to the leader. Otherwise the earlier slots would be open
+        again after a restart, when their members may have been switched off.
+        """
         first = self.members().last_change
         if self.logged_change < first <= self.chosen_in_log() + 1:
             self.logged_change = first
             self.context.log.append(CommitRecord(self.chosen_in_log()))
 
     def on_pre_vote(self, source: int, message: PreVote) -> None:
-        """A candidate that lags keeps nobody from leading who is no member any more, so that one refuses nobody for it."""
+        """A node that is no longer a member cannot lead instead of a lagging candidate, so it does not refuse one."""
         if self.context.forgot:
             self.acceptor.on_pre_vote(source, message)
             return
@@ -142,9 +142,10 @@ class Replica(Agent, LocalRoles):
         self.acceptor.on_pre_vote(source, message if is_member else PreVote(message.ballot))
 
     def knows_as_removed(self, candidate: int, learned: int) -> bool:
-        """A node that was removed and has not heard of it must not disturb. Whoever has learned more knows the members better:
-        the candidate may also have been added, and this replica does not know it yet. One that knows of its removal tries only
-        to close its last slots, and perhaps nobody else can."""
+        """A node that does not know of its removal must not disrupt the cluster. The node that has learned more knows the
+        membership better: the candidate may also have been added without this replica knowing. A node that knows of its
+        removal campaigns only to close its last slots, which perhaps no other node can do.
+        """
         members = self.members()
         knows_it = members.in_force_from(learned) >= members.last_change
         if knows_it and candidate in members.at(self.learner.learned + 1):
@@ -152,14 +153,15 @@ class Replica(Agent, LocalRoles):
         return learned <= self.learner.learned and candidate not in members.latest
 
     def ask_for_news(self) -> None:
-        """A decree may have made this node a member, and those who know it may be none any more. Then nobody else would try to
-        lead, and tell it."""
+        """A decree may have made this node a member, and the nodes that know this may have been removed. Then no other node
+        would campaign and inform it.
+        """
         self.learner.ask_next_peer()
 
     # -- lost memory --------------------------------------------------------------------------------------------------
 
     def on_join_due(self) -> None:
-        """Ask the leader, until there is a decree."""
+        """Keep asking the leader for readmission until a decree grants it."""
         marker, members = self.context.marker, self.members()
         is_member = self.node in members.latest
         if marker is None or (is_member and not self.context.forgot):
@@ -169,7 +171,7 @@ class Replica(Agent, LocalRoles):
         self.set_timer("join", self.config.election_timeout_ns)
 
     def rejoin(self) -> None:
-        """Take part again, as the new member that a decree has made of this node."""
+        """Start voting again, as the new member that a decree has admitted."""
         marker = self.context.marker
         if marker is None:
             return
@@ -188,8 +190,9 @@ class Replica(Agent, LocalRoles):
         self.proposer.begin_as_new_member()
 
     def knows_all_before(self, slot: int) -> bool:
-        """A durable snapshot covers every slot in which the old self of this node was the member. So what it promises is
-        complete, also after a restart: those slots are chosen, and in the others it knows its own votes."""
+        """A durable snapshot covers every slot before this node's readmission. So what it promises is
+        complete, also after a restart: those slots are chosen, and in the others it knows its own votes.
+        """
         return self.learner.durable_slot >= slot - 1
 
     # -- bounded log --------------------------------------------------------------------------------------------------
@@ -208,7 +211,7 @@ class Replica(Agent, LocalRoles):
         return self.acceptor.checkpoint(slot, learner.snapshot_data, self.proposer.round, chosen)
 
     def on_checkpoint_durable(self, slot: int) -> None:
-        """The learner cuts its log after its durable snapshot, and the acceptor does the same."""
+        """The acceptor compacts its log together with the learner, after the learner's snapshot is durable."""
         self.learner.on_checkpoint_durable(slot)
         self.acceptor.cut(self.learner.floor)
 

@@ -72,8 +72,9 @@ class Requests(Quorums):
         self.queue.append(command)
 
     def is_full(self) -> bool:
-        """The queue is bounded. A command that does not fit is refused before it was proposed, so it surely did not
-        happen."""
+        """The queue is bounded. A command that does not fit is refused before it was proposed, so it definitely did not
+        happen.
+        """
         return len(self.queue) >= self.config.queue_commands
 
     def problem_with(self, command: Command) -> str | None:
@@ -115,8 +116,9 @@ class Requests(Quorums):
                 del self.in_progress[command.client]
 
     def on_stepped_down(self) -> None:
-        """Refuse the commands that were never proposed. Those that were proposed may still be chosen, so nobody may
-        call them failed."""
+        """Refuse the commands that were never proposed. Those that were proposed may still be chosen, so they must not be
+        reported as failed.
+        """
         super().on_stepped_down()
         waiting, self.queue = self.queue, deque()
         for command in waiting:

@@ -31,11 +31,11 @@ from paxos_impl.multi_op import READ_TOO_MUCH, reads_too_much
 APPLIED, DUPLICATE, OUTDATED = "applied", "duplicate", "outdated"
 PLACES_IN_VALUE = 1 << 16
 FORGOTTEN = "forgotten"
-"""Stands in a session for a result that is not kept. No command that changes something has a text for its result."""
+"""A placeholder for a result that is not kept. It is unambiguous, because no mutating command returns a string."""
 
 KEPT_BYTES_A_SESSION = 1024
 SHORT_RESULT_BYTES = 256
-"""A result up to this is kept as long as its session."""
+"""A result up to this size is kept as long as its session."""
 
 
 class Outcome(msgspec.Struct, array_like=True, gc=False):
@@ -79,7 +79,7 @@ class StateMachine(Epochs):
         self.max_sessions = max_sessions
         self.members = Members()
         self.coded_bytes = 0
-        """Of state, encoded or decoded so far. The simulator lets that take time."""
+        """The bytes of state encoded or decoded so far. The simulator charges time for them."""
 
     def execute(self, slot: int, place: int, command: Command) -> Outcome:
         """Run one chosen command, the ``place``-th of ``slot``'s value."""
@@ -134,7 +134,7 @@ class StateMachine(Epochs):
         return session if session is not None and session.id == command.session else None
 
     def without_session(self, command: Command) -> Outcome:
-        """The session is gone, so nobody knows whether an earlier attempt was executed. This one is not."""
+        """The session is gone, so it is unknown whether an earlier attempt was executed. This attempt is not executed."""
         return Outcome(EXPIRED, EXPIRED, None)
 
     def is_duplicate(self, session: Session, command: Command) -> bool:
@@ -156,8 +156,9 @@ class StateMachine(Epochs):
         self.sessions[command.client] = self.sessions.pop(command.client)
 
     def result_to_keep(self, command: Command, result: Any) -> Any:
-        """Sessions are part of every snapshot, and one client may stay idle for ever: so what a read returned is not kept,
-        nor a long list that a compare-and-set found. Who asks again for that is told that nobody knows any more."""
+        """Sessions are part of every snapshot, and a client may stay idle forever. So the result of a read is not kept, nor
+        is a long list that a compare-and-set found. A retry of the latter gets an unknown outcome.
+        """
         if command.f == "read":
             return None
         if command.f == "cas" and isinstance(result[1], list) and length_of(result[1]) > LONGEST_TEXT_BYTES:
@@ -165,8 +166,7 @@ class StateMachine(Epochs):
         return result
 
     def forget_long_results(self) -> None:
-        """A MultiOp or a compare-and-set may have read much, and its client may never come again. Every replica calls this
-        after the same slots."""
+        """Drop old large results, because their clients may never return. Every replica calls this after the same slots."""
         room = self.max_sessions * KEPT_BYTES_A_SESSION
         for session in reversed(self.sessions.values()):
             if type(session.result) is list and (size := len(_encode(session.result))) > SHORT_RESULT_BYTES:
@@ -193,12 +193,12 @@ class StateMachine(Epochs):
         return zlib.crc32(self.encode([*state, self.members.terms] if self.members.terms else state))
 
     def checksum_of(self, entries: Iterable[tuple[str, Any]]) -> int:
-        """Of some entries of the store, in whatever order they stand: that differs after a restart."""
+        """The checksum of some entries of the store. It ignores their order, which changes after a restart."""
         encode, crc32 = self.encode, zlib.crc32
         return sum([crc32(encode(entry)) for entry in entries])
 
     def checksum_of_rest(self, outcomes: int) -> int:
-        """Of all the rest that a snapshot has: the results so far, the sessions with their order, the members."""
+        """The checksum of the rest of a snapshot: the results so far, the sessions in order, and the membership."""
         return zlib.crc32(self.encode([outcomes, self.sessions, self.members.terms]))
 
     def clear(self) -> None:
@@ -215,7 +215,7 @@ class StateMachine(Epochs):
         return self.encode(StateImage(slot, outcomes, data, self.sessions))
 
     def encode(self, state: Any) -> bytes:
-        """All state is encoded here, so that it counts."""
+        """All state is encoded here, so that its size is counted."""
         data = _encode(state)
         self.coded_bytes += len(data)
         return data

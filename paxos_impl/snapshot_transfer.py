@@ -1,10 +1,10 @@
-"""Transfer of snapshots, page by page: to peers that miss slots which are cut here, and from them.
+"""Snapshot transfer, page by page, for peers that need slots which have been compacted.
 
 Rules
-* Pages of different snapshots do not fit together: one snapshot of one peer is fetched at a time.
-* A peer gets the snapshot that it began to fetch to the end, even if newer ones are taken meanwhile.
-* The values behind a large one stay in memory while that peer asks, over one more snapshot. Otherwise a peer that is only
-  a little faster than the clients would fetch one snapshot after the other.
+* A node fetches one snapshot from one peer at a time, because pages of different snapshots cannot be combined.
+* A peer can finish fetching a snapshot even if newer ones are taken meanwhile.
+* While a peer fetches a large snapshot, the values after it stay in memory for one more snapshot interval. Otherwise a peer
+  that is only slightly faster than the clients would need one snapshot after another.
 
 Source: Paxos Made Live, section 5.5.
 """

@@ -1,9 +1,9 @@
 """The checksum of a whole state after one slot, computed in pieces between the events of the agent.
 
 Rules
-* It is that of **exactly one slot**, however many slots are applied before its last piece is done. A stored value is never
-  changed in place, so it is enough to freeze the dictionary.
-* Every entry is read from memory again each time, so damage shows in one that nobody touches, too.
+* It covers the state after **exactly one slot**, however many slots are applied before its last piece is done. A stored
+  value is never changed in place, so it is enough to freeze the dictionary.
+* Every entry is read from memory again each time, so damage in an unused entry is detected too.
 
 Source: Paxos Made Live, section 6.2 (checksums of the replicas' databases).
 """

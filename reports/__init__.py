@@ -1,4 +1,4 @@
-"""From a finished run's directory to pages, pictures, and files for machines."""
+"""Generate HTML pages, plots and machine-readable files from a finished run directory."""
 
 from harness.moved import keep_old_paths
 

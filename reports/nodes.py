@@ -1,4 +1,4 @@
-"""What happened to the nodes of a black-box system, moment by moment, and the first lines that they printed after each."""
+"""The lifecycle events of the nodes of a black-box system, each with the first lines that the node printed afterwards."""
 
 from __future__ import annotations
 

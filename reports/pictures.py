@@ -1,4 +1,4 @@
-"""Every picture of a run, by name, and how they get into the run directory."""
+"""The list of a run's plots, and the code that writes them to the run directory."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``check``."""
+"""The public function ``check``."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Progress and interrupts of the public functions."""
+"""How the public functions report progress and learn of interrupts."""
 
 from __future__ import annotations
 

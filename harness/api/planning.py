@@ -1,4 +1,4 @@
-"""From a system and options to the tasks that are run."""
+"""Turn a system and its options into the tasks to run."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``replay`` and ``shrink``."""
+"""The public functions ``replay`` and ``shrink``."""
 
 from __future__ import annotations
 

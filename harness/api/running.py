@@ -1,4 +1,4 @@
-"""``run`` and ``simulate``."""
+"""The public functions ``run`` and ``simulate``."""
 
 from __future__ import annotations
 

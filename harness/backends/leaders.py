@@ -1,4 +1,4 @@
-"""Who leads, as the system's ``leader`` hook reported last. A sharded system has several leaders at once."""
+"""The current leaders, as last reported by the system's ``leader`` method. A sharded system has several."""
 
 from __future__ import annotations
 

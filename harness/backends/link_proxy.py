@@ -1,7 +1,8 @@
-"""What every process that carries a system's messages does alike: it applies link faults and takes orders from the harness.
+"""The common base of the processes that carry a system's messages. They apply link faults and take commands from the
+harness.
 
-The three of them differ in what a message is: an IP packet (boxes), a line of JSON (Maelstrom), or a frame (the
-built-in Paxos). An order is ``[word, number, …]``, and its answer ``["answer", number, result]``.
+They differ in what a message is: an IP packet (boxes), a line of JSON (Maelstrom), or a frame (the built-in Paxos). A
+command is ``[word, number, …]``, and its reply is ``["answer", number, result]``.
 """
 
 from __future__ import annotations

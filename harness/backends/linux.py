@@ -1,4 +1,4 @@
-"""Real processes need Linux. On another operating system, say so before anything starts."""
+"""Refuse to start real processes on any operating system other than Linux."""
 
 from __future__ import annotations
 

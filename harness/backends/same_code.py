@@ -1,4 +1,4 @@
-"""Processes of Python that run the code which is running here, whatever the current directory holds."""
+"""Start Python subprocesses that import the same code as this process, whatever the current directory contains."""
 
 from __future__ import annotations
 

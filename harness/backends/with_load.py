@@ -1,6 +1,5 @@
-"""The process that carries the load of a program that is not ours, as the harness sees it.
-
-``harness/clients/processes.py`` is that process.
+"""The harness's handle on the client process of a black-box system. ``harness/clients/processes.py`` implements that
+process.
 """
 
 from __future__ import annotations

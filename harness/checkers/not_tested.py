@@ -1,4 +1,6 @@
-"""What a run could not test because a kind of fault was unavailable. A PASS says so, and dependent checks are not ticked."""
+"""Report what a run could not test because a kind of fault was unavailable. Checks that depend on it are not shown as
+passed.
+"""
 
 from __future__ import annotations
 

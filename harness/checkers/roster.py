@@ -1,4 +1,4 @@
-"""Who takes part in a run, by the plan alone: agent ids, names, voters, learners.
+"""The nodes of a run, derived from its plan: agent ids, names, voters, learners.
 
 Agent ids are ``0 … n-1`` in the order replicas, or proposers, acceptors, learners; names are ``r0``, ``p0``, ``a0``,
 ``l0``, … as in the file names of the record. A ballot's node is the agent id of its proposer.

@@ -1,4 +1,4 @@
-"""Tells a healthy node that leaves requests to the leader from a node that is broken.
+"""Distinguish a healthy follower, which refuses requests because it is not the leader, from a broken node.
 
 This decides only whether the harness waits for a node, at the start and for the final reads. It never changes the history: a
 write counts as failed only if the client raises ``Refused``.

@@ -1,6 +1,6 @@
-"""The processes on the clients' machine: one carries the load, and one asks the nodes whether they are ready and who leads.
+"""The processes on the clients' machine: one generates the load, and one polls readiness and leadership.
 
-Orders to the load are ``[word, number]``. The words are start, mark, stop, read_back, finish, ``pause NODE``,
+Commands to the load process are ``[word, number]``. The words are start, mark, stop, read_back, finish, ``pause NODE``,
 ``resume NODE``, ``surge ID NODE CLIENTS RATE``, ``end_surge ID`` and ``act ID ACTION NODE``.
 
 Both processes report with a map when something has changed. Each node is asked by

@@ -1,4 +1,4 @@
-"""`torture init`: a file that describes a system, to begin with."""
+"""`torture init`: write an example system file."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`torture matrix`: which planted bugs are found, and how fast; and the gate that keeps it so."""
+"""`torture matrix`: measure which planted bugs are found and how fast, and check that this does not get worse."""
 
 from __future__ import annotations
 

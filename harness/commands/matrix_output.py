@@ -1,4 +1,4 @@
-"""What `torture matrix` prints: progress, the table, one sentence; and the same as JSON."""
+"""The output of `torture matrix`, as text and as JSON: progress, the table and a summary."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`torture matrix --systems`: known bugs of real systems, found again from outside."""
+"""`torture matrix --systems`: reproduce known bugs of real systems with black-box tests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Signs that a terminal cannot write (✔ where it is set to Latin-1) become plain ones; no output fails over them."""
+"""Replace symbols that the terminal's encoding lacks (such as ✔ in Latin-1) with ASCII, so that printing never fails."""
 
 from __future__ import annotations
 

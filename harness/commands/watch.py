@@ -1,4 +1,4 @@
-"""Progress as a line now and then, for commands that count up to a known number."""
+"""Print a progress line at intervals, for commands that know their total amount of work."""
 
 from __future__ import annotations
 

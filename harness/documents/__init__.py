@@ -1,1 +1,1 @@
-"""Pages of docs/ that are written by the code. ``python -m harness.documents.NAME`` writes one."""
+"""Generate the reference pages and tables in docs/. ``python -m harness.documents`` updates all of them."""

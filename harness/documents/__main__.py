@@ -1,4 +1,4 @@
-"""``make docs``: write every page, and every table of a page, that follows from the code."""
+"""``make docs``: update every generated page and table."""
 
 from __future__ import annotations
 

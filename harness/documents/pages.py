@@ -1,4 +1,4 @@
-"""The pages of docs/ that follow from the code, or have tables that do. ``make docs`` writes them; a test finds stale ones."""
+"""The list of pages in docs/ that are generated, or contain generated tables. A test fails if one is stale."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``docs/reference/rules.md``: every rule that a checker or an oracle may call broken, from the docstrings of their files."""
+"""``docs/reference/rules.md``: every rule id that a checker can report, taken from the checkers' module docstrings."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""``python -m harness.documents.sample_report``: writes docs/sample/, a report to look at, made from a small simulated run.
+"""``python -m harness.documents.sample_report``: writes docs/sample/, a sample report of a small simulated run.
 
-A bug is planted (votes are not written to the log), a few faults are planned, and the power fails. Nothing in it tells of
-the machine that made it: the run is simulated, and its environment is left out.
+A bug is planted (votes are not written to the log), a few faults are planned, and the power fails. The report does not
+depend on the machine, because the run is simulated and its environment is omitted.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""Tables of the manual that follow from the code: fields of a plan, faults, targets, trigger events, checks.
+"""The generated tables of the manual: plan fields, faults, targets, trigger events, checks and more.
 
-In a page a table stands between ``<!-- table: NAME -->`` and ``<!-- end of table -->``; ``fill`` writes it anew.
+In a hand-written page, ``fill`` replaces the text between ``<!-- table: NAME -->`` and ``<!-- end of table -->``.
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
-"""A small replicated store: every node holds every key, and what a majority holds counts. Python's standard library alone.
+"""A small replicated store: every node holds every key, and operations use majority quorums. It has no dependencies.
 
     python3 small_store.py ADDRESS FOLDER ADDRESS… [--no-sync] [--read-one]
 
-The first address is this node's own, those behind the folder are of all nodes. Clients and nodes speak JSON lines on port 7000.
-A value has a version, ``[number, random text]``; the highest one wins (Attiya, Bar-Noy, Dolev: "Sharing memory robustly in
-message-passing systems", 1995). Two bugs can be asked for, to see how they are found: ``--no-sync`` acknowledges writes that a
-power cut takes back; ``--read-one`` answers reads without asking the others.
+The first address is this node's own, and those after the folder are of all nodes. Clients and nodes speak JSON lines on port
+7000. A value has a version, ``[number, random text]``; the highest one wins (Attiya, Bar-Noy, Dolev: "Sharing memory
+robustly in message-passing systems", 1995). Two flags plant bugs: ``--no-sync`` acknowledges writes that a power cut loses;
+``--read-one`` answers reads without asking the others.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The signal with which a fast path hands a file over to the careful reader."""
+"""The exception with which a fast path hands a file over to the general reader."""
 
 
 class Irregular(ValueError):

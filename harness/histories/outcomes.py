@@ -1,4 +1,4 @@
-"""The words with which home-made histories say how an operation ended."""
+"""The status words that custom history formats use for an operation's outcome."""
 
 from __future__ import annotations
 

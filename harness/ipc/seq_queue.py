@@ -1,10 +1,10 @@
-"""A queue between two processes that no death of either can wedge.
+"""A queue between two processes that keeps working correctly if either of them dies.
 
 Rules
 * SOCK_SEQPACKET: a packet is sent in one call and arrives whole or not at all; the other end sees EOF when its peer dies.
 * A kernel refuses packets above the socket's buffer, which may be small. A frame that is too long for one packet goes in
   pieces, and the receiver drops what it has of a frame whose sender died or gave up before the last piece.
-* A dead peer that had unread input shows as ECONNRESET once, *before* what it had sent; reading goes on behind it.
+* A dead peer that had unread input shows as ECONNRESET once, *before* what it had sent; reading continues after that error.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""What programs of the Maelstrom protocol are told and asked, without processes: ``harness/backends/maelstrom`` runs them."""
+"""The Maelstrom protocol: messages, services and settings. ``harness/backends/maelstrom`` runs the processes."""

@@ -1,7 +1,7 @@
 """The steps of a run whose system is a black box: the harness knows only what its ``System`` class says.
 
-The system is ready when clients are served, has recovered when every client is served again, and has kept its promises
-if what it acknowledged is there after the last power cut.
+The system is ready when clients are served, has recovered when every client is served again, and is durable if every
+acknowledged write is still there after the last power cut.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""From a finished run directory to results.json and reports: what `torture run` does at the end, and `torture check` again."""
+"""Check a finished run directory, and write results.json and the reports. Used by `torture run` and `torture check`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The verdict that Maelstrom itself would give for a run. It is more lenient than ours in these ways:
+"""The verdict that Maelstrom itself would give for a run. It is more lenient than this harness in these ways:
 
 * Sets and broadcasts: an element is lost only if the read that began last lacks it.
 * ``lin-kv``: errors 20 and 22 are plain failures, so they say nothing about the register.

@@ -1,6 +1,6 @@
 """Runs a real-time backend as a whole inside virtual time: its run loop, its nodes and its clients are all traced processes.
 
-That makes a backend deterministic that needs no disks or namespaces of its own, such as the one for Maelstrom programs.
+This makes the backend deterministic. It works for backends without disks or namespaces, such as the Maelstrom backend.
 """
 
 from __future__ import annotations

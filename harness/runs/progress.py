@@ -1,4 +1,4 @@
-"""What a run shows of itself while it goes on, and what it learns from the clients' running totals."""
+"""The live status of a run, derived from the clients' running totals."""
 
 from __future__ import annotations
 

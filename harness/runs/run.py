@@ -1,12 +1,13 @@
-"""One run of any system on any backend: start, torture, heal, settle, final reads, stop. It records; checkers come later.
+"""One run of any system on any backend: start, inject faults, heal, settle, final reads, stop. It records; checkers come
+later.
 
 Rules
 * All time comes from the backend. What depends on the kind of system is in a ``Procedure``.
 * Whatever happens (Ctrl-C, an exception, a failed heal, a stall), every process is stopped and the record is kept.
-* plan.json is what really ran. The adaptive scheduler may change a generated plan until each fault has taken effect; a user's
-  plan stays as it is.
-* Interrupts and failures of the harness are rows of the record (fault -1; kinds ``interrupted``, ``error`` and ``aborted``), so
-  that a later ``torture check`` reaches the same verdict.
+* plan.json is what really ran. The adaptive scheduler may change a generated plan until each fault has taken effect; a
+  user's plan stays as it is.
+* Interrupts and failures of the harness are rows of the record (fault -1; kinds ``interrupted``, ``error`` and ``aborted``),
+  so that a later ``torture check`` reaches the same verdict.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""Systems that can be tortured: how a node starts, and how clients ask it."""
+"""Systems under test: how their nodes start, and how clients talk to them."""

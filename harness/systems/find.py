@@ -1,10 +1,10 @@
-"""Finding a system: by the name of one that comes with the harness, or in a file of the user's own.
+"""Find a system, either by the name of a bundled one or in the user's file.
 
-``etcd`` is a file of this folder, ``my_store.py`` a file anywhere, ``my_store.py:Second`` one of several classes in it. What
-stands behind it goes to the command line of every node: ``etcd --unsafe-no-fsync``.
+``etcd`` names a module in this package, ``my_store.py`` any file, and ``my_store.py:Second`` one of several classes in it.
+Further words are appended to the command of every node: ``etcd --unsafe-no-fsync``.
 
-A file is code of its author: whatever is wrong with it is told as his mistake, with the line. A plan carries the text of the
-file, so that it can be repeated wherever the file is, and whatever became of it.
+Any error in the user's file is reported as a user error, with its line. A plan contains a copy of the file, so it still runs
+if the file is moved or changed.
 """
 
 from __future__ import annotations

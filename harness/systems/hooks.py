@@ -1,7 +1,7 @@
 """Which hooks a system's class defines, and which of its names look like misspelt hooks.
 
-A file may be older than a hook and use its name for something else, such as a helper ``setup(node)`` that ``ready`` calls. Such
-a file keeps its meaning: a name that the class itself uses is its own, unless it has the hook's form.
+A file may be older than a hook and use its name for something else, such as a helper ``setup(node)`` that ``ready`` calls.
+To keep such a file working, a name that the class itself uses is treated as a hook only if it has the hook's signature.
 """
 
 from __future__ import annotations

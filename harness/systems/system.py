@@ -1,6 +1,6 @@
-"""A system is what is tortured: a program of any kind, described by one small class.
+"""``System``: the class that describes a program under test.
 
-The least that a class must say is how a node starts (``command``) and how a client asks it (``connect``)::
+A subclass must define how a node starts (``command``) and how a client connects (``connect``)::
 
     class MyStore(System):
         def command(self, node, cluster):
@@ -9,10 +9,10 @@ The least that a class must say is how a node starts (``command``) and how a cli
         def connect(self, node, cluster):
             return Client(node.address)
 
-``connect`` returns any object. Its methods are what the system offers: ``read(key)``, ``write(key, value)``,
-``cas(key, expected, new)``, ``append(key, value)``, … They may block. What they raise decides what the history says:
+``connect`` returns any object. Its methods are the operations: ``read(key)``, ``write(key, value)``,
+``cas(key, expected, new)``, ``append(key, value)``, … They may block. Their exceptions determine what the history records:
 
-* ``Refused``: the operation surely did nothing, and never will (``fail``).
+* ``Refused``: the operation definitely had no effect, and never will (``fail``).
 * anything else: it may have happened, or may happen later (``info``).
 
 Every other method has a default. ``docs/your-system.md`` is the manual.

@@ -1,4 +1,4 @@
-"""A clock runs at another rate."""
+"""The fault ``clock_drift``: a node's clock runs too fast or too slow."""
 
 from __future__ import annotations
 

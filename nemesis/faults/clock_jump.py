@@ -1,4 +1,4 @@
-"""A clock jumps."""
+"""The fault ``clock_jump``: a node's clock jumps forwards or backwards."""
 
 from __future__ import annotations
 

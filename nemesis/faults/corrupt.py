@@ -1,4 +1,4 @@
-"""A byte on the disk changes."""
+"""The fault ``corrupt``: synced data on a node's disk is damaged."""
 
 from __future__ import annotations
 

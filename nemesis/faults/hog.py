@@ -1,4 +1,4 @@
-"""The process gets little of its processor."""
+"""The fault ``hog``: a process competes with busy loops for its CPU."""
 
 from __future__ import annotations
 

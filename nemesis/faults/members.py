@@ -1,4 +1,4 @@
-"""The members of the cluster are changed, as an operator does it."""
+"""The fault ``members``: an operator changes the membership of the cluster."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""What link faults have in common: which messages they meet, what they did to them, and their usual parameters.
+"""The common base of link faults: which messages they apply to, their counters, and their shared parameters.
 
-A link is directed: (source id, target id). All clients together are one end, ``CLIENTS``.
+A link is directed: (source id, target id). All clients together count as one endpoint, ``CLIENTS``.
 """
 
 from __future__ import annotations

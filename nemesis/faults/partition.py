@@ -1,4 +1,4 @@
-"""The cluster falls into groups that do not hear each other."""
+"""The fault ``partition``: the cluster is split into groups that cannot communicate."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Faults that need more of a backend than the port: graceful stops, and faults of one named process of a node."""
+"""Faults that need more than the primitives in ``port.py``: graceful stops, and faults of one named process of a node."""
 
 from __future__ import annotations
 

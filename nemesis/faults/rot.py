@@ -1,4 +1,4 @@
-"""Memory is damaged: one entry of an agent's state is another one."""
+"""The fault ``rot``: one entry of a node's state is corrupted in memory."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The process is slow, not silent."""
+"""The fault ``stutter``: a process is paused and resumed in quick succession, so that it runs slowly."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A link carries only so many messages a second."""
+"""The fault ``throttle``: a link carries a limited number of messages per second."""
 
 from __future__ import annotations
 

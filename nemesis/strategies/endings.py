@@ -1,4 +1,4 @@
-"""Endings: the last fault of a plan in which a minority stays broken after the heal."""
+"""The last fault of a plan in which a minority stays down or isolated after the other faults are healed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The frame of a plan: everything except its faults. What the caller leaves open is drawn from the seed.
+"""The frame of a plan: everything except its faults. Settings that the caller omits are generated from the seed.
 
 Clusters, limits and key sets are small and runs take a second or two. So situations that are rare in a long run of a
 large cluster, such as a full window, a snapshot or two commands on one key, are common here.

@@ -1,4 +1,6 @@
-"""Single random faults and small groups of them, of which strategies make their plans. Sizes are in election timeouts."""
+"""Random single faults and small groups of faults, from which strategies build their plans. Durations are in election
+timeouts.
+"""
 
 from __future__ import annotations
 

@@ -3,7 +3,7 @@
 It knows only the leader (if the system reports one) and the disk writes. The run is a sequence of *fault scenarios*,
 each followed by quiet in which the program may recover. Every plan that is long enough has each scenario at least once:
 
-* ``laggards``  one node after the other hears the others late: finds reads that a node answers from what it has. Each round of
+* ``laggards``  one node after the other receives messages late: finds reads served from stale local state. Each round of
   scenarios begins with it. It takes nobody down, so no quiet follows.
 * ``blackout``  the power of all nodes fails, unsynced bytes are lost: finds what is acknowledged before it is synced.
 * ``outcast``   the leader is cut off with its clients' last writes and dies there: finds what is acknowledged before it is

@@ -1,4 +1,4 @@
-"""For users' systems: the default strategy, during which one node after the other is upgraded."""
+"""A strategy for ``--system``: the default faults, while the nodes are upgraded one by one."""
 
 from __future__ import annotations
 

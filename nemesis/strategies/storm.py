@@ -1,4 +1,4 @@
-"""For users' systems: a plan without faults whose ``storm`` has them generated during the run (``nemesis/storm``)."""
+"""The default strategy for ``--system``. Its plan lists no faults; ``nemesis/storm`` generates them during the run."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
 """Torture: the plan of ``torture run``, for real processes. About a minute of episodes: some overlapping faults, then
 quiet.
 
-Every kind of process and link fault comes at least once, partitions in every shape, and every class of target. Faults
-last 0.3 to 3 s; the quiet after each episode allows to measure recovery. Times are real, so nothing is scaled
+Every kind of process and link fault occurs at least once, partitions in every shape, and every class of target. Faults
+last 0.3 to 3 s; the quiet after each episode lets the report measure recovery. Times are real, so nothing is scaled
 afterwards.
 """
 

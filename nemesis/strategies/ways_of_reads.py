@@ -1,4 +1,6 @@
-"""Which way reads go in a plan: through the log, or answered by the leader from its state; and the clocks that leases need."""
+"""Choose how a plan's reads are served (through the log, or from the leader's state), and the clock faults that leases
+tolerate.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The boxes backend: the cluster, the clients that generate load, and one that polls readiness and leadership."""
+"""The boxes backend: it combines the cluster, the load clients, and a client that polls readiness and leadership."""
 
 from __future__ import annotations
 

@@ -1,13 +1,13 @@
 """The nodes of the backend ``boxes``: unmodified programs, and the faults that can hit them.
 
-* A node is *up* when its program runs. Whether clients can use it is asked from the clients' box.
-* Kill: the program dies with all that it started. Its machine stays, so connections are closed and new ones refused.
+* A node is *up* when its program runs. The clients' box probes whether it is ready.
+* Kill: the program dies with all its descendants. Its machine stays, so connections are closed and new ones refused.
 * Power cut: the machine sends nothing more, and its disk loses what was not synced. The next incarnation boots a new machine
   with the same address and disk.
-* No wait depends on a disk that is held for a trigger: a starting node touches no other node's disk, and every wait for a node
-  releases its own (``_disks_released``). As a last resort a hold expires (``disk/server.py``).
-* Evidence is what was seen: states from /proc, counts from the switch and from the disks.
-* What this machine cannot do is in ``unsupported`` and raises NotSupported when it is asked for; all the rest works.
+* No wait depends on a disk that is held for a trigger: a starting node touches no other node's disk, and every wait for a
+  node releases its own (``_disks_released``). As a last resort a hold expires (``disk/server.py``).
+* The evidence of a fault is observed: process states from /proc, and counters from the switch and from the disks.
+* Faults that this machine cannot inject are listed in ``unsupported``, and raise NotSupported.
 """
 
 from __future__ import annotations

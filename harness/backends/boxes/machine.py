@@ -1,7 +1,7 @@
-"""What this machine lets an ordinary user do: boxes, their network, their disks. Tried out, not looked up.
+"""Probe whether this machine lets an ordinary user create boxes, their network and their disks.
 
-Run as ``python -m harness.backends.boxes.machine`` it tries in a process of its own and prints what it found as JSON: a process
-cannot leave a user namespace again.
+The probe runs in its own process (``python -m harness.backends.boxes.machine``) and prints JSON, because a process cannot
+leave a user namespace.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What the harness knows of each node and its named processes, and the orders that start them."""
+"""The harness's state for each node and its named processes, and the commands that start them."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The system calls that Python 3.11 does not offer: namespaces and mounts, by ctypes.
 
-An ordinary user may make all of these namespaces once he has a *user* namespace, in which he counts as root.
+An unprivileged process can create all of these namespaces from inside a *user* namespace, where it counts as root.
 """
 
 from __future__ import annotations

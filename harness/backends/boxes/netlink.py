@@ -1,6 +1,6 @@
-"""Network devices, routes and rules of this network namespace, as ``ip`` sets them, in as few messages as boxes need.
+"""Configure devices, routes and routing rules in this network namespace: the small part of ``ip`` that boxes need.
 
-A message is a header, a fixed part and attributes; an attribute may hold others (rtnetlink(7)).
+A netlink message is a header, a fixed part and attributes, which may be nested (rtnetlink(7)).
 """
 
 from __future__ import annotations

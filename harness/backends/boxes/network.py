@@ -4,7 +4,7 @@
                              └─ detour: a TUN device whose other end the switch holds
 
 While no link fault is active, the kernel forwards packets without the harness. Otherwise one routing rule sends
-all packets into the detour, where the switch reads them, decides their fate, and writes them back.
+all packets into the detour, where the switch reads them, applies the faults, and writes them back.
 
 No packet leaves the machine: the hub is a network namespace without any other device.
 """

@@ -1,10 +1,11 @@
 """A node's init: process 1 of its process namespace, and the parent of its program.
 
-It exists so that a program and all that it ever started die together, and so that orphans are reaped. The program itself is an
+It ensures that a program and all its descendants die together, and that orphans are reaped. The program itself is an
 ordinary process: as process 1 it would ignore signals. If a node has named programs, each gets its own parent that does the
 same for it, so that it can be killed and started again alone.
 
-The scheduler waits for a node's start, so nothing here may touch another node's disk: the scheduler may be holding that disk.
+The scheduler waits for a node's start, so nothing here may touch another node's disk: the scheduler may be holding that
+disk.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""What the harness and its supervisor say to each other, over one SOCK_SEQPACKET pair.
+"""The messages between the harness and the supervisor, sent over one SOCK_SEQPACKET pair.
 
-Every notice comes with the pid of its sender, as the harness sees it: processes in namespaces do not know their own.
+The kernel attaches the sender's pid to every notice, because a process in a pid namespace does not know its pid on the host.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
-"""The supervisor: the parent of all processes of a boxed run, in namespaces of its own.
+"""The supervisor: the parent of all processes of a run in boxes, in its own namespaces.
 
-Why two processes: a process namespace begins with a child of the one that asked for it. The outer one waits, the inner one is
-process 1 of the run. When the harness dies, also by SIGKILL, the kernel kills the outer one, then the inner one, and with it
-everything in its process namespace, whatever it did to get away; with the last process go mounts and devices.
+It consists of two processes, because only the children of the process that creates a pid namespace are inside it. The outer
+process waits, and the inner one is process 1 of the run. When the harness dies, even by SIGKILL, the kernel kills both, and
+with them every process in the namespace. Mounts and devices disappear with the last process. ``KILLS=100 pytest
+tests/harness/backends/boxes/test_nothing_left.py`` checks this by killing the harness at random moments.
 
 Run as ``python -m harness.backends.boxes.supervisor CONTROL_FD PARENT_PID``. The harness's side is ``Supervisor``.
 """

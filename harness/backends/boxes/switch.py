@@ -1,10 +1,10 @@
-"""The switch: decides the fate of packets while a link fault is on. A process of its own, one thread, never blocked.
+"""The switch: a single-threaded, non-blocking process that applies link faults to packets.
 
 Rules
-* While no link fault is on, the kernel passes packets on, and nothing comes here (``network.py``).
-* Else every IP packet between boxes comes in, and goes out again at once unless a fault is on its link.
-* ``nemesis.links`` decides the fate of each packet; a delayed one waits in a heap. All clients are one end.
-* Only IPv4 between boxes; broadcasts and multicasts reach nobody.
+* While no link fault is active, the kernel forwards packets, and the switch sees none (``network.py``).
+* Otherwise every IP packet between boxes passes through it, and is forwarded at once unless its link has a fault.
+* ``nemesis.links`` decides whether a packet is dropped, duplicated or delayed. All clients count as one endpoint.
+* Only IPv4 unicast is forwarded.
 """
 
 from __future__ import annotations

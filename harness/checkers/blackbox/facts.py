@@ -1,4 +1,4 @@
-"""What the harness itself noted during a run, looked up for the black-box checkers."""
+"""Look up the notes that the harness recorded during a run, for the black-box checkers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Why a history is not linearizable, in words: the rule, at most six operations, and each edge between them."""
+"""Explain why a history is not linearizable: the rule, at most six operations, and why each precedes the next."""
 
 from __future__ import annotations
 

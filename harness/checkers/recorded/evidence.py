@@ -5,8 +5,8 @@ affected nothing, or if no operation succeeded during any fault. A link fault to
 fault, if its target was running.
 
 Three cases do not change the verdict: other faults had already taken down all its targets or dropped all its messages; it
-belongs to a generated scenario, which tries more than can hit; or its trigger can fire only if there is a bug
-(``triggers.FORESEEN``).
+belongs to a generated scenario, which includes faults that may have no effect; or its trigger can fire only if there is a
+bug (``triggers.FORESEEN``).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The store as a sequential model, for MultiOps of any shape (``workloads/guarded.py``)."""
+"""The store as a sequential model, for arbitrary multi-key commands (``workloads/guarded.py``)."""
 
 from __future__ import annotations
 

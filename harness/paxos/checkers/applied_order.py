@@ -8,7 +8,7 @@ Rules
 -----
 * applied-order/gap, applied-order/repeated, applied-order/installed-backwards: slots are applied one after the other,
   each once, and no older snapshot replaces newer state (Paxos Made Simple 3).
-* applied-order/not-chosen: what is applied is what was learned.
+* applied-order/not-chosen: a node applies the value that was chosen for the slot.
 * applied-order/outcomes-differ, applied-order/states-differ: equal slots give equal results and states.
 """
 

@@ -1,4 +1,4 @@
-"""Crashes: an agent exits only when it is told to, or when a fault of the plan broke its disk.
+"""Crashes: a node exits only when it is asked to, or when a fault of the plan broke its disk.
 
 * An agent that saw that safety is broken, or whose code raised an exception, has failed: a violation.
 * Damage that an agent finds in its log is a violation too, unless the plan damaged that log. Kills and power cuts must
@@ -8,7 +8,7 @@
 
 Rules
 -----
-* crash/protocol-violation: no agent finds that safety is broken.
+* crash/protocol-violation: no node detects a safety violation, such as two chosen values in one slot.
 * crash/log-corrupted: no agent finds damage in its log, unless the plan caused it.
 * crash/storage: no disk fails, unless the plan makes it fail.
 * crash/TypeError and the like: the code of agents, and of clients' sessions, raises no exception.

@@ -6,7 +6,7 @@
 * *Convergence*: after its last restart every learner covers all slots chosen before the heal, and all acknowledged
   ones.
 * *Settled leadership* (only in the simulator, where no process is late by chance): some election timeouts after the
-  heal nobody replaces a leader any more, and no client waits in vain. A slot that nobody has was never decided: a
+  heal the leader does not change any more, and no client waits in vain. A slot that nobody has was never decided: a
   *gap*. And logs have been cut as the snapshots allow.
 
 What the machine itself broke (a disk that is really full, a kill by the system) excuses the cluster: INCONCLUSIVE. So do
@@ -19,11 +19,11 @@ Rules
 -----
 * liveness/no-progress: after the heal every client gets an answer in time.
 * liveness/not-converged, liveness/down: every agent comes back, and every learner reaches what the others have.
-* liveness/unsettled: in the simulator, nobody replaces a leader long after the heal.
+* liveness/unsettled: in the simulator, the leader does not change long after the heal.
 * liveness/given-up: in the simulator, no operation times out long after the heal, even if others succeed.
 * liveness/gap: in the simulator, every slot below a decided one is decided.
 * liveness/log-not-cut: in the simulator, logs are compacted as far as the snapshots allow.
-* liveness/not-rejoined: in the simulator, a replica that lost its memory is a new member some time after the heal.
+* liveness/not-rejoined: in the simulator, a replica that lost its disk is readmitted after the faults are healed.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Sessions: a command is refused as expired only if its session may be gone, and executed only if it may be there.
+"""Sessions: a command is refused as expired only if its session has been evicted, and is not executed afterwards.
 
 There are at most ``limits.max_sessions`` sessions. The one unused for longest is removed, in the order of the log. So
 counting the sessions that were used since a client's last command shows whether its own must still be there, or must be
@@ -8,8 +8,8 @@ the system. A command belongs to the session that its client used last, or to th
 Rules
 -----
 * sessions/opened-twice: a request for a session opens only one.
-* sessions/expired-early: a command whose session must still be there is not refused.
-* sessions/outlived: a command whose session must be gone is not executed.
+* sessions/expired-early: a command is not refused while its session should still exist.
+* sessions/outlived: a command is not executed after its session should have been evicted.
 
 Source: Ongaro's thesis, section 6.3.
 """

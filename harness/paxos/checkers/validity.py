@@ -7,7 +7,7 @@ Rules
 -----
 * validity/not-requested, validity/altered, validity/too-early: a client asked for a chosen command, with the same
   content, and before it was chosen (Paxos Made Simple 2.1).
-* validity/batch-too-long: a value has no more commands than a batch may have.
+* validity/batch-too-long: a slot holds at most ``limits.batch_commands`` commands.
 """
 
 from __future__ import annotations

@@ -7,9 +7,9 @@ could notice. If leaders may answer reads from their state, the log says nothing
 
 Rules
 -----
-* witness/answer-without-slot: each answer has a slot that explains it.
-* witness/answer-differs: the log, replayed in order, gives that answer. A read that was asked for again may have been
-  chosen at several places, and is answered from one of them. Answers from a damaged entry are excused (``misled.py``).
+* witness/answer-without-slot: every operation that got a reply is in the agreed log.
+* witness/answer-differs: replaying the log in order gives the result that the client got. A read that was retried may have
+  been chosen in several slots, and is answered from one of them. Answers from a damaged entry are excused (``misled.py``).
 * witness/failed-but-executed: an operation that was reported as failed is not executed.
 * witness/real-time-order: an operation that ended before another began comes before it in the log (Herlihy and Wing
   1990).

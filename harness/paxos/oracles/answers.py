@@ -3,8 +3,8 @@
 Rules
 -----
 * answer/not-executed: a client gets "ok" only when its command is chosen and applied (Paxos Made Simple 3).
-* answer/refused: each request that reached an agent is proposed or refused, not both. A refusal means that nothing will
-  come of the request, so a client that asked only once reports that the operation did not happen.
+* answer/refused: each request that reached an agent is proposed or refused, not both. A refusal means that the request will
+  never be executed, so a client that asked only once reports that the operation did not happen.
 * proposal/twice: a leader does not propose a command again that it has in flight, however often it is requested (Ongaro's
   thesis 6.3). Otherwise the retries of impatient clients would fill all slots.
 

@@ -4,8 +4,8 @@ Rules
 -----
 * leader/confirmed-deposed: an acceptor that has sent a higher promise or vote confirms no leader of a lower ballot (Ongaro's
   thesis 6.4).
-* leader/confirmed-by-new: a new member confirms no leader that is still in the slots of its former self, whose promises it does
-  not know (Paxos Made Live 5.1).
+* leader/confirmed-by-new: a node that was readmitted after losing its disk does not confirm a leader that is still in
+  earlier slots, because it may have forgotten a promise there (Paxos Made Live 5.1).
 
 Assumptions about the events
 ----------------------------

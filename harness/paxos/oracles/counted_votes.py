@@ -3,10 +3,10 @@ ballot.
 
 Rules (Paxos Made Simple 2.2 and 2.3)
 -------------------------------------
-* decision/not-heard: a leader, and a learner of the classic deployment, takes a value as chosen only when it has
+* decision/not-heard: a leader, and a learner of the classic deployment, considers a value chosen only when it has
   received votes of a quorum for this ballot and slot. Its own vote counts when it is durable.
-* decision/not-voted: another replica trusts the leader that a slot is chosen only if it has voted there in that
-  ballot itself; its vote of another ballot may be for another value.
+* decision/not-voted: when the leader announces that a slot is chosen, a follower uses its own vote as the chosen value only
+  if it cast that vote in the leader's ballot.
 
 It is not enough that a quorum did vote, which ``Votes`` checks: a node that counts wrongly will sometimes count when
 none did.

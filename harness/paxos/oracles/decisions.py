@@ -4,8 +4,7 @@ Rules
 -----
 * decision/two-values, decision/not-chosen: learners agree, and apply what is chosen (Paxos Made Simple 2.1).
 * decision/forgotten: a learner never loses a chosen value (PMS 2.3), so it learns each slot once between two restarts.
-  If it learns one again, it had lost it in between: others that asked for it got no answer, and a leader took the slot
-  for undecided.
+  If it learns one again, it must have lost the value in between, and could not serve it to its peers.
 * decision/order: slots are applied in order (PMS 3), and no snapshot rolls a state back.
 * decision/outcomes, decision/states: equal slots give equal results and states (PMS 3).
 

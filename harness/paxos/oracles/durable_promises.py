@@ -2,9 +2,9 @@
 
 Rules (Part-Time Parliament 2.3, nextBal and lastTried)
 -------------------------------------------------------
-* promise/not-durable: a promise leaves its acceptor, and its own promise counts, only after a sync that covers it or a
-  higher one.
-* ballot/not-durable: a Prepare leaves its proposer only after a sync that covers the ballot's round.
+* promise/not-durable: an acceptor sends a promise, and a leader counts its own promise, only after that promise or a higher
+  one is synced.
+* ballot/not-durable: a proposer sends a Prepare only after the ballot's round is synced.
 
 Sending it earlier is wrong even if no power fails just then.
 

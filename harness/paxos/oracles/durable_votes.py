@@ -3,9 +3,9 @@
 Rules
 -----
 * decision/not-durable: a value is chosen when a quorum has voted for it and these votes survive a power cut (Part-Time
-  Parliament 2.3; Paxos Made Live 4.1). Counting a vote before its sync has ended, even the own one, is wrong even if no
-  power fails just then.
-* vote/not-durable: a vote leaves its acceptor only when it has been cast, and a sync has ended that covers it (PTP 2.3,
+  Parliament 2.3; Paxos Made Live 4.1). Counting a vote before its sync has ended, even the leader's own, is a violation
+  whether or not the power then fails.
+* vote/not-durable: an acceptor sends a vote only after it has cast it and synced it to disk (PTP 2.3,
   prevVote).
 
 Assumptions about the events

@@ -8,7 +8,7 @@ Rules
 * election/lagging: no pre-vote is granted to a replica that lags far behind the one that grants it. All clients would wait
   until it has caught up.
 * election/idle: an agent that hears no leader tries again before the longest possible backoff is over (Paxos Made
-  Simple 2.4: somebody must try). An agent that never tries shows only in the liveness of the whole run.
+  Simple 2.4: some node must try). If a node never tries at all, only the liveness check detects it.
 
 Assumptions about the events
 ----------------------------

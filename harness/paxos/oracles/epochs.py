@@ -5,8 +5,8 @@ Rules (Paxos Made Live 5.3)
 * epoch/not-begun: a leader's first new value begins a new epoch.
 * epoch/executed: no command is executed that is bound to an epoch other than that of its log position.
 * epoch/refused: a command is not refused if it is bound to the epoch of its position, or was executed before.
-* epoch/bound-anew: all attempts of an operation are bound to the same epoch. Otherwise one that waited through a change of
-  masters would still be executed.
+* epoch/bound-anew: all attempts of an operation are bound to the same epoch. Otherwise one that waited through a leader
+  change would still be executed.
 
 Assumptions about the events
 ----------------------------

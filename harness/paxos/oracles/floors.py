@@ -2,8 +2,8 @@
 
 Rule
 ----
-* promise/floor: the floor never exceeds the acceptor's compacted log or snapshot. Else the leader would wait for a value that
-  nobody has (Paxos Made Live 5.5).
+* promise/floor: the floor never exceeds the acceptor's compacted log or snapshot. Otherwise the leader would wait for a
+  value that no node has (Paxos Made Live 5.5).
 
 Assumptions about the events
 ----------------------------

@@ -4,11 +4,11 @@ Rules
 -----
 * commit/not-chosen: every slot up to the commit index that a leader sends is chosen (Paxos Made Simple 3); learners
   rely on it.
-* stable/not-durable: slots up to what a leader sends as stable are in durable snapshots of a majority of the learners,
-  or of those learners that it has heard from recently (Paxos Made Live 5.5: a log is cut only after a snapshot). Checked in the
-  classic deployment, where acceptors cut their logs because of it.
+* stable/not-durable: the slots that a leader announces as stable (safe to compact) are in durable snapshots of a majority of
+  the learners, or of those learners that it has heard from recently (Paxos Made Live 5.5: a log is compacted only after a
+  snapshot). Checked in the classic deployment, where acceptors compact their logs on that announcement.
 * cut/not-stable: acceptors in that deployment compact only slots that are stable.
-* leader/overtaken: a leader that hears that an acceptor has cut slots above its commit index stops proposing there or
+* leader/overtaken: a leader that hears that an acceptor has compacted slots above its commit index stops proposing there or
   steps down, since these slots are chosen (Paxos Made Live 5.5). Only a new phase 1 above them is safe.
 * leader/deaf: a leader that has long lacked contact with a quorum steps down (check-quorum; Ongaro's thesis 6.2).
 

@@ -3,7 +3,7 @@
 Rules (Paxos Made Live 5.1)
 ---------------------------
 * memory/takes-part: such an agent neither promises nor votes, grants no pre-vote, and does not try to lead, not even after
-  further restarts. To the others it is like a dead one.
+  further restarts. The other nodes treat it as dead.
 * memory/not-lost: no agent reports lost memory unless a fault damaged its disk.
 
 Assumptions about the events
@@ -13,8 +13,8 @@ Assumptions about the events
   promise.
 * ``disk_damaged`` says that a fault took or changed what was durable. Without it only the first rule is checked.
 
-That an agent *notices* what it has lost is checked by ``Promises``, ``Votes`` and ``AcceptorMemory``: else it restarts without
-something that others know of it.
+That an agent *notices* what it has lost is checked by ``Promises``, ``Votes`` and ``AcceptorMemory``: else it restarts
+without something that others know of it.
 """
 
 from __future__ import annotations

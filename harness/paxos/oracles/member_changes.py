@@ -5,13 +5,13 @@ Rules (The Part-Time Parliament 3.3.6; Ongaro's thesis 4.2)
 * members/not-as-decreed: a replica executes a membership decree exactly when the rules allow it (``electorate.py``), and it
   arrives at the members that the rules give.
 * members/no-member: only members of a slot vote there, and no leader proposes in a slot where it is not a member.
-* members/lagging: an agent is added only when it has caught up. Otherwise slots would wait for it.
+* members/lagging: an agent is added only when it has caught up. Otherwise slots would wait for its vote.
 * members/no-quorum-left: after every change, the leader can reach a quorum of the new members.
 * members/goes-on: a leader that was removed steps down when all slots before are chosen.
 * members/disturbs: a node that knows of its removal requests no pre-votes. A node that does not know gets none from those
   that do.
-* members/not-known: no leader proposes further than a window from what it has learned. A decree in between could change the
-  members of that slot.
+* members/not-known: no leader proposes more than ``window`` slots beyond what it has learned. A decree in between could
+  change the members of that slot.
 * members/not-filled: a leader keeps proposing, no-ops if necessary, until the new members are in force.
 
 Assumptions about the events

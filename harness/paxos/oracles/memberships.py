@@ -1,14 +1,14 @@
-"""Memberships: a node that lost its memory comes back only by decree, and only for the slots after that decree.
+"""Memberships: a node that lost its disk rejoins only through a decree, and only for the slots after that decree.
 
 Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6; Paxos Made Live 5.1)
 ---------------------------------------------------------------------------------
-* members/not-admitted: an agent that has lost its memory takes part again only when a decree has made it a new member, from the
-  slot on that the decree says.
-* members/too-early: it rejoins only when it has learned every earlier slot, also after a restart. Otherwise its promises would
-  be incomplete.
-* members/old-slot: it does not vote in earlier slots. In those its former self was the member.
-* members/not-promised: a leader proposes in a slot only if a quorum of that slot's members has promised its ballot. What the
-  old self of a new member had promised does not count.
+* members/not-admitted: an agent that has lost its memory takes part again only when a decree has made it a new member,
+  starting at the slot that the decree names.
+* members/too-early: it rejoins only when it has learned every earlier slot, also after a restart. Otherwise its promises
+  would be incomplete.
+* members/old-slot: it does not vote in earlier slots. It may have voted there before it lost its disk.
+* members/not-promised: a leader proposes in a slot only if a quorum of that slot's members has promised its ballot. Promises
+  that a member made before it lost its disk do not count.
 
 Assumptions about the events
 ----------------------------

@@ -2,8 +2,8 @@
 
 Rule
 ----
-* proposal/window: a new slot is begun only with fewer than ``window`` in flight, and no further than that from the first
-  of them (Paxos Made Simple 3: a leader may be alpha commands ahead).
+* proposal/window: a leader starts a new slot only if fewer than ``window`` are in flight, and at most ``window`` slots after
+  the first of them (Paxos Made Simple 3: a leader may be alpha commands ahead).
 
 Assumptions about the events
 ----------------------------

@@ -4,8 +4,8 @@ Rules
 -----
 * members/wrong-answer: an operator gets ``ok`` only if the requested members were in force at some time since it first
   asked (Ongaro's thesis 4.1).
-* members/answered-early: ``ok`` also needs a quorum of them to have applied all earlier slots. Otherwise they still need
-  the old ones.
+* members/answered-early: ``ok`` also needs a quorum of them to have applied all earlier slots. Otherwise they still depend
+  on the old members.
 
 Assumptions about the events
 ----------------------------

@@ -4,9 +4,9 @@ Rules
 -----
 * read/old: the state contains every slot that anybody had applied when the read reached the leader (Ongaro's thesis 6.4).
   A node that had applied it may have answered its client before the read began.
-* read/inherited: it contains every slot that the leader's phase 1 found open. An earlier leader may have answered for them.
+* read/inherited: it contains every slot that the leader's phase 1 found open. An earlier leader may have acknowledged them.
 * read/not-confirmed: without a lease, a quorum has answered a heartbeat or voted at the leader's ballot after the read came.
-  A node that lost its memory does not count, nor does a new member for the slots of its former self.
+  A node that lost its disk does not count, even after its readmission if the leader is still in earlier slots.
 
 Assumptions about the events
 ----------------------------

@@ -1,13 +1,13 @@
-"""The disk of a node whose program we did not write: a file system in user space that knows what no sync has covered.
+"""A node's disk: a FUSE file system that tracks unsynced changes, so that a power cut can undo them.
 
-    mount.py         puts it in place of the node's data folder, without root and without libfuse
-    server.py        the server: a process of its own for each node, which outlives the node; writes, syncs and faults
-    requests.py      answers to all else that the kernel asks
+    mount.py         mounts it on the node's data folder, without root and without libfuse
+    server.py        one server process per node, which outlives the node and handles writes, syncs and faults
+    requests.py      handles all other requests of the kernel
     protocol.py      the messages between the kernel and the server
-    volume.py        files, folders and names, and which of their changes a power cut may still take back
+    volume.py        files, folders and names, and which of their changes a power cut may still undo
     unsynced.py      what a power cut leaves of the bytes of one file
-    plain_folder.py  what the disk holds before and after
-    control.py       the harness's end: power cuts, damage, slow and failing syncs, counts, watched moments
+    plain_folder.py  imports the folder before a run, and exports it afterwards
+    control.py       the harness's interface: power cuts, corruption, slow and failing syncs, counters, triggers
 
-What a sync makes durable is what ext4 and xfs promise (see ``volume.py``).
+A sync gives the guarantees of ext4 and xfs (see ``volume.py``).
 """

@@ -1,6 +1,6 @@
-"""The harness's end of a disk: faults, counts and watched moments, over one SOCK_SEQPACKET pair.
+"""The harness's interface to a disk server: faults, counters and triggers, over one SOCK_SEQPACKET pair.
 
-Order of things (a process that waits for the disk dies only when it is answered):
+A process that is blocked on the disk dies only when its request is answered, so faults must follow this order:
 
     kill          SIGKILL to the whole program, ``let_go()``, wait for its death
     power cut     SIGKILL to each process (or it sees EIO), ``power_off()``, wait for its death, ``power_cut(…)``

@@ -1,4 +1,7 @@
-"""Import a plain folder into a disk, and export it afterwards, so that users find the program's files under their names."""
+"""Import a plain folder into a disk, and export it afterwards, so that users find the program's files under their names.
+
+If the disk server is killed before the export, the files remain under their inode numbers.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
-"""What the kernel asks of a disk, answered from its volume.
+"""Handle the kernel's FUSE requests, except for writes and syncs, which can fire triggers (see ``server.py``).
 
-All requests but writes and syncs, which are events of the harness (``server.py``). The kernel holds a reference to each open
-file, so a file without a name lives until that reference is given back.
+The kernel holds a reference to each open file, so an unlinked file lives until that reference is released.
 """
 
 from __future__ import annotations

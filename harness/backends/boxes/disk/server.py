@@ -1,15 +1,14 @@
-"""The server of one disk: answers the kernel, and the harness.
+"""The server of one disk. It handles requests from the kernel and commands from the harness.
 
 Rules
-* One thread, one request after the other, in the order in which the kernel gives them; what must wait (a watched moment, a slow
-  sync) is answered later.
-* The kernel keeps no writes back (no writeback cache): each write of the program is here before its ``write`` returns. Bytes
-  that are written through a shared mapping come with msync, munmap or the end of the process; they are no watched moments, for
-  a killed process ends only when they are written.
-* A watched moment holds the disk for ``HOLD_S`` at most. If the harness has not answered by then it may itself be waiting for
-  this disk, so the disk goes on, and holds nothing until it hears from the harness again.
-* It never opens anything on its own mount. Locks (flock and POSIX) are the kernel's.
-* It ends when the control socket closes, whoever closes it. Then the kernel fails all that still waits: nobody hangs.
+* One thread handles the requests in the kernel's order. A request that must wait (for a trigger, or a slow sync) is answered
+  later.
+* There is no writeback cache, so each write arrives here before ``write`` returns. Data written through a shared mapping
+  arrives at msync, munmap or exit. It fires no trigger, because a killed process cannot exit until that data is written.
+* A trigger blocks the disk for at most ``HOLD_S``. A harness that has not answered by then may itself be waiting for this
+  disk, so the disk continues, and does not block again until it hears from the harness.
+* The server never opens a file on its own mount. The kernel handles locks (flock and POSIX).
+* The server exits when the control socket closes. The kernel then fails all pending requests, so that no process hangs.
 """
 
 from __future__ import annotations

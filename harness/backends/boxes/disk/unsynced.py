@@ -1,12 +1,12 @@
-"""What a power cut leaves of the bytes of one file that no sync has covered.
+"""What remains of a file's unsynced data after a power cut.
 
 Until a sync, a kernel may write any page to the disk at any moment, or none. So each of these may be found after a cut:
 
     lost       the file as it was synced
-    torn       the file as it was at some moment since, the write of that moment cut somewhere
+    torn       the file as it was at some moment since, with the write of that moment incomplete
     garbled    the same, with garbage in that last write
-    scattered  each sector as it was at some moment, each its own; what grew ends with the last sector that was written, and
-               those missing before it read as zeros
+    scattered  each sector as it was at some moment, independently; a file that grew ends with the last sector that was
+    written, and those missing before it read as zeros
     kept       everything
 
 A disk writes sectors whole: an overwritten sector is old or new (a file that grew may end at any byte).

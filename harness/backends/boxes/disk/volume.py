@@ -1,19 +1,19 @@
-"""The files, folders and names of one disk, and what of them a power cut may still take back.
+"""The files, directories and names of one disk, and which of their changes a power cut can still undo.
 
-What a sync makes durable (as ext4 and xfs do; POSIX promises less)
-* *Bytes and size of a file* by a sync of that file.
-* *Names* (create, link, rename, unlink, mkdir, …) in the order in which they were changed, as one journal keeps them: the
-  sync of a file or folder takes with it all changes of names, anywhere on the disk, up to the last change of that file or
-  folder. So a new file that was synced has its name, and so have the folders above it; a rename is durable by a sync of its
-  folder, or of any file that was written later. A rename alone is not, nor does it sync the bytes of what was renamed (which
-  ext4 tries to do). For ``fdatasync`` an overwrite in place is no change of the file: it needs no journal commit.
-* *Mode, owner and times* at once; a power cut does not take them back.
-* What a kernel writes by itself after a while (``EXPIRE_NS``): a power cut takes back younger changes only.
-* The oldest changes, when so much is unsynced that remembering it would fill our memory or the backing folder
-  (``OLD_BYTES_MAX``, ``NAMES_MAX``, ``REMOVED_BYTES_MAX``): a kernel may write them at any time. It is counted
-  (``written_back``). Appending costs next to nothing to remember: it is taken back by its size alone.
+A change becomes durable as on ext4 and xfs; POSIX promises less:
+* *Contents and size of a file*: when that file is synced.
+* *Names* (create, link, rename, unlink, mkdir, …): in the order in which they changed, as with a single journal. Syncing a
+  file or directory commits all name changes on the disk up to its own last change. A new file that was synced therefore
+  keeps its name and its parent directories. A rename is committed by a sync of its directory, or of any file that was
+  written later. A rename does not sync the renamed file (although ext4 usually does if it replaces a file). For
+  ``fdatasync``, an overwrite in place is not a change of the file, because it needs no journal commit.
+* *Mode, owner and times*: immediately.
+* *Any change* after ``EXPIRE_NS``, because the kernel has written it back by then.
+* *The oldest changes*, when the undo information exceeds ``OLD_BYTES_MAX``, ``NAMES_MAX`` or ``REMOVED_BYTES_MAX``. A kernel
+  may write them at any time; ``written_back`` counts them. Appends have no limit, because undoing one needs only the old
+  size.
 
-The bytes of a file stand in the backing folder under its number. Names, sizes and modes are kept here in memory.
+A file's data is stored in the backing directory under its inode number. Names, sizes and modes are kept in memory.
 """
 
 from __future__ import annotations
