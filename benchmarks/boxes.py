@@ -1,4 +1,4 @@
-"""What it costs to run a program in boxes: etcd there and on loopback, our share of the processor, a round trip.
+"""The overhead of boxes: etcd in boxes and on loopback, the CPU that the harness uses, and a network round trip.
 
 The same three etcd processes with the same client. On loopback they sync to the disk of this machine, or to memory; in boxes a
 sync ends at our disk, which need not reach the real one.
@@ -89,18 +89,18 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
         (
             Table(
                 "etcd, three nodes",
-                ("where", "ready s", "put p50 ms", "put p99 ms", f"of {RATE} puts/s", "cores used by us meanwhile"),
+                ("where", "ready s", "put p50 ms", "put p99 ms", f"of {RATE} puts/s", "cores used by the harness"),
                 tuple(rows),
                 (
-                    f"a put in boxes takes {ratio:.2f} times its time on loopback with this machine's disk",
-                    "the three clusters run beside each other; puts one by one take turns",
+                    f"a put in boxes takes {ratio:.2f} times as long as on loopback with this machine's disk",
+                    "the three clusters run at the same time, and single puts alternate between them",
                 ),
             ),
             Table(
                 "a round trip between two boxes, 100 bytes over UDP",
                 ("link faults", "p50 µs", "p99 µs"),
                 tuple((name, f"{trip['p50_us']:.0f}", f"{trip['p99_us']:.0f}") for name, trip in trips.items()),
-                ("while a link fault is on every packet passes through us",),
+                ("while a link fault is active, every packet passes through the harness",),
             ),
         ),
         {"etcd": measured, "ratio": ratio, "round_trip": trips},

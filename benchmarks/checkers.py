@@ -303,9 +303,9 @@ def judged_rows(table: Table, size: int) -> None:
             transactions.read_text().replace('":append"', ":append").replace('":r"', ":r").replace(', :key ""', "")
         )
         transactions.write_text(as_jepsen)
-        row(table, "judge JSON lines, cold start", size, command_time(lines), "5 s")
-        row(table, "judge EDN, cold start", size, command_time(edn), "10 s")
-        row(table, "judge transactions of appends (EDN), cold start", size // 10, command_time(transactions), "10 s")
+        row(table, "check JSON lines, cold start", size, command_time(lines), "5 s")
+        row(table, "check EDN, cold start", size, command_time(edn), "10 s")
+        row(table, "check transactions of appends (EDN), cold start", size // 10, command_time(transactions), "10 s")
 
 
 def command_time(path: Path) -> float:

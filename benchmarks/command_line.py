@@ -1,4 +1,4 @@
-"""How soon the command line answers: ``torture --help`` in a fresh process."""
+"""Start-up time of the command line: ``torture --help`` in a fresh process."""
 
 from __future__ import annotations
 

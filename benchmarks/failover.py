@@ -66,7 +66,7 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
         "median",
         "CPUs busy before",
     )
-    note = "From the last answer of the leader that was killed to the first answer of another one; logs on disk, with sync."
+    note = "Time from the killed leader's last reply to the new leader's first reply. Logs are synced to disk."
     return Report((Table("Failover", columns, (row,), (note,)),), {"election_timeouts": units})
 
 

@@ -1,4 +1,4 @@
-"""Real processes, side by side: our cluster and others under the same load, taking turns (A B B A) in one run.
+"""Write throughput of the built-in Paxos and other systems under the same load, measured alternately (A B B A) in one run.
 
 Turns cancel what drifts slowly on a machine that others use too. A system that is missing is named with how to install it.
 """
@@ -148,7 +148,12 @@ def _goals_table(medians: dict[Key, Outcome], failures: list[str]) -> Table:
             reached = ours.commits_per_s if ours else None
             shown = "not measured" if reached is None else f"{reached:,.0f} commits/s"
         rows.append((what, wanted, shown, "" if reached is None else "yes" if reached >= goal.least else "no"))
-    return Table("Ours against others", ("load", "goal", "measured", "reached"), tuple(rows), tuple(failures))
+    return Table(
+        "The built-in Paxos against other systems",
+        ("load", "goal", "measured", "reached"),
+        tuple(rows),
+        tuple(failures),
+    )
 
 
 def _contest_table(contest: Contest, samples: list[Sample]) -> Table:
@@ -178,11 +183,11 @@ def _contest_table(contest: Contest, samples: list[Sample]) -> Table:
     columns = (
         "outstanding",
         "system",
-        "ours / it",
+        "ours / this system",
         "commits/s",
         "p50 ms",
         "p99 ms",
-        "each turn",
+        "each sample",
         "CPUs busy before",
         "during",
     )
@@ -190,7 +195,7 @@ def _contest_table(contest: Contest, samples: list[Sample]) -> Table:
 
 
 def _notes(contest: Contest, samples: list[Sample]) -> Iterator[str]:
-    yield f"A commit is an answered write of {VALUE_BYTES} bytes; a closed loop of so many clients; medians over the turns."
+    yield f"A commit is an acknowledged write of {VALUE_BYTES} bytes; clients run in a closed loop; figures are medians."
     load = Load(contest.place, 1, SECONDS)
     yield from dict.fromkeys(remark for system in contest.systems if (remark := system.remark(load)))
     seen = [one for one in samples if one.load.place == contest.place]

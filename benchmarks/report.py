@@ -49,7 +49,7 @@ def report(quick: bool, say: Say) -> Report:
         run = tortured(Path(scratch), QUICK_SECONDS if quick else SECONDS)
         page = run / "report.html"
         operations = int(json.loads((run / "results.json").read_bytes())["counts"]["operations"])
-        say(f"{operations:,} operations recorded and judged")
+        say(f"{operations:,} operations recorded and checked")
         busy = busy_share(0.5)
         before = _processor_seconds()
         builds = [built(run) for _ in range(1 if quick else BUILDS)]

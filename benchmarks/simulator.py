@@ -1,4 +1,4 @@
-"""The simulator: events and commands a second on one core, what each layer costs, two jobs against one, lockstep.
+"""The simulator: throughput on one core, the cost of each layer, scaling to two jobs, and lockstep.
 
 An event is one agent step or one delivery decision of the network. Rates of one process are over its *processor* time, which
 other work on the machine changes little; jobs and lockstep use several processes and are over wall time.
@@ -66,7 +66,7 @@ class TimedEnd(SimulatedWorld):
 
 
 class Cost(msgspec.Struct):
-    """Of one way to run the plans."""
+    """The plans of one configuration."""
 
     cpu_s: float = 0.0
     events: int = 0
@@ -117,8 +117,8 @@ def report(quick: bool, say: Say) -> Report:
     digest = 1 - costs["without the digest"].event_us / whole.event_us
     oracles = 1 - costs["without the oracles"].event_us / whole.event_us
     rows = (
-        _goal("events a second of one core", whole.events_per_s, f"≥ {GOALS['events']:,}", GOALS["events"]),
-        _goal("commands a second of one core", whole.commands_per_s, f"≥ {GOALS['commands']:,}", GOALS["commands"]),
+        _goal("events per second on one core", whole.events_per_s, f"≥ {GOALS['events']:,}", GOALS["events"]),
+        _goal("commands per second on one core", whole.commands_per_s, f"≥ {GOALS['commands']:,}", GOALS["commands"]),
         *(
             _goal(
                 f"the same, {with_window(slots)}",
@@ -129,25 +129,25 @@ def report(quick: bool, say: Say) -> Report:
             for slots in SMALL_WINDOWS
         ),
         (
-            "share of the digest",
+            "time spent on the digest",
             f"{digest:.0%}",
             f"≤ {GOALS['digest']:.0%}",
             "yes" if digest <= GOALS["digest"] else "no",
         ),
         (
-            "share of the oracles",
+            "time spent in the oracles",
             f"{oracles:.0%}",
             f"≤ {GOALS['oracles']:.0%}",
             "yes" if oracles <= GOALS["oracles"] else "no",
         ),
         (
-            "schedules a second, two jobs against one",
+            "speed-up with two jobs",
             f"{speed_up:.2f} ×",
             f"≥ {GOALS['jobs']:g} ×",
             "yes" if speed_up >= GOALS["jobs"] else "no",
         ),
-        ("the same of two plain loops: the machine's limit", f"{plain:.2f} ×", "", ""),
-        _goal("lockstep, events a second", lockstep, f"≥ {GOALS['lockstep']:,}", GOALS["lockstep"]),
+        ("speed-up of two plain loops (the machine's limit)", f"{plain:.2f} ×", "", ""),
+        _goal("lockstep, events per second", lockstep, f"≥ {GOALS['lockstep']:,}", GOALS["lockstep"]),
     )
     notes = (
         f"{NODES} replicas, {CLIENTS} clients in a closed loop, strategy {STRATEGY}, online oracles and digest on.",
@@ -208,7 +208,7 @@ def layer_costs(plans: list[Plan]) -> dict[str, Cost]:
 
 def schedule_costs(count: int) -> dict[str, float]:
     """Processor seconds of a mean schedule of the portfolio, by part."""
-    parts = dict.fromkeys(("making the plan", "making the world", "running it", "judging its end"), 0.0)
+    parts = dict.fromkeys(("generating the plan", "building the cluster", "running it", "final checks"), 0.0)
     for seed in range(count):
         times = [time.process_time()]
         plan = generate("portfolio", seed, Frame())
@@ -219,7 +219,7 @@ def schedule_costs(count: int) -> dict[str, float]:
         times.append(time.process_time() - world.end_s)
         for part, began, ended in zip(parts, times, times[1:], strict=False):
             parts[part] += (ended - began) / count
-        parts["judging its end"] += world.end_s / count
+        parts["final checks"] += world.end_s / count
     return parts
 
 
@@ -275,7 +275,7 @@ def _schedules_table(parts: dict[str, float]) -> Table:
     whole = sum(parts.values())
     rows = [(part, f"{seconds * 1000:.1f}", f"{seconds / whole:.0%}") for part, seconds in parts.items()]
     rows.append(("all", f"{whole * 1000:.1f}", "100%"))
-    return Table("A mean schedule of the portfolio", ("part", "ms", "share"), tuple(rows), ("Processor time.",))
+    return Table("An average run of the default strategy", ("part", "ms", "share"), tuple(rows), ("Processor time.",))
 
 
 def _layers_table(costs: dict[str, Cost]) -> Table:
@@ -292,5 +292,5 @@ def _layers_table(costs: dict[str, Cost]) -> Table:
                 f"{cost.events / max(1, cost.commands):.1f}",
             )
         )
-    columns = ("way to run", "µs an event", "against everything", "events/s", "commands/s", "events a command")
-    return Table("What each layer costs", columns, tuple(rows), ("Over processor time of one process.",))
+    columns = ("configuration", "µs per event", "change", "events/s", "commands/s", "events per command")
+    return Table("What each layer costs", columns, tuple(rows), ("Rates are per CPU second of one process.",))

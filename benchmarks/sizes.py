@@ -63,17 +63,17 @@ def _large_state(quick: bool, say: Callable[[str], None]) -> Table:
         raise PeerFailed("sizes: nobody was served")
     silence_ms = max(later - before for before, later in itertools.pairwise(answers_ns)) / 1e6
     rate = len(answers_ns) * 1e9 / (answers_ns[-1] - answers_ns[0])
-    say(f"{keys:,} keys: {leaders} leaderships, longest silence {silence_ms:.0f} ms")
+    say(f"{keys:,} keys: {leaders} leaderships, longest pause {silence_ms:.0f} ms")
     return Table(
         "A large state, no fault",
         (
             "keys",
             "bytes each",
             "seconds",
-            "answers a second",
+            "replies per second",
             "snapshots",
             "leaderships",
-            "longest silence",
+            "longest pause",
             "goal",
             *Peaks.COLUMNS,
             "CPUs busy before",
@@ -125,7 +125,7 @@ def _killed_leaders(quick: bool, say: Callable[[str], None]) -> Table:
         (
             f"{CLIENTS} clients write values of {LARGE_VALUE_BYTES:,} bytes to 1,000 keys, "
             f"beside {BUSY_PROCESSES} busy processes.",
-            "Of each kill counts the longest silence until the next one, so a second election counts too.",
+            "The figure for each kill is the longest pause before the next kill, so it includes repeated elections.",
         ),
     )
 
@@ -160,9 +160,9 @@ def silences_ns(kills_ns: Sequence[int], answers_ns: Sequence[int], period_ns: i
 
 
 class Peaks:
-    """The most memory that a process of the run had, and the most bytes in the files of one agent, looked at once a second."""
+    """The peak memory of any process of the run, and the peak disk use of any node, sampled once a second."""
 
-    COLUMNS = ("most memory", "most on disk")
+    COLUMNS = ("peak memory", "peak disk use")
 
     def __init__(self) -> None:
         self.memory_bytes = self.disk_bytes = self._next_ns = 0

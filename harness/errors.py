@@ -7,18 +7,18 @@ from __future__ import annotations
 
 
 class UserError(Exception):
-    """The command was used wrongly, or a file is not what it should be. Exit code 2."""
+    """A usage error or an invalid file. Exit code 2."""
 
 
 class HarnessFault(Exception):
-    """The harness broke: its verdict would mean nothing. Exit code 70."""
+    """The harness itself failed, so there is no meaningful verdict. Exit code 70."""
 
 
 NOT_THE_TESTED_CODE = (HarnessFault, MemoryError)
-"""What tested code may raise although it is not its doing: no verdict comes of it."""
+"""Exceptions that tested code may raise through no fault of its own. They never lead to a verdict."""
 
 
 def is_users_mistake(error: BaseException) -> bool:
-    """Whether it is one of the errors by which packages that do not know ``UserError`` report a mistake of the user."""
+    """Whether this exception is a user error from a package that cannot import ``UserError``."""
     names = {"PlanError", "TriggerError", "UnknownStrategy", "MutantError", "HistoryError"}
     return any(base.__name__ in names for base in type(error).__mro__)

@@ -30,7 +30,7 @@ from nemesis.faults.throttle import fewer_than_heartbeats
 from nemesis.port import AgentView, Evidence, LinkRule
 
 __all__ = ["CLIENTS", "Link", "Tally", "fewer_than_heartbeats", "holes", "partition", "touched"]
-"""What is defined in ``faults/`` and was offered here before."""
+"""Names that have moved to ``faults/``, and can still be imported from here."""
 
 UNTOUCHED = (0,)
 LOST: tuple[int, ...] = ()
@@ -62,7 +62,7 @@ def _why_untouched(kind: str, tally: Tally) -> str:
 
 
 class Links:
-    """The link faults in force in one world. ``seed`` is the plan's."""
+    """The active link faults of one run. ``seed`` is the plan's."""
 
     def __init__(self, seed: int) -> None:
         self.seed = seed
@@ -71,7 +71,7 @@ class Links:
         self._tallies: dict[int, tuple[str, Tally, set[Link]]] = {}
 
     def add(self, rules: Sequence[LinkRule]) -> Evidence:
-        """Put rules in force; says on how many links. Parameters must be complete (``faults.fault_params``)."""
+        """Activate rules, and report on how many links. Parameters must be complete (``faults.fault_params``)."""
         for rule in rules:
             _, tally, links = self._tallies.setdefault(rule.fault, (rule.kind, Tally(), set()))
             link = (rule.source, rule.target)

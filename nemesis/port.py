@@ -16,7 +16,7 @@ Evidence = dict[str, Any]
 
 
 class NotSupported(Exception):
-    """This world or machine cannot inject that fault; the text says why and what would help."""
+    """This backend or machine cannot inject the fault. The message says why, and how to fix that."""
 
 
 class EndsTheRun(Exception):
@@ -24,7 +24,7 @@ class EndsTheRun(Exception):
 
 
 class AgentView(msgspec.Struct, frozen=True):
-    """What the nemesis may know of an agent."""
+    """What the nemesis knows about a node."""
 
     id: int
     name: str
@@ -55,14 +55,14 @@ class LinkRule(msgspec.Struct, frozen=True):
 
 
 class MemberChange(msgspec.Struct, frozen=True):
-    """What an operator asks for: this agent becomes a member, that one is none any more; -1: nobody."""
+    """A membership change: the node to add and the node to remove; -1 means none."""
 
     add: int = -1
     remove: int = -1
 
 
 class World(Protocol):
-    """What a world offers to the nemesis. Agent ids are those of ``agents()``."""
+    """The primitives that a backend offers to the nemesis. Node ids are those of ``agents()``."""
 
     def now_ns(self) -> int:
         """Time of the run."""
@@ -73,16 +73,16 @@ class World(Protocol):
         """Id of the agent that most recently became leader, if it is up."""
 
     def kill(self, agents: list[int]) -> Evidence:
-        """SIGKILL; returns when they are seen dead."""
+        """Send SIGKILL, and return when the processes are dead."""
 
     def restart(self, agents: list[int]) -> Evidence:
-        """Start those that are down, a new incarnation each; nothing for one that is up."""
+        """Restart the nodes that are down, each as a new incarnation. Nodes that are up are unaffected."""
 
     def pause(self, agents: list[int]) -> Evidence:
         """SIGSTOP; a stutter on the same agent must not wake it."""
 
     def resume(self, agents: list[int]) -> Evidence:
-        """SIGCONT; nothing for one that is gone or runs."""
+        """Send SIGCONT. Nodes that are gone or already running are unaffected."""
 
     def slow(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
         """kind: stutter or hog."""
@@ -90,9 +90,10 @@ class World(Protocol):
     def unslow(self, fault: int, kind: str, agents: list[int]) -> Evidence: ...
 
     def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:
-        """Kill and treat the unsynced bytes; ``seed`` draws how much is kept. ``restart`` brings them back.
+        """Kill the nodes, and discard or damage their unsynced data; ``seed`` decides how much survives. ``restart`` brings
+        them back.
 
-        Some may be down already: their unsynced bytes are treated all the same.
+        Nodes that are already down lose their unsynced data too.
         """
 
     def add_links(self, rules: list[LinkRule]) -> Evidence: ...
@@ -101,8 +102,9 @@ class World(Protocol):
         """Take away all rules of that fault; the evidence counts what they did: {"dropped": …, "delayed": …, …}."""
 
     def links_so_far(self, fault: int) -> Evidence:
-        """What the rules of that fault have done until now, as ``remove_links`` would tell it. Asked only where the harness may
-        change a plan that it drew (``adaptive_scheduler.py``)."""
+        """The effect of that fault's rules so far, as ``remove_links`` would report it. Used only by
+        ``adaptive_scheduler.py``.
+        """
 
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         """``corrupt`` and ``wipe``: the agents were killed before."""
@@ -117,7 +119,7 @@ class World(Protocol):
     def heal_clock(self, fault: int, kind: str, agents: list[int]) -> Evidence: ...
 
     def change_members(self, fault: int, changes: list[MemberChange]) -> Evidence:
-        """An operator begins to ask for them, one after the other."""
+        """Start an operator that requests these changes, one after the other."""
 
     def end_change(self, fault: int) -> Evidence:
-        """The operator asks no more. What came of it: ``in_force`` and ``given_up``."""
+        """Stop the operator, and return the outcome: ``in_force`` and ``given_up``."""

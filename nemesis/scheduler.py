@@ -49,7 +49,7 @@ class Scheduler:
         self.plan = plan
         self.world = world
         self.errors: list[str] = []
-        """Exceptions in the world's methods. Each makes the verdict of the run ERROR at best."""
+        """Exceptions in the backend's methods. Each makes the verdict of the run ERROR at best."""
         self.healed = False
         self._record = record
         self._due: list[tuple[int, int, int]] = []
@@ -84,8 +84,9 @@ class Scheduler:
                 self._time_is_up(index)
 
     def observe(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
-        """Agent did ``kind`` (see ``triggers.WATCHABLE``): begin the faults that waited for it, at once or when their
-        ``after_ns`` has passed."""
+        """Report that a node did ``kind`` (see ``triggers.WATCHABLE``). Faults that waited for it start now, or after their
+        ``after_ns``.
+        """
         if self.healed:
             return
         for index in self._triggers.observe(agent, role, kind, slot):
@@ -97,10 +98,10 @@ class Scheduler:
                 self._begin(index, now_ns, agent)
 
     def heal_all(self, broken: frozenset[int] = frozenset()) -> None:
-        """Undo everything; nothing begins after it. May be called again.
+        """Heal all faults; none starts afterwards. May be called again.
 
-        ``broken``: agents that stay down, stopped or cut off (from all, or from some), as far as the faults on them hit
-        nobody else, until the next call.
+        The nodes in ``broken`` stay down, paused or isolated until the next call, provided that the faults on them affect no
+        other node.
         """
         self._due.clear()
         for index in reversed(list(self._active)):
@@ -121,7 +122,7 @@ class Scheduler:
         return steps_of(active.fault).disables(active, self.nodes)
 
     def broken(self) -> list[int]:
-        """Agents that a fault makes useless to the others, the last one hit first."""
+        """The nodes that a fault has made unavailable to the others, the most recently affected first."""
         hit = [one for active in self._active.values() for one in self._of_no_use(active)]
         return list(dict.fromkeys(reversed(hit)))
 
@@ -157,7 +158,7 @@ class Scheduler:
         return self.plan.faults[index]
 
     def _targets(self, index: int, it: int | None) -> tuple[list[int], Draw]:
-        """Whom the fault would hit if it began now, and its random stream behind that choice."""
+        """The nodes that the fault would hit if it started now, and its random stream after that choice."""
         fault = self._fault(index)
         draw = stream(f"{self.plan.seed}/fault/{fault_key(self.plan, index)}")
         if ignores_target(fault):

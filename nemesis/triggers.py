@@ -81,13 +81,13 @@ FORESEEN = frozenset({"would_forget"})
 time they never happen; the record says so for each fault that waited for one."""
 
 SAID = "said:"
-"""``said:NAME``: a node of a program that we did not write printed a line that its system calls NAME."""
+"""``said:NAME``: a node of a black-box system printed a line that matches ``log_events[NAME]``."""
 FAILOVER, SERVED = "failover", "served"
-"""Derived by the scheduler: another node than before leads; a change has succeeded (only as ``until``)."""
+"""Events that the scheduler derives: the leader has changed; a write has succeeded (only as ``until``)."""
 NOT_BUILT_IN = frozenset({"created", "renamed", "sent"})
 """Events that only the nodes of a system file report."""
 SEEN_FROM_OUTSIDE = frozenset({"started", "leader", "appended", "synced"}) | NOT_BUILT_IN
-"""Of the kinds above, those that come from such a program too. There ``appended`` is a write to the disk, ``synced`` a sync."""
+"""The events above that black-box systems report too. For them, ``appended`` is a write to the disk, and ``synced`` a sync."""
 
 _IN_A_LIFE = ["in", "a", "life"]
 _ORDINAL = re.compile(r"(\d+)(st|nd|rd|th)")
@@ -98,7 +98,7 @@ class TriggerError(ValueError):
 
 
 class Trigger(msgspec.Struct, frozen=True):
-    """A trigger, read."""
+    """A parsed trigger."""
 
     kind: str
     nth: int = 1
@@ -106,7 +106,7 @@ class Trigger(msgspec.Struct, frozen=True):
     agent: str = ""
     slot: int | None = None
     in_a_life: bool = False
-    """Counted for each life of each agent."""
+    """Events are counted per incarnation of each node."""
 
 
 def parse_trigger(text: str) -> Trigger:
@@ -164,7 +164,7 @@ class Triggers:
         self._left: dict[int, int] = {}
         """How many fitting events are still missing, by fault index."""
         self._lives: dict[int, Counter[int]] = {}
-        """Agent -> how many events of its present life fitted, by index of the faults that count so."""
+        """Fault index -> node -> the number of matching events in its current incarnation, for triggers with "in a life"."""
         self.watched_kinds: frozenset[str] = frozenset()
         """Kinds of event that some trigger still waits for."""
         for fault, text in triggers.items():
@@ -204,7 +204,7 @@ class Triggers:
         return fired
 
     def begin_life(self, agent: int) -> None:
-        """The agent is started again."""
+        """Record that the node has restarted."""
         self._lives.pop(agent, None)
 
     def forget(self, fault: int) -> None:

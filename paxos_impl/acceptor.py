@@ -49,7 +49,7 @@ PAGES_AT_ONCE = 4
 
 
 def promise_pages_at_once(config: Config) -> int:
-    """The proposer asks for more after it has received this many."""
+    """The number of promise pages sent per Prepare. The proposer asks for more after it has received them."""
     return max(PAGES_AT_ONCE, config.pages_at_once)
 
 
@@ -195,8 +195,8 @@ class Acceptor(Grants):
         return not self.precedes(ballot, self.promised)
 
     def may_vote_in(self, slot: int) -> bool:
-        """Whether the slot precedes this node's readmission. It may have voted there before it lost its disk, so it must not
-        vote again.
+        """Called only for slots before this node's readmission. It must not vote there, because it may have voted for another
+        value before it lost its disk.
         """
         return False
 
@@ -258,7 +258,7 @@ class Acceptor(Grants):
         return learned < 0 or own is None or own - learned <= max(self.config.keep_slots, self.config.window)
 
     def is_deposed(self, ballot: Ballot) -> bool:
-        """The leader's ballot is lower than the promised one. Send it a Nack, and stop protecting it from elections."""
+        """The leader's ballot is below the promised one. Such a leader is refused, and no longer protected from elections."""
         return self.precedes(ballot, self.promised)
 
     def may_confirm(self, message: Heartbeat) -> bool:

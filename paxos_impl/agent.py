@@ -157,7 +157,7 @@ class LocalRoles:
         return False
 
     def ask_for_news(self) -> None:
-        """This node believes that it is not a member, and hears no leader."""
+        """Called when this node believes that it is not a member, and hears no leader."""
 
     def news_ns(self) -> int:
         """When the learner of this process last got something that it was missing, or began to ask for it."""

@@ -107,7 +107,7 @@ def test_a_python_that_was_tested_is_preferred_to_a_newer_one_and_an_old_one_is_
     assert checkout.set_up() == ["venv 3.13", "pip"]
     checkout.offer("python3", "")
     assert checkout.set_up(code=1, PYTHON="python3") == []
-    assert "python3 is no Python 3.11 or newer" in checkout.said
+    assert "Python 3.11 or newer" in checkout.said
 
 
 def test_a_newer_python_than_all_that_were_tested_may_take_newer_packages(checkout: Checkout) -> None:
@@ -115,7 +115,7 @@ def test_a_newer_python_than_all_that_were_tested_may_take_newer_packages(checko
         checkout.offer(name, "3.19" if name == "python3" else "")
     Path(f"{checkout.log}.broken").touch()
     checkout.set_up(code=1)
-    assert "newer than constraints.txt; taking the newest packages" in checkout.said
+    assert "newer than constraints.txt" in checkout.said
 
 
 def test_without_a_python_that_fits_it_says_how_to_name_one(checkout: Checkout) -> None:

@@ -35,7 +35,7 @@ class Ours:
         return ""
 
     def remark(self, load: Load) -> str:
-        return "ours: clients in a process of their own; every operation and every step of every agent is recorded"
+        return "ours: clients in a process of their own; every operation and every protocol step is recorded"
 
     def plan(self, place: Place, outstanding: int, seconds: float) -> Plan:
         return Plan(

@@ -29,7 +29,7 @@ class PaxosPackage:
         return "" if importlib.util.find_spec("paxos") else f"{sys.executable} -m pip install paxos==0.1"
 
     def remark(self, load: Load) -> str:
-        return "paxos 0.1: open loop, all requests sent at once; one command an instance, never a batch"
+        return "paxos 0.1: open loop, all requests sent at once; one command per instance, no batching"
 
     def measure(self, load: Load, directory: Path) -> Outcome:
         requests = max(100, int(load.seconds * REQUESTS_PER_S))

@@ -30,7 +30,9 @@ def check(target: PathLike, **options: Any) -> RunResult | CheckResult:
         except ValueError as error:
             raise UserError(str(error)) from error
     if options:
-        raise UserError(f"{', '.join(options)} applies only to a history file; a run is checked as its plan specifies")
+        raise UserError(
+            f"{', '.join(options)}: only for a history file, because a run is checked as its plan specifies"
+        )
     directory = find_run(path)
     result = RunResult(directory, check_run(directory))
     render(directory)

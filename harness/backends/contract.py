@@ -38,7 +38,7 @@ class CannotRun(UserError, EndsTheRun):
 
 
 class WatchedEvent(msgspec.Struct, frozen=True):
-    """A node reached a moment that a trigger waits for. The node may be held there until ``go_on``."""
+    """A node reached an event that a trigger waits for. The node may be blocked there until ``go_on``."""
 
     agent: int
     kind: str
@@ -53,13 +53,13 @@ class Backend(World, Protocol):
 
     @staticmethod
     def unsupported_kinds() -> Mapping[str, str]:
-        """Fault kind -> why it cannot be injected on this machine, and what would help. All other kinds work."""
+        """Fault kind -> why it cannot be injected on this machine, and how to fix that. All other kinds work."""
 
     # Lifecycle.
 
     @classmethod
     def open(cls, plan: Plan, directory: Path, data: Path, note: Note) -> Self:
-        """Prepare a run without starting anything. ``directory`` takes the record, ``data`` the nodes' disks."""
+        """Prepare a run without starting anything. ``directory`` receives the record, ``data`` the nodes' disks."""
 
     def start(self) -> None:
         """Start all nodes."""

@@ -29,7 +29,7 @@ from nemesis.port import AgentView, Evidence, LinkRule, NotSupported
 from nemesis.processes import ProcessFaults, Victim
 
 Step = Callable[[str, Callable[[], Evidence]], None]
-"""Does one step of healing, and notes what came of it."""
+"""Performs one step of healing, and records its outcome."""
 NO_OPERATOR = "membership changes are supported only for the built-in Paxos"
 
 
@@ -45,7 +45,7 @@ SILENT_PROBES_MAX = 10
 
 
 class Member:
-    """One agent over all its incarnations."""
+    """The state of one node, across all its incarnations."""
 
     def __init__(self, id_: int, name: str, role: str) -> None:
         self.id = id_
@@ -53,14 +53,14 @@ class Member:
         self.role = role
         self.incarnation = 0
         self.alive = False
-        """Its process was ordered and has not been reaped."""
+        """Its process was started and has not been reaped."""
         self.victim: Victim | None = None
         self.expected_to_die = False
         self.exit_code: int | None = None
 
     @property
     def up(self) -> bool:
-        """Alive, and it has reported in."""
+        """Its process is alive, and has reported that it started."""
         return self.alive and self.victim is not None
 
 
@@ -68,12 +68,12 @@ AnyMember = TypeVar("AnyMember", bound=Member)
 
 
 class RealTimeBackend(Generic[AnyMember]):
-    """The common half of ``contract.Backend``. ``directory``: where the run is recorded."""
+    """The part of ``contract.Backend`` that real-time backends share. ``directory``: where the run is recorded."""
 
     death_s: ClassVar[float] = 30.0
     """Longest wait for a killed process to be reaped."""
     switch_log: ClassVar[str]
-    """What the process that decides the fate of messages prints, below logs/."""
+    """The name of the message proxy's log file in logs/."""
 
     def __init__(self, directory: Path, members: list[AnyMember], note: Note) -> None:
         self.directory = directory
@@ -94,11 +94,11 @@ class RealTimeBackend(Generic[AnyMember]):
     # -- said by each world -------------------------------------------------------------------------------------------
 
     def listen(self, timeout_s: float = 0.0) -> None:
-        """Take in all that is reported, waiting up to ``timeout_s`` for the first report. Raises BackendError."""
+        """Process all pending reports, waiting up to ``timeout_s`` for the first report. Raises BackendError."""
         raise NotImplementedError
 
     def watch(self, kinds: Iterable[str]) -> None:
-        """Have these moments reported, and no others."""
+        """Report these kinds of event, and no others."""
         raise NotImplementedError
 
     def go_on(self, event: WatchedEvent) -> None:
@@ -116,13 +116,13 @@ class RealTimeBackend(Generic[AnyMember]):
         self.network()
 
     def _let_die(self, members: list[AnyMember]) -> None:
-        """They are killed: answer whatever they wait for in the kernel."""
+        """After a kill, answer any request that these processes are blocked on, so that they can exit."""
 
     def _heal_devices(self, step: Step) -> None:
         """Undo the faults of disks and clocks."""
 
     def _may_restart(self, member: AnyMember) -> bool:
-        """Whether one that is down is started again at the end."""
+        """Whether a node that is down is restarted at the end."""
         return True
 
     # -- clock and lifecycle ------------------------------------------------------------------------------------------
@@ -132,7 +132,7 @@ class RealTimeBackend(Generic[AnyMember]):
         self._clock_runs, self._suspended_ns = True, 0
 
     def now_ns(self) -> int:
-        """Without the time in which the harness was suspended: what is planned comes that much later."""
+        """The run's time, excluding any time for which the harness was suspended."""
         return time.monotonic_ns() - self.started_ns - self._suspended_ns
 
     def record_ns(self) -> int:
@@ -174,7 +174,7 @@ class RealTimeBackend(Generic[AnyMember]):
         ]
 
     def _votes(self, member: AnyMember) -> bool:
-        """Whether it counts for a quorum, if that can change."""
+        """Whether the node counts towards a quorum, if the membership can change."""
         return True
 
     def kill(self, agents: list[int]) -> Evidence:
@@ -214,8 +214,9 @@ class RealTimeBackend(Generic[AnyMember]):
         return [victim for one in agents if (victim := self._members[one].victim) is not None]
 
     def _wait(self, done: Callable[[], bool], timeout_s: float, *, for_system: bool = False) -> bool:
-        """Listen until ``done()``. Once the load has begun, a long wait is a stall of the harness, unless it is ``for_system``:
-        for something that the system under test may take its time with."""
+        """Process reports until ``done()``. Once the load has begun, a long wait counts as a stall of the harness, unless
+        ``for_system`` says that it waits for the system under test.
+        """
         until = time.monotonic() + timeout_s
         while not done():
             left = until - time.monotonic()
@@ -241,7 +242,7 @@ class RealTimeBackend(Generic[AnyMember]):
         return self._call("links_so_far", fault)
 
     def network(self) -> Evidence:
-        """What was counted so far by the process that decides the fate of messages."""
+        """The message proxy's counters so far."""
         return self._call("counters")
 
     def _call(self, word: str, *arguments: Any) -> Evidence:
@@ -263,9 +264,11 @@ class RealTimeBackend(Generic[AnyMember]):
     # -- healing ------------------------------------------------------------------------------------------------------
 
     def heal_everything(self, broken: frozenset[int] = frozenset(), faults: Collection[int] = frozenset()) -> Evidence:
-        """Undo whatever may still be on, whoever began it, and start all agents that are down and may be started.
-        ``broken``: agents that stay stopped or down; ``faults``: those whose link faults stay. Every step is tried; raises
-        BackendError with those that failed."""
+        """Heal every active fault, and restart all nodes that are down and may be restarted.
+
+        The nodes in ``broken`` stay paused or down, and the link faults in ``faults`` stay active. Every step is attempted;
+        raises BackendError with those that failed.
+        """
         evidence: Evidence = {}
         failures: list[str] = []
 

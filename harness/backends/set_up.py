@@ -29,7 +29,7 @@ LISTENS = "0A"
 """State of a listening socket in /proc/net/tcp."""
 ANYWHERE = ("0.0.0.0", "::")
 NOT_THERE = re.compile(r"not found|could not find", re.IGNORECASE)
-"""How a shell, or Java, says that a program is missing."""
+"""Matches the message with which a shell or Java reports a missing program."""
 FATAL = re.compile(r'\b(fatal|panic|critical)\b|"s":"F"', re.IGNORECASE)
 ERROR = re.compile(
     FATAL.pattern + r'|(error|exception)\b|\b(err|failed|cannot|denied|invalid|not found)\b|"s":"E"', re.IGNORECASE
@@ -37,12 +37,12 @@ ERROR = re.compile(
 INFO = re.compile(r'\b(INFO|DEBUG|NOTICE)\b| [DIN] \| |"s":"[ID]\d?"|"level":"(info|debug)"')
 REFUSES_ROOT = re.compile(r'as (the )?(root|superuser)|"root" execution', re.IGNORECASE)
 ERROR_LINES = 200
-"""How far back in a log an error is looked for."""
+"""How much of the end of a log is searched for an error."""
 REPORT_S = 5.0
 
 
 class SetUp:
-    """What is known of a run's start, and the message if it failed."""
+    """The state of a run's start-up, and the diagnosis if it failed."""
 
     def __init__(self, system: System, world: BlackBoxBackend, directory: Path) -> None:
         self.system = system
@@ -56,15 +56,15 @@ class SetUp:
         """Node -> what was left when its program's first process ended."""
 
     def hear(self, kind: str, node: str, evidence: Evidence) -> None:
-        """A first process that fails has failed to start, also if it leaves others behind."""
+        """Record an exit. If a node's first process fails, the start has failed, even if other processes remain."""
         (self.ended if kind == "exit" or evidence.get("code") else self.background).setdefault(node, evidence)
 
     def not_started(self, error: Exception) -> UserError:
-        """A program that could not even be run, most likely since it is not there."""
+        """The error for a program that could not be executed, usually because it is not installed."""
         return UserError(f"{self.name}: {error}{self._install(str(error))}")
 
     def _install(self, said: str) -> str:
-        """What to install, if that is what is wrong."""
+        """Installation advice, if the error shows that a program is missing."""
         return f"; install it: {self.system.missing}" if self.system.missing and NOT_THERE.search(said) else ""
 
     def all_listen(self) -> bool:
@@ -75,7 +75,7 @@ class SetUp:
         )
 
     def settled(self) -> bool:
-        """All nodes are there and somebody serves, or it is clear that they never will."""
+        """Whether start-up is over: all nodes are up and one serves clients, or it is clear that this will not happen."""
         self._report_errors()
         wrong = any(state.startswith(SETUP_IS_WRONG) for state in self.world.nodes.values())
         return bool(self.ended) or wrong or self._ready()
@@ -146,7 +146,7 @@ class SetUp:
         return self._install(said).replace("; ", "\n  ") if self.ended else ""
 
     def _look_at(self, name: str) -> str:
-        """What the program of a node that cannot be used does instead."""
+        """Describe what an unreachable node's program is doing, such as where it listens."""
         node = next(node for node in self.world.cluster.nodes if node.name == name)
         if name in self.background:
             return (

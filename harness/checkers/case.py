@@ -25,7 +25,7 @@ from harness.systems.resolve import profile_of
 from nemesis.plan import Plan
 
 Part = Literal["end", "history", "decided", "trace", "faults"]
-"""``end``: what a run does after load and faults, so that all learners can catch up."""
+"""The name of the phase after the load and the faults, in which all learners catch up."""
 NOT_APPLIED = "past it"
 """Why a command counts as skipped although no learner reported it: its client executed this one or a later one before."""
 _LAST_NOTES = ("network", "simulated")
@@ -37,10 +37,10 @@ Learner = tuple[str, int]
 """(agent name, incarnation)"""
 
 OperationName = tuple[int, int]
-"""(process, seq) of an operation, (client, seq) of the command that it asks for."""
+"""(process, seq) of an operation, (client, seq) of its command."""
 
 MOST_VIOLATIONS = 20
-"""Most violations that a checker reports. Their full number is in its stats."""
+"""The maximum number of violations that a checker lists. Its stats have the full count."""
 
 
 class Call(msgspec.Struct, gc=False):
@@ -107,7 +107,7 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
     chosen: Chosen
     """The value that it is part of."""
     call: Call | None
-    """The operation that sent it; None: no client asked for it."""
+    """The operation that sent it; None: no client requested it."""
     applied: tuple[Learner, AgentEvent] | None
     """The first learner that applied the slot, with the row; None: none did."""
     skip: str | None
@@ -120,13 +120,15 @@ class Replay(msgspec.Struct, frozen=True):
     outcomes: list[Outcome | None]
     """The answer that each of ``Case.executions`` must give; None: it is no command of a client's operation."""
     local: dict[int, Any]
-    """Index of the call of a local read -> the value that it must return, that after the slot which it names."""
+    """Index of the call of a local read -> the value that it must return, which is the value after the slot that it names."""
     again: dict[int, list[Outcome]] = {}
-    """Index of the call of a read -> its answers at the further places where it was chosen. A repeated read is read again."""
+    """Index of the call of a read -> its answers at the other positions where it was chosen. A retried read is executed
+    again.
+    """
 
 
 class Case:
-    """Everything that a checker may need to know of a run. Each part is read when it is first asked for."""
+    """The record of a run, as checkers use it. Each part is loaded on first use."""
 
     def __init__(self, run: RecordedRun, plan: Plan) -> None:
         self.run = run
@@ -150,8 +152,9 @@ class Case:
 
     @cached_property
     def deterministic(self) -> bool:
-        """The record was written from memory after a run in the simulator. Nothing could be lost on the way, and no
-        disk or process failed by chance. So whatever is wrong in it is wrong in the tested system."""
+        """The record comes from the simulator, where nothing is lost or fails by chance. Any inconsistency in it is
+        therefore a bug in the system under test.
+        """
         if self._simulated is None:
             return False
         assert self.operations is not None  # reading them tells whether their files are as they were written
@@ -285,7 +288,7 @@ class Case:
         return applied
 
     def look_for_holes(self) -> None:
-        """Add slots that no log has to the problems of the record."""
+        """Add the slots that are in no learner's log to the problems of the record."""
         _ = self.holes
 
     @cached_property
@@ -310,8 +313,8 @@ class Case:
     def entries(self) -> list[Entry]:
         """The agreed log as a list of commands, in order.
 
-        What was skipped is told by the first learner that applied the slot; where nobody did (the very end), a command
-        whose session is past it counts as skipped.
+        The first learner that applied a slot reports which commands it skipped. If no learner applied it (at the very end),
+        a command counts as skipped if its session has already executed that command or a later one.
         """
         found: list[Entry] = []
         # Client -> its last executed command. Rarely needed.
@@ -350,7 +353,7 @@ class Case:
 
     @cached_property
     def misled(self) -> frozenset[int]:
-        """Indexes of the calls whose wrong answers are those of an entry that a fault has damaged, and nothing else."""
+        """Indexes of the calls whose wrong results are fully explained by an entry that a fault corrupted."""
         excused = profile_of(self.plan).excused
         return frozenset(resolve_name(excused)(self) if excused else ())
 
@@ -439,7 +442,7 @@ class Case:
 
     @cached_property
     def floors_before_cut(self) -> dict[str, int]:
-        """Agent -> the slot up to which it had cut its log when the final power cut began; empty if there was none."""
+        """Agent -> the slot up to which it had compacted its log when the final power cut began; empty if there was none."""
         if self.final_cut is None:
             return {}
         begin_ns, _ = self.final_cut
@@ -483,7 +486,9 @@ _NOTHING_SKIPPED: Mapping[int, str] = {}
 
 
 def pair(operations: Sequence[Operation]) -> tuple[dict[OperationName, Call], list[str]]:
-    """(process, seq) -> its call, in the order of invocations; and what does not fit together (a fault of the record)."""
+    """(process, seq) -> its call, in the order of invocations; and the events that cannot be paired (an error in the
+    record).
+    """
     calls: dict[OperationName, Call] = {}
     # Process -> its last invocation, until an operation of that process completes; and other open ones.
     in_flight: dict[int, Call] = {}

@@ -137,7 +137,7 @@ def sentence(
     *,
     interrupted: bool,
 ) -> str:
-    """The verdict's most important reason."""
+    """The most important reason for the verdict, in one sentence."""
     worst_checks = [check for check in checks if check.verdict is verdict]
     if verdict is Verdict.PASS:
         ok = sum(call.type == "ok" for call in calls)

@@ -39,16 +39,16 @@ RECONNECT_S = 0.06
 """The same for a pinned client that has lost its connection."""
 ROAMING_BACKOFF_S = 0.3
 REFUSALS_PER_CONNECTION = 8
-"""A pinned client reconnects after so many, in case its connection is to blame."""
+"""A pinned client reconnects after this many failures, in case its connection is to blame."""
 LONGEST_BACKOFF_S = 1.0
 """A pinned client pauses up to this long at a node that keeps failing."""
 BACKOFF = 0.1
 """Its pause, as a share of the time for which it has been failing."""
 PATIENCE_NS = 200_000_000
-"""A pinned client is relieved after this, or after ``PATIENCE_LATENCIES`` usual latencies if that is longer."""
+"""A pinned client is replaced after waiting this long, or after ``PATIENCE_LATENCIES`` usual latencies if that is longer."""
 PATIENCE_LATENCIES = 8
 READS_WITHOUT_RATE = 50.0
-"""Reads a second of each pinned reader when the load has no rate."""
+"""Reads per second of each pinned reader, if the load has no rate."""
 SKIPPED_READS = 4
 """A client of a surge discards up to this many reads in a row."""
 LOST_MAX = 2000
@@ -68,7 +68,7 @@ class Client:
 
     def __init__(self, index: int, process: int, role: Role = "roaming") -> None:
         self.index = index
-        """Its place in the load; a replacement has the same."""
+        """Its index in the load; a replacement keeps it."""
         self.process = process
         """Its number in the history, which changes after an ``info``."""
         self.role = role
@@ -77,18 +77,18 @@ class Client:
         """Selects the node that it asks."""
         self.connection: Any = None
         self.began_ns = 0
-        """Of the operation in flight; 0: none."""
+        """The start time of the operation in flight; 0: none."""
         self.request: Request | None = None
         self.surge = ""
         """The key of the surge that it belongs to."""
         self.rate = 0.0
-        """Of a reader or a client of a surge: its own operations a second."""
+        """The operations per second of a reader or of a surge's client."""
         self.refusals = 0
-        """In a row."""
+        """The number of consecutive failures."""
         self.declined = False
         """Its last operation was declined by a node that seems healthy."""
         self.relieved = False
-        """Another client has its place. Its operation in flight is its last, and is still recorded."""
+        """Another client has replaced it. Its operation in flight is its last, and is still recorded."""
         self.given_up = False
         """Its operation was recorded as timed out; a late answer is ignored."""
 
@@ -112,7 +112,9 @@ class BlackBoxClients:
         self.lost = 0
         """Threads that were given up and have not returned."""
         self.ok_counts = [0] * plan.workload.clients
-        """Of the roaming clients. Only they must make progress: a pinned client may be at a node that serves nobody."""
+        """The progress of the roaming clients. Only they must make progress: a pinned client may be at a node that serves
+        nobody.
+        """
         self.marked = list(self.ok_counts)
         self._marked = threading.Event()
         self._lock = threading.Lock()
@@ -272,8 +274,9 @@ class BlackBoxClients:
         return request
 
     def _backoff_s(self, client: Client, failing_s: float) -> float:
-        """The pause of a client that has been failing for so long. Where pinned clients notice a recovery, the others need not
-        hurry."""
+        """The pause of a client that has been failing for this long. If pinned clients will notice a recovery, the others
+        can retry slowly.
+        """
         if client.role in ("pinned", "reader"):
             usual_s = AFTER_FAILURE_S if client.connection is not None else RECONNECT_S
             return usual_s + min(BACKOFF * failing_s, LONGEST_BACKOFF_S)
@@ -295,7 +298,7 @@ class BlackBoxClients:
         return intended_ns
 
     def _take_time(self) -> int:
-        """The due time of the next operation, which is now the caller's."""
+        """Claim the next scheduled operation, and return its due time."""
         now_ns = time.monotonic_ns()
         if not self._interval_ns:
             return now_ns

@@ -15,9 +15,9 @@ from harness.workloads.workload import Request
 
 AGAIN_S = 0.1
 ANSWERS = "answers"
-"""State of a node that is back and has not answered all requests yet."""
+"""The state of a node that has restarted but has not answered all final reads yet."""
 WHOLE_CLUSTER = "the cluster"
-"""Stands for the nodes when clients choose their node themselves."""
+"""A placeholder for the node name, if clients choose their node themselves."""
 
 
 class LastReads:

@@ -39,7 +39,7 @@ from nemesis.plan import Plan, decode_plan
 REPORT_NS = 100_000_000
 ASK_S = 0.1
 LEADER_S = 0.25
-"""Interval between questions for the leader."""
+"""The interval at which the leader is polled."""
 NO_LEADER_S = 0.05
 """The same while nobody leads, and for ``UNSETTLED_S`` after a change."""
 UNSETTLED_S = 0.5
@@ -131,7 +131,7 @@ class _Asked:
 
 
 def _place(thread: threading.Thread, file: str) -> str:
-    """Where in that file the thread is now, or nothing."""
+    """Where in that file the thread is executing; empty if it is not there."""
     frame = sys._current_frames().get(thread.ident or 0)
     while frame is not None:
         if frame.f_code.co_filename == file:
@@ -231,7 +231,7 @@ def ask_nodes(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
 
 
 def replace_node(line: SeqQueue, plan_text: bytes, cluster: Cluster, node: Node, within_s: float) -> None:
-    """Have the system replace the node; says nothing if that worked, else what was raised last."""
+    """Call the system's ``replace`` for the node. Reports nothing on success, and otherwise the last exception."""
     _, system = opened(plan_text)
     until_s = time.monotonic() + within_s
     while True:

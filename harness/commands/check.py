@@ -126,7 +126,7 @@ def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> i
     directory = find_run(path)
     unused = [f"--{name.replace('_', '-')}" for name, value in options.items() if value not in _UNASKED]
     if unused:
-        raise UserError(f"{', '.join(unused)} applies only to a history file; a run is checked as its plan specifies")
+        raise UserError(f"{', '.join(unused)}: only for a history file, because a run is checked as its plan specifies")
     if export is not None:
         _export(directory, export)
     warnings: list[str] = []

@@ -318,7 +318,10 @@ def _confirm(result: MatrixResult, options: Options) -> int:
         click.echo(table(found))
     if options.write and not interrupted:
         CONFIRMED.parent.mkdir(exist_ok=True)
-        CONFIRMED.write_text("# Kills confirmed on real processes\n\n" + table(found))
+        CONFIRMED.write_text(
+            "# Kills confirmed on real processes\n\nEach failing plan was shrunk in the simulator and then run on real "
+            "processes: step by step (*lockstep*), and in real time.\n\n" + table(found)
+        )
     return code
 
 

@@ -35,10 +35,10 @@ def worst(verdicts: list[Verdict]) -> Verdict:
 
 
 class Violation(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One broken rule, with what a reader needs to believe it."""
+    """One broken rule, with the evidence for it."""
 
     rule: str
-    """Short stable name: part of the protocol/rule, for instance ``agreement/two-values``. Clusters and shrinking go by it."""
+    """The stable rule id, such as ``agreement/two-values``. Campaigns and the shrinker group failures by it."""
     sentence: str
     """One sentence in plain words: which property, which slot or key, who, when."""
     time_ns: int = 0
@@ -47,7 +47,7 @@ class Violation(msgspec.Struct, frozen=True, omit_defaults=True):
     agents: tuple[str, ...] = ()
     values: tuple[str, ...] = ()
     operations: tuple[dict[str, Any], ...] = ()
-    """At most six operations that force the violation (fields of record.Operation)."""
+    """At most six operations that prove the violation (fields of record.Operation)."""
     because: tuple[str, ...] = ()
     """Why each comes before the other, edge by edge, in prose."""
     details: dict[str, Any] = {}
@@ -59,8 +59,9 @@ class Violation(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def times_ns(operation: dict[str, Any], started_ns: int) -> tuple[int | None, int | None]:
-    """Call and return of one of a violation's operations, since the run began. What checkers of the record tell (``call_ns``,
-    ``ret_ns``) is on the clock of the record; what a model tells (``call``, ``ret``) is not."""
+    """The call and return time of one of a violation's operations, since the run began. ``call_ns`` and ``ret_ns`` come from
+    checkers and use the record's clock; ``call`` and ``ret`` come from models and do not.
+    """
     if "call_ns" not in operation:
         return operation.get("call"), operation.get("ret")
     call_ns, ret_ns = operation["call_ns"], operation.get("ret_ns")
@@ -68,7 +69,7 @@ def times_ns(operation: dict[str, Any], started_ns: int) -> tuple[int | None, in
 
 
 class CheckResult(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What one checker says."""
+    """The result of one checker."""
 
     name: str
     verdict: Verdict
@@ -106,7 +107,7 @@ class FaultResult(msgspec.Struct, frozen=True):
 
 
 class Results(msgspec.Struct, frozen=True):
-    """All that is known of a run. Times are ns since ``started_ns`` of the same clock as the record."""
+    """The results of a run. Times are ns since ``started_ns``, on the record's clock."""
 
     schema_version: int
     name: str
@@ -117,7 +118,7 @@ class Results(msgspec.Struct, frozen=True):
     interrupted: bool
     seed: int
     world: str
-    """simulated, lockstep, free (real processes in real time) or boxed (a program that is not ours)"""
+    """The backend's released name: simulated, lockstep, free (the built-in Paxos in real time) or boxed (a system in boxes)."""
     deployment: str
     mutant: str | None
     started_ns: int
@@ -146,18 +147,18 @@ SHRINK_FACTS = "shrink.json"
 
 
 class ShrinkFacts(msgspec.Struct, frozen=True):
-    """``shrink.json`` in the run directory of a shrunk plan: how it came about."""
+    """``shrink.json`` in the run directory of a shrunk plan: how the plan was shrunk."""
 
     rule: str
     faults_before: int
     faults_after: int
     replays: int
     minimal: bool
-    """No fault can be left out any more."""
+    """No further fault can be removed."""
     sentences: tuple[str, ...]
-    """One for each fault that is left."""
+    """One sentence for each remaining fault."""
     share: str = ""
-    """Where no run repeats another: in how many runs the plan shows it, ``4 of 5``."""
+    """On a backend that is not deterministic: in how many runs the plan failed, such as ``4 of 5``."""
     confirmation: str = ""
     """For a plan that was shrunk in virtual time: how often it failed in real time."""
 

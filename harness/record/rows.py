@@ -51,7 +51,7 @@ Ballot = tuple[int, int]
 class Operation(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """One event of the client history: an invocation, or its completion.
 
-    ``fail``: it surely did not happen. ``info``: it may have happened, now or later, or never.
+    ``fail``: it definitely did not happen. ``info``: it may have happened, now or later, or never.
     ``process``: the logical client (one operation in flight; a client whose operation ended in ``info`` goes on under a
     new process number). ``(process, seq)`` names the operation in the decided logs.
 
@@ -89,10 +89,10 @@ class Operation(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 def client_name(process: object) -> str:
-    """A process number of the history as people see it: ``3`` is the third client of the first client process, ``3b``
+    """A process number of the history as reports show it: ``3`` is the third client of the first client process, ``3b``
     of the second.
 
-    Our own numbers are ``address << 32 | serial``, with addresses from 1000; a client gets a new serial after an
+    This harness's numbers are ``address << 32 | serial``, with addresses from 1000; a client gets a new serial after an
     ``info``. Numbers of other tools stay as they are.
     """
     if not isinstance(process, int):
@@ -229,8 +229,9 @@ WRITE_OUT_BYTES = 1 << 20
 class RowWriter:
     """Appends rows of one kind to one file. ``write`` hands a whole block to the kernel: it survives SIGKILL.
 
-    The kernel is asked to write it out as it grows. Else an agent that syncs its log on the same disk might wait for all of
-    it, for seconds."""
+    The file is written back as it grows. Otherwise a node that syncs its log on the same disk might wait for all of
+    it, for seconds.
+    """
 
     def __init__(self, path: Path) -> None:
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -318,7 +319,7 @@ class RecordedRun:
         return _by_time(op for path in self._files("history") for op in self._read(path, Operation))
 
     def faults(self) -> list[FaultEvent]:
-        """What the nemesis did, ordered by time, without the tries that did nothing."""
+        """The events of all faults, ordered by time, without the attempts that had no effect."""
         return last_tries(_by_time(event for path in self._files("faults") for event in self._read(path, FaultEvent)))
 
     def agent_events(self, folder: Literal["decided", "trace"]) -> dict[tuple[str, int], list[AgentEvent]]:

@@ -20,7 +20,7 @@ from nemesis.plan import Plan, encode_plan, load_plan
 
 LATEST = "latest"
 NETWORK = "network"
-"""Stands for an agent in the trace: what became of messages."""
+"""The name under which the trace records the fate of messages, in place of a node's name."""
 BLOCK_ROWS = 1024
 PACKAGES = ("msgspec", "psutil", "numpy", "pandas", "matplotlib", "hypothesis", "click", "rich", "jinja2")
 
@@ -46,7 +46,7 @@ def new_run_directory(store: Path, name: str, seed: int) -> Path:
 
 
 def ensure_writable(directory: Path) -> None:
-    """Before long work whose results belong there. Raises UserError if nothing can be written into it."""
+    """Check that the store is writable before starting long work. Raises UserError if it is not."""
     try:
         directory.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryFile(dir=directory) as file:
@@ -58,7 +58,7 @@ def ensure_writable(directory: Path) -> None:
 
 
 def link_latest(store: Path, directory: Path) -> None:
-    """Point ``store/latest`` at ``directory``; a store that cannot hold links goes without."""
+    """Point ``store/latest`` at ``directory``, if the file system supports symbolic links."""
     link = store / LATEST
     scratch = store / f".{LATEST}.{os.getpid()}"
     try:
@@ -104,8 +104,9 @@ def environment() -> dict[str, Any]:
 
 
 def find_run(path: Path) -> Path:
-    """The run directory ``path`` names; raises UserError if it is none. ``latest`` is what it points at now: the name goes into
-    the report, and will mean another run tomorrow."""
+    """Resolve ``path`` to a run directory, or raise UserError. ``latest`` is resolved too, because the path goes into the
+    report and the link will change.
+    """
     if path.is_symlink():
         path = path.parent / path.readlink()
     if not path.exists():
@@ -133,7 +134,7 @@ def write_rows(
     faults: list[FaultEvent],
     events: dict[tuple[str, int], list[AgentEvent]],
 ) -> None:
-    """Write a record that was held in memory, as a real run writes it while it goes."""
+    """Write a record that was held in memory, in the format of a real run."""
     _write_file(directory / "history" / "clients.rows", history)
     _write_file(directory / "faults" / "nemesis.rows", faults)
     for (agent, incarnation), rows in events.items():
@@ -147,7 +148,7 @@ def write_rows(
 
 
 def add_faults(directory: Path, faults: list[FaultEvent]) -> None:
-    """More rows of the nemesis, behind those of a record that is written already."""
+    """Append fault events to a record that has already been written."""
     _write_file(directory / "faults" / "nemesis.rows", faults)
 
 

@@ -91,7 +91,7 @@ class BlackBoxProcedure:
             raise BackendError(f"the client process did not start within {CLIENTS_START_NS / 1e9:g} s")
 
     def _workload(self) -> str:
-        """What clients ask for: what the plan names, else the first of the list that fits the system."""
+        """The workload that the plan names, or else the first one that the system's clients support."""
         offered = set(self._backend.offered)
         name = choose_workload(system_used(self._run.plan).workload, offered, self._system.name)
         workload = find_workload(name)
@@ -107,7 +107,9 @@ class BlackBoxProcedure:
         return name
 
     def gives_up(self) -> bool:
-        """A generated plan gives a system no reason to be silent for so long. A user's plan always runs to its end."""
+        """Whether the system has been silent for too long. A generated plan then ends early; a user's plan always runs to
+        its end.
+        """
         limit_s = SILENCE * self._system.recovery_s
         if self._run.plan.storm is not None and self._run.scheduler.active():
             self._silence = Silence()  # its faults last as long as the system needs
@@ -123,12 +125,13 @@ class BlackBoxProcedure:
         return (self._backend.client_totals() or {}).get("ok", 0)
 
     def converged(self) -> bool:
-        """That cannot be seen from outside; the final reads ask every node."""
+        """Convergence cannot be observed from outside, so the final reads query every node instead."""
         return True
 
     def under_load(self) -> None:
-        """The final power cut, which thus follows an acknowledgement as closely as it can. Without disks that can lose power,
-        the nodes are killed instead. A system that serves nobody is left alone."""
+        """Cut the power while the load is still running, so that it follows an acknowledgement closely. Without disks that
+        can lose power, the nodes are killed instead. A system that serves nobody is left alone.
+        """
         run, backend = self._run, self._backend
         totals = backend.client_totals()
         if not run.plan.final_power_cut or (totals is not None and not totals["progressed"]):
@@ -153,7 +156,7 @@ class BlackBoxProcedure:
         note_digests(run)
 
     def _final_reads(self) -> Evidence:
-        """Ask every node for all that the workload wants to know, again and again while the system may still be gossiping."""
+        """Send the workload's final reads to every node, and repeat them while the system may still be converging."""
         run, backend = self._run, self._backend
         quiet_ends_ns = backend.now_ns() + int(self._system.quiet_s * SECOND)
         if self._system.final_reads_once:

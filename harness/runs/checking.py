@@ -16,15 +16,14 @@ from harness.record.store import read_environment
 from nemesis.plan import load_plan
 
 HARNESS = -1
-"""Fault index of rows that tell of the harness itself."""
+"""The fault index of rows that describe the harness itself."""
 
 
 def check_run(directory: Path, warnings: list[str] | None = None, errors: Sequence[str] = ()) -> Results:
-    """Judge the run from its directory alone, and write results.json there.
+    """Check the run from its directory alone, and write results.json there.
 
-    With ``warnings``, results that cannot be written (a full disk, a read-only one) are told there instead of raised: the
-    verdict stands all the same. ``errors``: faults of the harness that its caller knows of; a full disk keeps them out of the
-    record.
+    If ``warnings`` is given, a failure to write the results is appended to it instead of raised, and the verdict still
+    holds. ``errors`` are harness errors that the caller knows of, but that a full disk may have kept out of the record.
     """
     plan = load_plan(directory / "plan.json")
     environment = read_environment(directory)
@@ -56,7 +55,7 @@ def check_run(directory: Path, warnings: list[str] | None = None, errors: Sequen
 
 
 def _without_failures(results: Results, why: str) -> Results:
-    """An aborted run ends in a way that no plan describes, and may lack rows. Nothing in it is charged to the system."""
+    """An aborted run ends in a way that no plan describes, and may lack rows. Nothing in it counts against the system."""
     checks = tuple(
         msgspec.structs.replace(
             check,
@@ -75,7 +74,7 @@ def _without_failures(results: Results, why: str) -> Results:
 
 
 def with_harness_errors(results: Results, errors: list[str]) -> Results:
-    """A harness that broke cannot say PASS: ERROR, unless a violation was found all the same."""
+    """If the harness failed, the verdict is ERROR, unless a violation was found anyway."""
     if not errors:
         return results
     check = CheckResult(
@@ -97,9 +96,9 @@ def with_harness_errors(results: Results, errors: list[str]) -> Results:
 
 
 def render(directory: Path, baseline: Path | None = None, *, pictures: bool = True) -> list[str]:
-    """Write the reports of a judged run, compared with the run ``baseline`` if given; returns warnings.
+    """Write the reports of a checked run, compared with the run ``baseline`` if given; returns warnings.
 
-    What cannot be drawn never changes the verdict.
+    A drawing error never changes the verdict.
     """
     try:
         from reports.render import render_run

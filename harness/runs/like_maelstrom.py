@@ -69,7 +69,7 @@ def as_maelstrom(directory: Path, results: Results, available: bool) -> Maelstro
 
 
 def _never_succeeded(results: Results) -> list[str]:
-    """Functions that were asked for, and never with success."""
+    """The functions that were requested but never succeeded."""
     found: CheckResult | None = next((one for one in results.checks if one.name == "protocol"), None)
     return list(found.stats.get("never_succeeded", [])) if found is not None else []
 

@@ -12,12 +12,12 @@ from harness.record.rows import FaultEvent, RecordedRun
 
 NOTE = -1
 MOST_TOLD = 10
-"""Mistakes of nodes that are repeated to their author."""
+"""How many of the nodes' protocol mistakes are printed."""
 _WORKLOAD_CHECKS = ("linearizability",)
 
 
 class Figures(msgspec.Struct, frozen=True):
-    """As the challenges of Maelstrom ask for them."""
+    """The figures that Maelstrom's challenges ask for."""
 
     operations: int
     succeeded: float
@@ -31,10 +31,10 @@ class Figures(msgspec.Struct, frozen=True):
     own_delay_ms: dict[str, float]
     """What the host itself added to the latency of messages, by quantile."""
     load: float
-    """Of this machine, a minute's mean at the end."""
+    """The machine's one-minute load average at the end of the run."""
 
     def lines(self) -> list[str]:
-        """For a person."""
+        """The figures as lines of text."""
         told = [
             f"messages   {self.messages_per_operation:g} per operation between nodes and services ({self.messages:,} in all)",
             f"succeeded  {self.succeeded:.2%} of {self.operations:,} operations",
@@ -75,7 +75,7 @@ def figures_of(directory: Path, results: Results) -> Figures:
 
 
 def mistakes_of(directory: Path) -> list[str]:
-    """What nodes wrote that the protocol does not know, each once: "n0, n1: …"."""
+    """The nodes' distinct protocol mistakes: "n0, n1: …"."""
     nodes: dict[str, list[str]] = {}
     for row in notes(RecordedRun(directory), "mistake"):
         nodes.setdefault(row.evidence["text"], []).extend(row.targets)

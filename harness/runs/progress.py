@@ -12,18 +12,18 @@ REPORTED_NS = 300_000_000
 
 
 class Status(msgspec.Struct, frozen=True):
-    """What a run is doing now, for whoever watches."""
+    """The current status of a run, for progress displays."""
 
     phase: str
     """start, torture, heal, settle, power cut, stop"""
     elapsed_ns: int
     """Since the load began."""
     duration_ns: int
-    """Of load and faults, by the plan."""
+    """The planned duration of the load and the faults."""
     operations: dict[str, int]
     """By type: invoke, ok, fail, info; and shed, in_flight."""
     active: tuple[str, ...]
-    """Kinds of the faults that are on."""
+    """Kinds of the faults that are active."""
     up: tuple[str, ...]
     down: tuple[str, ...]
     leader: str | None

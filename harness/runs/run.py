@@ -47,7 +47,7 @@ OVERTIME_STEP_NS = 50 * MILLISECOND
 INTERRUPTED_WAIT_NS = 400 * MILLISECOND
 """The longest wait for anything after Ctrl-C."""
 SETTLE_TIMEOUTS = 20
-"""Election timeouts that a system has after the heal, at least: twice what leadership may take to settle."""
+"""The minimum time, in election timeouts, that a system gets after the heal: twice what leadership may take to settle."""
 
 
 class RunOutcome(msgspec.Struct, frozen=True):
@@ -77,7 +77,7 @@ class Procedure(Protocol):
         """Sees every note, and says whether it belongs in the record."""
 
     def gives_up(self) -> bool:
-        """Asked after each step under faults: whether further faults would show nothing more."""
+        """Called after each step while faults are active: whether further faults would reveal nothing more."""
 
     def under_load(self) -> None:
         """The last step before the load stops; every client has had time to make progress."""
@@ -223,11 +223,11 @@ class Run:
 
     @property
     def complete(self) -> bool:
-        """Nothing has kept this run from doing all that was planned."""
+        """The run did everything that was planned."""
         return not self.errors and not self.interrupted
 
     def carry_out(self) -> None:
-        """All phases. What goes wrong is in ``errors`` and in the record; nothing is left behind."""
+        """Run all phases. Failures go into ``errors`` and the record, and all resources are released."""
         with self.watchdog:
             try:
                 self._attempt(self._procedure.start)

@@ -26,7 +26,7 @@ VIRTUAL_NS = 10 * SECOND
 LEAST_SCENARIOS = 6
 """Unless the user gives a duration, a slow system gets the time for this many."""
 SET_UP_NS = 5 * SECOND
-"""Load of a run without faults, which shows whether the system's file is right."""
+"""The load of a run without faults, which checks the system file."""
 
 
 class Asked(msgspec.Struct, frozen=True):
@@ -97,7 +97,7 @@ def plan_for(asked: Asked) -> Plan:
 
 
 def _storm(plan: Plan, asked: Asked) -> Plan:
-    """What the user leaves open varies with the seed."""
+    """Options that the user did not set vary with the seed."""
     if asked.kinds == ():
         return _with_only(replace(plan, storm=None), set(), asked)
     varied = varied_load(plan.seed, asked.virtual)
@@ -120,7 +120,7 @@ def _storm(plan: Plan, asked: Asked) -> Plan:
 
 
 def _with_only(plan: Plan, wanted: set[str], asked: Asked) -> Plan:
-    """Without any fault it is a short run that shows whether all is set up as it should be."""
+    """Keep only the wanted kinds of fault. Without any, the plan is a short run that checks the setup."""
     faults = tuple(fault for fault in plan.faults if fault.kind in wanted)
     if wanted and not faults:
         raise UserError(
@@ -132,6 +132,6 @@ def _with_only(plan: Plan, wanted: set[str], asked: Asked) -> Plan:
 
 
 def run_name(system: str) -> str:
-    """What runs of it are called in the store."""
+    """The directory name of this system's runs in the store."""
     name = Path(system.partition(".py")[0]).name
     return name if is_name(name) else "system"

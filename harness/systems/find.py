@@ -39,24 +39,24 @@ SHIPPED = (
     *("postgresql", "mariadb", "tarantool", "antietcd", "pysyncobj", "pyraft", "paxos_package", "raft_kv", "maelstrom"),
     *("mongodb", "patroni", "ovsdb"),
 )
-"""The systems that come with the harness: each a file here, with one class."""
+"""The bundled systems. Each is a module in this package, with one class."""
 OURS = "multi-paxos"
-"""The cluster of our own that is tortured if no system is named. It has worlds, planted bugs and checkers that no other has."""
+"""The name of the built-in Paxos, which is tested if no system is named."""
 
 
 INSTALLED_AS = {"paho": "paho-mqtt", "psycopg": "'psycopg[binary]'"}
-"""Packages that have another name where they are installed from."""
+"""Import name -> PyPI name, for packages where they differ."""
 _NAMED_AS = "__named_as__"
 NEARLY = 0.85
-"""How near a name must be to one of ours to count as misspelt."""
+"""How similar a name must be to a known one to count as misspelt."""
 
 
 class SystemMistake(UserError):
-    """A system that cannot be used, by the mistake of who wrote or named it."""
+    """The system cannot be used because of an error in its file or its name."""
 
 
 def named(text: str, settings: Sequence[str] = ()) -> SystemUsed:
-    """What a plan says of the system that is meant by ``--system TEXT --set NAME=VALUE …``. Raises SystemMistake."""
+    """The plan's description of the system given by ``--system TEXT --set NAME=VALUE …``. Raises SystemMistake."""
     return msgspec.structs.replace(_named(text), settings=parse_settings(settings))
 
 
@@ -256,7 +256,9 @@ def _class_of(module: ModuleType, file: Path, class_name: str) -> type[System]:
 
 
 def _must_be_complete(class_: type[System], file: Path) -> None:
-    """What must be there is there, and no name is nearly one of ours: a misspelt method would be ignored in silence."""
+    """Check that the required methods exist, and that no name is a misspelling of a known one, which would be silently
+    ignored.
+    """
     known = (*MUST_SAY, *MAY_SAY)
     own = {name: value for one in class_.__mro__ if one not in System.__mro__ for name, value in vars(one).items()}
     for name, value in own.items():

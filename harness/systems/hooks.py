@@ -29,13 +29,13 @@ SYNONYMS = {
 }
 NEARLY = 0.75
 SETUP = "setup()"
-"""How the state of a node begins while ``setup`` has not returned."""
+"""The prefix of a node's state while ``setup`` has not returned."""
 SETUP_IS_WRONG = f"{SETUP} cannot work"
 """The same, if calling it again would not help."""
 
 
 def has_hook(system: System | type[System], name: str) -> bool:
-    """Whether the class defines that one of the hooks in ``PARAMETERS``."""
+    """Whether the class defines this hook from ``PARAMETERS``."""
     class_ = system if isinstance(system, type) else type(system)
     if name not in _own(class_) or (name in CALLED_ONCE and name in _used(class_)):
         return False

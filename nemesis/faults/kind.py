@@ -24,9 +24,9 @@ class Kind(msgspec.Struct, frozen=True):
     lasts: bool = True
     """Whether a plan must give a duration, since without one the fault has no effect."""
     leaves: Literal["running", "stopped", "down"] = "running"
-    """What becomes of the process while the fault is on."""
+    """The state of the process while the fault is active."""
     on_messages: type[OnMessages] | None = None
-    """Of a link fault: what it does to a message."""
+    """For a link fault: what it does to a message."""
     steps: Steps = Steps()
     """How it is injected and healed. A link fault needs none; any other kind without steps is never injected."""
     on_process: Steps | None = None

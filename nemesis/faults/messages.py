@@ -18,7 +18,7 @@ from nemesis.faults.steps import Active, Nodes, Steps
 from nemesis.port import AgentView, Evidence, LinkRule
 
 CLIENTS = -1
-"""Stands for every client as one end of a link."""
+"""The id that represents all clients as one endpoint of a link."""
 ALL_CLIENTS = "clients"
 """As the peer of a link fault: the links to and from all clients."""
 NOBODY_TALKS = "nobody_talks"
@@ -70,11 +70,11 @@ class OnMessages:
     """One fault on one directed link. ``apply`` maps the extra delays of a message's copies to new ones."""
 
     shows: ClassVar[str]
-    """The effect that it is there for."""
+    """The counter that shows the fault's intended effect."""
     stage: ClassVar[int]
     """Several faults on one link act in the order of their stages."""
     spares: ClassVar[str] = "by chance it affected none of the {count} messages on its links"
-    """Why messages reached the fault and none was touched."""
+    """The explanation if messages reached the fault but none was affected."""
 
     def __init__(self, rule: LinkRule, tally: Tally, key: str) -> None:
         self.fault = rule.fault
@@ -86,7 +86,7 @@ class OnMessages:
         self.configure(rule.params, key)
 
     def _draw_first(self) -> float:
-        """A stream is slow to make, and on many links no message meets the fault."""
+        """Created on first use, because that is slow and many links carry no message."""
         if self.draw == self._draw_first:  # a caller may have kept this method
             self.draw = stream(self._key)
         return self.draw()
@@ -154,7 +154,7 @@ class OnLinks(Steps):
         return bool(evidence.get(self._on_messages.shows) or evidence.get("dropped")) or NOBODY_TALKS in evidence
 
     def surer(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
-        """On all links, and often."""
+        """A retry affects all links, with a high probability."""
         kept = {name: value for name, value in fault.params.items() if name not in ("peer", "way")}
         if "probability" in params:
             kept["probability"] = max(float(params["probability"]), 0.5)

@@ -27,7 +27,7 @@ class Active(msgspec.Struct):
     key: str
     begun_ns: int
     evidence: Evidence
-    """What the backend has seen of it so far."""
+    """The evidence that the backend has reported so far."""
 
     def seed(self) -> int:
         """The next seed from the fault's own random stream."""
@@ -51,7 +51,7 @@ class Nodes:
         self.processes: dict[tuple[int, str, bool], set[int]] = {}
         """(node, named process, paused or else down) -> the faults that keep it so."""
         self.damaged: set[int] = set()
-        """Nodes whose disk was corrupted or wiped. They may never return, or return without what they knew."""
+        """Nodes whose disk was corrupted or wiped. They may never return, or return without their data."""
         self._restarting = restarting
 
     def names(self, nodes: Iterable[int]) -> list[str]:
@@ -80,7 +80,7 @@ class Nodes:
         return evidence | ({"still_down": self.names(held)} if held else {})
 
     def release(self, active: Active) -> None:
-        """The fault is over, and holds nobody any more."""
+        """Release the targets of a fault that has ended."""
         for holds in (self.down, self.paused):
             for one in active.targets:
                 if one in holds:
@@ -114,12 +114,15 @@ class Steps:
         return bool(targets) and not (isinstance(away, list) and set(targets) <= set(away))
 
     def disables(self, active: Active, nodes: Nodes) -> list[int]:
-        """The nodes that the others must do without if this fault stays when only a majority is healed. Empty: it cannot stay,
-        as a node that is merely slow may still lead and keep everybody from making progress."""
+        """The nodes that stay unavailable if this fault remains when only a majority is healed. Empty if it cannot remain,
+        because a node that is merely slow may still lead and block all progress.
+        """
         return []
 
     def surer(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
-        """A variant of a fault that had no effect, which can hardly miss. ``params``: its own, with defaults."""
+        """A variant of a fault that had no effect, changed so that it almost certainly has one. ``params``: its own, with
+        defaults.
+        """
         return fault
 
 

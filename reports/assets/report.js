@@ -48,7 +48,7 @@
       const current = steps[at - 1];
       output.textContent = current
         ? `${at} of ${steps.length}: ${find("title", current).textContent}`
-        : `${steps.length} steps. Go through them with the arrows, or click one.`;
+        : `${steps.length} steps. Use the arrow keys to step through them, or click one.`;
       output.classList.toggle("conflict", Boolean(current && current.classList.contains("conflict")));
       if (current) bringIntoView(find(".scroll", figure), find(".mark", current));
     };

@@ -82,7 +82,7 @@ def test_page_states_circumstances_and_escapes_bars() -> None:
         report = Report((Table("Rates", ("system", "rate"), (("a|b", "12"),), ("a note",)),))
 
     text = page([("real", "about", Dated())])
-    assert "Some CPU" in text and "4 ms" in text and "quick run" in text and "Others used the machine" in text
+    assert "Some CPU" in text and "4 ms" in text and "quick run" in text and "trust the ratios" in text
     assert "| a\\|b | 12 |" in text
     assert "- a note" in text
 

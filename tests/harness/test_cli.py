@@ -182,10 +182,10 @@ def test_every_option_has_a_help_text() -> None:
         (["matrix", "--deep"], "--deep: only with --gate"),
         (["matrix", "--tries", "3"], "--tries: only with --confirm"),
         (["matrix", "--gate", "--power"], "only one of"),
-        (["matrix", "--gate", "--budget", "5000"], "--budget: not with --gate"),
-        (["matrix", "--gate", "--trials", "2", "--write"], "--trials, --write: not with --gate"),
-        (["matrix", "--gate", "--strategy", "calm", "--state", "s"], "--strategy, --state: not with --gate"),
-        (["matrix", "--gate", "--mutants", "bugs.py"], "--mutants: not with --gate"),
+        (["matrix", "--gate", "--budget", "5000"], "--budget cannot be combined"),
+        (["matrix", "--gate", "--trials", "2", "--write"], "--trials, --write cannot be combined"),
+        (["matrix", "--gate", "--strategy", "calm", "--state", "s"], "--strategy, --state cannot be combined"),
+        (["matrix", "--gate", "--mutants", "bugs.py"], "--mutants cannot be combined"),
         (["matrix", "--mutants", "bugs.py", "--write"], "--mutants"),
         (["matrix", "--systems", "--power"], "--power cannot"),
         (["matrix", "--systems", "--gate", "--trials", "2"], "--trials cannot"),
@@ -301,7 +301,7 @@ def test_a_campaign_whose_store_is_full_still_tells_what_it_found(call: Call, mo
     ended = call("simulate", "--runs", 8, "--jobs", 1, "--mutant", "P01")
     assert ended.code == 1
     assert "✘ FAIL" in ended.out
-    assert "No space left on device; make room" in ended.err and "Traceback" not in ended.err
+    assert "No space left on device; free" in ended.err and "Traceback" not in ended.err
 
 
 def test_a_fault_of_the_harness_ends_with_70(call: Call, good: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -483,7 +483,7 @@ def test_results_that_are_damaged_are_told_and_check_makes_them_anew(call: Call,
 def test_check_refuses_options_that_say_nothing_there(call: Call, failed_run: Path, tmp_path: Path) -> None:
     ended = call("check", failed_run, "--model", "register", "--key-field", "key")
     assert ended.code == 2
-    assert "--model, --key-field: only for" in ended.err
+    assert "--model, --key-field: " in ended.err
     history = tmp_path / "history.edn"
     history.write_text("{:type :invoke, :process 0, :f :read}\n", encoding="utf-8")
     ended = call("check", history, "--export", tmp_path / "other.edn")

@@ -110,7 +110,13 @@ def test_torn_and_foreign_files_are_left_out_and_said(make_run: MakeRun) -> None
     model = load(run)
     said = "\n".join(model.warnings)
     assert 0 < len(model.operations) <= whole
-    for name in ("clients-1.rows is torn", "nonsense.rows is not named", "a0.7.rows is torn", "plan.json", "env.json"):
+    for name in (
+        "clients-1.rows is truncated",
+        "nonsense.rows is not named",
+        "a0.7.rows is torn",
+        "plan.json",
+        "env.json",
+    ):
         assert name in said
 
 

@@ -364,7 +364,7 @@ def test_a_trace_cut_at_its_bound(good: Any) -> None:
     rows.append(AgentEvent(rows[-1].time_ns + 1, "bounded", extra=3))
     result = results_of(good.case())["invariants"]
     assert result.verdict is Verdict.INCONCLUSIVE
-    assert "bound" in result.summary
+    assert "limit" in result.summary
 
 
 def test_a_history_that_does_not_pair(good: Any) -> None:

@@ -150,9 +150,9 @@ def test_only_the_value_is_taken_from_the_quick_lines() -> None:
 
 def test_a_torn_last_operation_is_left_out_and_told(tmp_path: Path) -> None:
     history = read_history(write(tmp_path / "h.edn", EDN + "{:type :invoke, :f :wri"))
-    assert any("torn" in note for note in history.notes)
+    assert any("incomplete" in note for note in history.notes)
     history = read_history(write(tmp_path / "h.jsonl", NATIVE + '{"type": "invo'))
-    assert any("torn" in note for note in history.notes)
+    assert any("incomplete" in note for note in history.notes)
     assert len(history.ops) == 2
 
 
@@ -594,7 +594,7 @@ def test_a_torn_array(tmp_path: Path) -> None:
     path = write(tmp_path / "h.json", ARRAY[: ARRAY.index('"value": [["r", "x", [1]]]')])
     history = read_history(path)
     assert len(history.ops) == 2
-    assert [note[:7] for note in history.notes if "torn" in note] == ["line 5:"]
+    assert [note[:7] for note in history.notes if "incomplete" in note] == ["line 5:"]
 
 
 @pytest.mark.parametrize(

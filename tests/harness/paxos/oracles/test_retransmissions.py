@@ -68,7 +68,7 @@ def test_it_asks_one_acceptor_alone(trace: Trace) -> None:
         beat(trace, RETRANSMIT_NS)
         ask(trace, 1)
     assert set(trace.rules) == {"proposal/not-repeated"}
-    assert "has not asked agent 2 again" in trace.oracles.violations[0].sentence
+    assert "to agent 2 for slot" in trace.oracles.violations[0].sentence
 
 
 def test_the_one_it_does_not_ask_has_answered(trace: Trace) -> None:
