@@ -113,7 +113,7 @@ def test_torn_and_foreign_files_are_left_out_and_said(make_run: MakeRun) -> None
     for name in (
         "clients-1.rows is truncated",
         "nonsense.rows is not named",
-        "a0.7.rows is torn",
+        "a0.7.rows is truncated",
         "plan.json",
         "env.json",
     ):

@@ -169,7 +169,7 @@ def test_how_late_an_element_came() -> None:
     ops = one_by_one(("add", "x", None), ("read", None, []), ("read", None, []), ("read", None, ["x"]))
     result = check(History(ops), MODELS["stale-set"]())
     assert (result.legal, result.stats["late_elements"], result.stats["late_by"]) == (True, 1, 3)
-    assert "x by 3 events" in result.sentence
+    assert "(x) by 3 events" in result.sentence
 
 
 def test_a_read_that_overlaps_may_show_an_element_later() -> None:
