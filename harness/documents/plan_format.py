@@ -25,8 +25,8 @@ quorum. The roles of the built-in Paxos are `proposer`, `acceptor`, `learner` an
 {tables.targets()}
 ## Trigger events
 
-With `--system`, only `started`, `leader`, `appended`, `synced`, `created`, `renamed` and `sent` apply. The others are steps of the
-built-in Paxos.
+With `--system`, only `started`, `leader`, `appended`, `synced`, `created`, `renamed` and `sent` apply. The others are
+steps of the built-in Paxos.
 
 {tables.events()}
 ## Fields
