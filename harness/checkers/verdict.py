@@ -142,7 +142,7 @@ def sentence(
     if verdict is Verdict.PASS:
         ok = sum(call.type == "ok" for call in calls)
         through = _counted(sum(fault.begin_ns is not None for fault in faults), "fault") + failovers.mention(checks)
-        return f"All {len(checks)} checks passed: {ok:,} operations succeeded despite {through}."
+        return f"All {len(checks)} checks passed: {ok:,} operations succeeded under {through}."
     if not worst_checks:
         return "The run was interrupted; what was recorded shows no violation."
     named = leading_violation(worst_checks)
