@@ -163,7 +163,7 @@ def real_run(revision: Revision, plan: Path, store: Path) -> WallFigures | Broke
 
 def _why(told: dict[str, Any], errors: str) -> str:
     lines = errors.strip().splitlines()
-    return str(told.get("sentence") or (lines[-1] if lines else "it said nothing"))
+    return str(told.get("sentence") or (lines[-1] if lines else "it printed nothing"))
 
 
 def _said(found: Broken | str) -> str:
@@ -202,11 +202,13 @@ def compare_recorded(
     """Two baselines, or two sets of runs. Raises UserError if the sides are of two kinds, or of other plans."""
     if isinstance(base, Baseline) and isinstance(head, Baseline):
         if base.plans_hash != head.plans_hash or len(base.figures) != len(head.figures):
-            raise UserError(f"{base_name} and {head_name} were measured with different plans: nothing pairs them")
+            raise UserError(
+                f"{base_name} and {head_name} were measured with different plans; measure both with the same plans"
+            )
         schedules = len(head.figures) * head.salts
         return GateResult(base_name, head_name, schedules, (), (compare_virtual(base.figures, head.figures),))
     if isinstance(base, Baseline) or isinstance(head, Baseline):
-        raise UserError("one is a baseline, the other are runs: compare like with like")
+        raise UserError("a baseline cannot be compared with runs; give two baselines or two sets of runs")
     broken = tuple(
         Broken(f"run {run.seed} of {head_name}", violation.rule, violation.sentence)
         for run in head

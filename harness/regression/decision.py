@@ -173,7 +173,7 @@ VIRTUAL: tuple[VirtualMetric, ...] = (
     ),
     VirtualMetric(
         P99,
-        "of operations that succeeded, from when they were wanted",
+        "of successful operations, from their scheduled start",
         0.05,
         lambda one: one.p99_ns / one.with_latency if one.with_latency else None,
         span,

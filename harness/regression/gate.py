@@ -176,8 +176,8 @@ def measure_all(
     except WorkerDied as error:
         missing = sorted(set(range(len(plans))) - set(done))
         raise HarnessFault(
-            f"a worker died{f' ({error})' if str(error) else ''}; of the plans of lines {missing[0] + 1} and on {len(missing)} "
-            f"were not finished; {LITTLE_MEMORY}"
+            f"a worker died{f' ({error})' if str(error) else ''}; {len(missing)} plans were not finished, the first "
+            f"on line {missing[0] + 1}; {LITTLE_MEMORY}"
         ) from error
     return Measurement(tuple(done[place] for place in sorted(done)), interrupted)
 

@@ -371,7 +371,7 @@ def must_be_runnable(rule: str, sentence: str) -> None:
     """Raises UserError if the rule says that a plan hung or crashed its worker: there is no violation to preserve."""
     if rule.startswith("harness/"):
         raise UserError(
-            f"{rule}: {sentence}; what cannot be run to its end cannot be shrunk: `torture replay` repeats it in a "
+            f"{rule}: {sentence}; a run that does not finish cannot be shrunk: `torture replay` repeats it in a "
             "separate process"
         )
 

@@ -195,8 +195,8 @@ def run_alone(
     if plan.mutant is not None and _can_be_run(replace(plan, mutant=None), hang_s, make):
         return _row(task, plan, Attempt("harness/worker", why))
     raise HarnessFault(
-        f"strategy {task.strategy} seed {task.seed} cannot be run, not even alone: {why}; this says nothing about the tested "
-        f"code; {LITTLE_MEMORY}"
+        f"strategy {task.strategy} seed {task.seed} could not be run, even in a process of its own: {why}; this is no "
+        f"verdict on the tested code; {LITTLE_MEMORY}"
     )
 
 

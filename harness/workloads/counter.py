@@ -47,11 +47,11 @@ class StaleCounting(Counting):
     """For counters whose replicas merge late."""
 
     name = "stale-counter"
-    about = "the same; reads may be late, but in the end the sum must be right"
+    about = "a counter whose reads may be stale; the final sum must be right"
     model = "stale-counter"
 
 
 class DownAndUp(StaleCounting):
     name = "pn-counter"
-    about = "the same, and numbers are taken away too"
+    about = "a counter with stale reads that is also decremented"
     amounts = (-5, -2, -1, 1, 2, 4)

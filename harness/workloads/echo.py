@@ -7,7 +7,7 @@ from harness.workloads.workload import Request, Workload
 
 class Echo(Workload):
     name = "echo"
-    about = "says something, and wants to hear the same"
+    about = "sends a value and expects it back"
     needs = ("echo",)
     model = "echo"
 

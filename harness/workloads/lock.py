@@ -39,5 +39,5 @@ class Locking(Workload):
 
 class FencedLocking(Locking):
     name = "fenced-lock"
-    about = "the same; each acquire answers a number higher than all before"
+    about = "a lock whose acquire returns an increasing fencing token"
     model = "fenced-lock"

@@ -40,7 +40,7 @@ class Queueing(Workload):
 
 class FirstInFirstOut(Queueing):
     name = "fifo-queue"
-    about = "the same; values must leave in the order in which they came"
+    about = "a queue that must be first in, first out"
     model = "fifo-queue"
 
 

@@ -14,7 +14,7 @@ from harness.workloads.workload import Request, Workload
 KEYS = ("r0", "r1", "r2", "r3", "r4")
 """The first keys of a run."""
 LIVES = (1, 2, 2, 3, 4, 4, 8, 24)
-"""Writes after which a key retires; one is drawn for each key. Short lives keep evidence, long ones bring contention."""
+"""How often a key is written; each key gets one of these. Few writes keep the evidence, many cause contention."""
 SLOWING = 200
 """Lives grow by their first length with each so many keys, which keeps the final reads of a long run few."""
 DELEGATED = 0.7
@@ -27,7 +27,7 @@ class Registers(Workload):
     """``keys``: in use at a time. ``writes``: to one key before it retires; 0: drawn for each key."""
 
     name = "register"
-    about = "reads, writes and compare-and-sets; a key retires after a few writes"
+    about = "reads, writes and compare-and-sets; each key is written only a few times"
     needs: ClassVar[tuple[str, ...]] = ("read", "write", "cas")
     model = "cas-register"
     settings: ClassVar[dict[str, int]] = {"keys": len(KEYS), "writes": 0}
@@ -104,7 +104,7 @@ class PlainRegisters(Registers):
     """For systems without compare-and-set."""
 
     name = "plain-register"
-    about = "reads and writes; a key retires after a few writes"
+    about = "reads and writes; each key is written only a few times"
     needs = ("read", "write")
     model = "register"
     mix: ClassVar[dict[str, float]] = {"read": 0.5, "write": 0.5}

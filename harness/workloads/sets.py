@@ -43,6 +43,6 @@ class Broadcast(Sets):
     """The same, for systems that may answer late (gossip, replicas without consensus)."""
 
     name = "broadcast"
-    about = "the same; reads may be late, but nothing may be lost in the end"
+    about = "a set whose reads may be stale; the final read must be complete"
     model = "stale-set"
     reads = 0.5

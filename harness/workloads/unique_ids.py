@@ -7,7 +7,7 @@ from harness.workloads.workload import Request, Workload
 
 class UniqueIds(Workload):
     name = "unique-ids"
-    about = "asks for identities"
+    about = "requests ids, which must all differ"
     needs = ("generate",)
     model = "unique-ids"
 

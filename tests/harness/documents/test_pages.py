@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+import subprocess
+import sys
 from pathlib import Path
 
 import click
@@ -14,11 +16,19 @@ from harness.documents.tables import fill, markdown
 
 HAND_WRITTEN = [DOCS.parent / "README.md", *sorted(DOCS.glob("*.md"))]
 EVERY_PAGE = [*HAND_WRITTEN, *sorted(DOCS.glob("reference/*.md"))]
+COMMANDS_PAGE = "reference/commands.md"
 LINK = re.compile(r"\]\(([^)#:\s]*)(?:#([^)\s]+))?\)")
 COMMAND = re.compile(r"^(?:\$ )?(?:\.venv/bin/)?torture ([a-z]+)\b(.*)$", re.MULTILINE)
 
 
-@pytest.mark.parametrize("name", list(PAGES))
+def test_the_page_of_commands_is_not_stale() -> None:
+    """In a new process, because click remembers the help options with which another test has invoked a command."""
+    script = f"from harness.documents.pages import PAGES; print(end=PAGES[{COMMANDS_PAGE!r}](''))"
+    page = subprocess.run([sys.executable, "-X", "utf8", "-c", script], capture_output=True, check=True).stdout
+    assert page == (DOCS / COMMANDS_PAGE).read_bytes(), "run: make docs"
+
+
+@pytest.mark.parametrize("name", [name for name in PAGES if name != COMMANDS_PAGE])
 def test_a_generated_page_is_not_stale(name: str) -> None:
     now = (DOCS / name).read_text(encoding="utf-8")
     assert PAGES[name](now) == now, "run: make docs"

@@ -196,7 +196,7 @@ def test_runs_are_compared_by_the_clock_and_one_run_never_decides(tmp_path: Path
     single = compare_recorded("a", sides[0][:1], "b", sides[1], hard_wall=False)
     assert single.exit_code == 3
     assert "only the first 1 of each" in single.comparisons[0].notes[1]
-    with pytest.raises(UserError, match="like with like"):
+    with pytest.raises(UserError, match="two baselines"):
         compare_recorded("a", sides[0], "b", Baseline(1, "x", 1, tuple(FIGURES)), hard_wall=False)
 
 

@@ -243,9 +243,7 @@ def test_trouble_of_the_machine_is_no_finding_and_hides_none(
         return simulate(plan, **options)
 
     monkeypatch.setattr(simulated_world, "simulate", short_of_something)
-    with pytest.raises(
-        HarnessFault, match=rf"strategy small seed 3 cannot be run, not even alone: {type(why).__name__}"
-    ):
+    with pytest.raises(HarnessFault, match=rf"strategy small seed 3 .*: {type(why).__name__}"):
         run_campaign(iter([small(0), small(3)]), store=tmp_path, jobs=1)
     result = run_campaign(iter([failing(0), small(1), small(3), small(4)]), store=tmp_path, jobs=1)
     assert (result.verdict, result.exit_code, result.failures) == (Verdict.FAIL, 1, 1)
