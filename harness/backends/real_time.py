@@ -151,7 +151,10 @@ class RealTimeBackend(Generic[AnyMember]):
             self.silent_probes += self._clock_runs
             if self.silent_probes > SILENT_PROBES_MAX:
                 self.silent_probes = 0
-                raise BackendError(f"the clients' process has stalled: no report for {SILENT_PROBES_MAX} s")
+                raise BackendError(
+                    f"the process that runs the clients has stalled for {SILENT_PROBES_MAX} s; the machine may be overloaded, "
+                    "or client code may be blocking the Python interpreter"
+                )
 
     def abort(self) -> None:
         if (pid := self._root_pid()) is None:

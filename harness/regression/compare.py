@@ -229,7 +229,7 @@ def _wall_figures(name: str, runs: Sequence[Results]) -> list[WallFigures]:
     try:
         return [figures_of(run.metrics) for run in runs]
     except KeyError:
-        raise UserError(f"{name}: in a run no operation succeeded: there is nothing to compare") from None
+        raise UserError(f"no operation succeeded in one of the runs of {name}; leave that run out") from None
 
 
 # -- runs to calibrate with -------------------------------------------------------------------------------------------
@@ -252,7 +252,9 @@ def repeated_runs(
         while len(found) < count:
             one = real_run(revision, plan, Path(scratch))
             if not isinstance(one, WallFigures):
-                raise HarnessFault(f"run {len(found) + 1} of {count} failed: {_said(one)}")
+                raise HarnessFault(
+                    f"calibration needs passing runs, but run {len(found) + 1} of {count} was not: {_said(one)}"
+                )
             found.append(one)
             if kept is not None:
                 with kept.open("ab") as file:

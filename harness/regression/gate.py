@@ -177,7 +177,7 @@ def measure_all(
         missing = sorted(set(range(len(plans))) - set(done))
         raise HarnessFault(
             f"a worker died{f' ({error})' if str(error) else ''}; {len(missing)} plans were not finished, the first "
-            f"on line {missing[0] + 1}; {LITTLE_MEMORY}"
+            f"on line {missing[0] + 1} of the plans file; {LITTLE_MEMORY}"
         ) from error
     return Measurement(tuple(done[place] for place in sorted(done)), interrupted)
 

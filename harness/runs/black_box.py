@@ -88,7 +88,10 @@ class BlackBoxProcedure:
         self._set_up.must_be_ready()
         self._backend.start_clients(self._workload())
         if not self._run.until(self._backend.clients_are_there, CLIENTS_START_NS):
-            raise BackendError(f"the client process did not start within {CLIENTS_START_NS / 1e9:g} s")
+            raise BackendError(
+                f"the process that runs the clients did not start within {CLIENTS_START_NS / 1e9:g} s; check that the system "
+                "file loads quickly, and that the machine is not overloaded"
+            )
 
     def _workload(self) -> str:
         """The workload that the plan names, or else the first one that the system's clients support."""

@@ -282,7 +282,7 @@ class _Campaign:
         self.state.reruns += 1
         which = f"strategy {task.strategy} seed {task.seed}"
         if row.rule.startswith("harness/"):
-            raise HarnessFault(f"{which} ended, and when it was run again {row.sentence}")
+            raise HarnessFault(f"{which} finished once but not when it was repeated: {row.sentence}")
         if row.digest == digest:
             return
         mismatch = f"{which} gave digest {digest} and then {row.digest}"

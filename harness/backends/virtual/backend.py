@@ -242,7 +242,7 @@ class VirtualBackend(WithLoad):
                     self.note("leader", (self._nodes[leader].name,), {"asked_ns": self._now_ns})
                     self._report(leader, "leader")
         if self._asker is not None and not self._asker.alive():
-            raise BackendError(f"the process that asks the nodes has died; see {self.directory / 'logs'}")
+            raise BackendError(f"the process that calls ready() and leader() has died; see {self.directory / 'logs'}")
         self.hear_load()
 
     # -- nodes --------------------------------------------------------------------------------------------------------
