@@ -393,7 +393,7 @@ def test_what_cannot_be_run_to_an_end_is_to_be_replayed_and_not_shrunk(
     for path in paths:
         ended = call("shrink", path)
         assert (ended.code, ended.out) == (2, "")
-        assert f"{told}; what cannot be run" in ended.err and "Traceback" not in ended.err
+        assert told in ended.err and "torture replay" in ended.err and "Traceback" not in ended.err
     for path in paths if "hang" not in told else []:
         again = call("replay", path)
         assert again.code == int(path != kept) and told in again.out

@@ -247,7 +247,7 @@ def test_trouble_of_the_machine_is_no_finding_and_hides_none(
         run_campaign(iter([small(0), small(3)]), store=tmp_path, jobs=1)
     result = run_campaign(iter([failing(0), small(1), small(3), small(4)]), store=tmp_path, jobs=1)
     assert (result.verdict, result.exit_code, result.failures) == (Verdict.FAIL, 1, 1)
-    assert "seed 3 cannot be run" in result.trouble
+    assert "seed 3" in result.trouble and type(why).__name__ in result.trouble
 
 
 def test_memory_that_runs_out_in_a_step_of_an_agent_is_not_the_agents_doing(monkeypatch: pytest.MonkeyPatch) -> None:

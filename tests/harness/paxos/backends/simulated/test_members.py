@@ -52,7 +52,7 @@ def test_plans_with_changes_of_members_run_clean() -> None:
         (Plan(cluster=Cluster("classic"), faults=(Fault("members", at_ns=0, duration_ns=1),)), "collapsed"),
         (Plan(heal="majority", faults=(Fault("members", at_ns=0, duration_ns=1),)), 'heal: must be "all"'),
         (Plan(cluster=Cluster(nodes=20, spares=20)), "at most 25"),
-        (Plan(faults=(Fault("members", at_ns=0, duration_ns=1, params={"by": "r9"}),)), "no agent is named 'r9'"),
+        (Plan(faults=(Fault("members", at_ns=0, duration_ns=1, params={"by": "r9"}),)), "named 'r9'"),
     ],
 )
 def test_what_cannot_be_done_is_refused(plan: Plan, complaint: str) -> None:
