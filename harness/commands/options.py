@@ -32,13 +32,17 @@ class Duration(click.ParamType[int]):
 
     name = "duration"
 
+    def __init__(self, *, zero: bool = False) -> None:
+        """``zero``: it is a time since the start, so 0 is allowed."""
+        self._zero = zero
+
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
         if isinstance(value, int):
             return value
-        from nemesis.durations import positive_duration
+        from nemesis.durations import parse_duration, positive_duration
 
         try:
-            return positive_duration(str(value))
+            return parse_duration(str(value), "s") if self._zero else positive_duration(str(value))
         except ValueError as error:
             self.fail(str(error), param, ctx)
 

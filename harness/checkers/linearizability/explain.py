@@ -93,7 +93,7 @@ def of_finding(finding: Finding, encoded: Encoded, in_ns: bool) -> tuple[str, tu
         one, two = values
         because.append(f"but the chain of compare-and-sets leads from {one} back to before {two}: impossible")
     elif rule in ("phantom-read", "phantom-source"):
-        because.append(f"nobody wrote {values[0]}, and it is not the initial value")
+        because.append(f"nobody wrote {values[0]}, and it is not the initial value (failed writes do not count)")
         because += _of_other_type(finding.clusters[0], encoded)
     elif rule == "consumed-twice":
         because.append(f"both replaced {values[0]}, which was written only once")

@@ -41,6 +41,7 @@ def test_it_can_be_narrowed_down(run: Path) -> None:
     lines = events(run, "--who", "r2,faults", "--since", "1s", "--until", "1300ms").splitlines()
     assert lines and {line.split()[1] for line in lines} <= {"r2", "faults"}
     assert all(1 <= float(line.split()[0]) <= 1.3 for line in lines)
+    assert min(float(line.split()[0]) for line in events(run, "--since", "0s").splitlines()) >= 0
     told = json.loads(events(run, "--slot", 1, "--json"))
     assert told["events"] and {event["slot"] for event in told["events"]} == {1}
     with pytest.raises(UserError, match="'r9' has no events"):
