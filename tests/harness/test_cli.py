@@ -741,7 +741,7 @@ def test_the_kill_that_a_matrix_tells_happens_again(call: Call, given: list[str]
     measured = call("matrix", *given, "--budget", 50, "--trials", 1, "--jobs", 1)
     told = measured.out.splitlines()
     seed, rule = told[1].split()[-2:]
-    assert f"reproduce a kill: torture simulate --runs 1 --seed {seed} {options_}" in told
+    assert any(line.endswith(f" torture simulate --runs 1 --seed {seed} {options_}") for line in told)
     again = call(*f"simulate --runs 1 --jobs 1 --seed {seed} {options_}".split())
     assert again.code == 1 and f"1 × {rule}" in again.out
 

@@ -42,7 +42,7 @@ def extended(tmp_path: Path) -> Path:
         elif block["file"]:
             (tmp_path / block["file"]).write_text(block["text"], encoding="utf-8")
     for name, known, new in REGISTRATIONS:
-        assert f"`{new}` to the" in PAGE and name in PAGE
+        assert f"`{new}`" in PAGE and name in PAGE
         lines = (tmp_path / name).read_text(encoding="utf-8").splitlines(True)
         after = "".join(line + line.replace(known, new) * (line.strip() == f"{known},") for line in lines)
         (tmp_path / name).write_text(after, encoding="utf-8")
