@@ -32,6 +32,8 @@ TIMING = Timing(
     client_retry_ns=150 * MS,
     operation_timeout_ns=500 * MS,
 )
+PAST_A_FAILOVER_NS = 1500 * MS
+"""Any node may be the leader. If a plan's only fault ends before a failover, nobody is served during it: INCONCLUSIVE."""
 
 
 def plan_of(*faults: Fault, seconds: float = 1.5, **fields: Any) -> Plan:
@@ -64,7 +66,7 @@ def events(outcome: RunOutcome, fault: int, edge: str) -> list[FaultEvent]:
 
 
 def test_a_leader_is_killed_and_every_acknowledged_write_survives_a_final_power_cut(tmp_path: Path) -> None:
-    plan = plan_of(Fault("kill", target="leader", at_ns=500 * MS, duration_ns=SECOND), seconds=2)
+    plan = plan_of(Fault("kill", target="leader", at_ns=500 * MS, duration_ns=PAST_A_FAILOVER_NS), seconds=2.2)
     outcome, results = run(plan, tmp_path)
     assert outcome.errors == ()
     assert results.verdict is Verdict.PASS, told(results)
@@ -138,7 +140,8 @@ def test_a_full_disk_and_a_failing_sync_stop_an_agent_until_they_are_healed(tmp_
 
 
 def test_an_agent_that_rightly_refuses_its_damaged_log_is_not_waited_for(tmp_path: Path) -> None:
-    plan = plan_of(Fault("corrupt", target="agent:r1", at_ns=800 * MS, duration_ns=300 * MS), disk=Disk(kind="disk"))
+    damage = Fault("corrupt", target="agent:r1", at_ns=800 * MS, duration_ns=PAST_A_FAILOVER_NS)
+    plan = plan_of(damage, seconds=2.5, disk=Disk(kind="disk"))
     outcome, results = run(plan, tmp_path)
     assert outcome.errors == ()
     assert results.verdict is Verdict.PASS, told(results)
@@ -409,8 +412,8 @@ def test_the_time_in_which_the_harness_is_stopped_does_not_count(tmp_path: Path)
             script = f"kill -STOP {os.getpid()}; sleep 3; kill -CONT {os.getpid()}"
             helpers.append(subprocess.Popen(["sh", "-c", script]))
 
-    fault = Fault("kill", "agent:r1", at_ns=900 * MS, duration_ns=200 * MS)
-    outcome = run_real(plan_of(fault), tmp_path, progress=stop_once)
+    fault = Fault("kill", "agent:r1", at_ns=900 * MS, duration_ns=PAST_A_FAILOVER_NS)
+    outcome = run_real(plan_of(fault, seconds=2.5), tmp_path, progress=stop_once)
     helpers[0].wait()
     results = check_run(outcome.directory)
     assert results.verdict is Verdict.PASS, told(results)
