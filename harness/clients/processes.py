@@ -42,6 +42,8 @@ LEADER_S = 0.25
 """The interval at which the leader is polled."""
 NO_LEADER_S = 0.05
 """The same while nobody leads, and for ``UNSETTLED_S`` after a change."""
+PRECISION = 0.1
+"""While nobody leads, the interval grows to this share of the time since the last change."""
 UNSETTLED_S = 0.5
 IDLE_S = 5.0
 """Interval between reports when nothing changes. They fail if the harness is gone."""
@@ -148,7 +150,7 @@ class _Leader:
         threading.Thread(target=self._ask, args=(system, cluster, changed), daemon=True).start()
 
     def _ask(self, system: System, cluster: Cluster, changed: threading.Event) -> None:
-        changed_s = 0.0
+        changed_s = time.monotonic()
         while True:
             asked_s, before = time.monotonic(), self.names
             with suppress(Exception):
@@ -159,7 +161,8 @@ class _Leader:
                 changed.set()
             unsettled = not self.names or now_s < changed_s + UNSETTLED_S
             # An expensive question must not become a load of its own.
-            time.sleep(min(max(NO_LEADER_S, now_s - asked_s), LEADER_S) if unsettled else LEADER_S)
+            soon_s = max(NO_LEADER_S, now_s - asked_s, PRECISION * (now_s - changed_s))
+            time.sleep(min(soon_s, LEADER_S) if unsettled else LEADER_S)
 
 
 def _names(answer: Any) -> list[str]:
