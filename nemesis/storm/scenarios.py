@@ -16,7 +16,7 @@ from nemesis.faults import KINDS
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.plan import MILLISECOND
 from nemesis.storm.parameters import Parameters
-from nemesis.storm.scene import CRASHES, OUTAGES, Scene
+from nemesis.storm.scene import CRASHES, LONGEST_SURGE_NS, OUTAGES, Scene
 from nemesis.triggers import SAID, ordinal
 
 SLOWING = ("delay", "slow_sync", "stutter", "throttle", "hold", "starve")
@@ -97,6 +97,60 @@ def bare_quorum(scene: Scene) -> None:
     scene.depose(scene.span(0.1, 1), at_ns=away_ns)
 
 
+def rival_leaders(scene: Scene) -> None:
+    """Two leaders in turn are cut off with writes that nobody else has. The first returns, and is cut off again while it brings
+    the others up to date. Then the second returns."""
+    election = scene.election()
+    if election is None:
+        flapping_leaders(scene)
+        return
+    hop_ns, bound_ns = min(scene.span(0.02, 0.04), 20 * MILLISECOND), 5 * scene.unit_ns
+    kind = "partition" if "partition" in scene.kinds else None
+    scene.slow_all("delay", 7 * scene.unit_ns, delay_ns=hop_ns, jitter_ns=0, way="in")
+    scene.take_away(LEADER, bound_ns, kind, until=election)
+    scene.surge(LEADER, scene.unit_ns // 2)
+    scene.take_away("it", bound_ns, kind, until=election, on=election)
+    after_ns = int(hop_ns * (1 + 6 * scene.draw()))
+    scene.take_away("it", bound_ns, kind, until=election, on=f"2nd {election}", after_ns=after_ns, at_ns=bound_ns)
+
+
+def _minority(scene: Scene) -> tuple[str, list[str]]:
+    """The last followers, as many as the others can do without, and the remaining followers."""
+    count = max(1, len(scene.followers) // 2)
+    return ",".join(scene.followers[-count:]), scene.followers[:-count]
+
+
+def housekeeping(scene: Scene) -> None:
+    """Writes pile up until a node creates or renames a file, as it does to compact or rotate its log. Just then the leader goes
+    away and a minority that has missed those writes returns, so the cluster depends on what that node has kept."""
+    lagging, witnesses = _minority(scene)
+    node = witnesses[0] if scene.chance(0.7) else LEADER
+    trigger, bound_ns = scene.rare_moment(node) or scene.moment(node, 100), 5 * scene.unit_ns
+    if trigger is None:
+        return
+    scene.add("surge", LEADER, min(bound_ns, 2 * LONGEST_SURGE_NS), until=trigger)
+    scene.take_away(lagging, bound_ns, until=trigger)
+    if node == LEADER:
+        scene.crash(LEADER, scene.span(0.05, 4), on=trigger)
+        return
+    if scene.chance(0.7):
+        scene.crash(",".join(witnesses), scene.span(0.01, 0.3), on=trigger)
+    scene.depose(scene.span(0.1, 1), on=trigger)
+
+
+def second_crash(scene: Scene) -> None:
+    """A follower crashes in the middle of a write. It recovers, acknowledges writes that a minority misses, and crashes again
+    when the leader goes away. What a recovery leaves on the disk shows only in the next one."""
+    lagging, witnesses = _minority(scene)
+    trigger = f"agent {witnesses[0]} appended" if "appended" in scene.offer.moments else None
+    kind, down_ns = scene.crash_kind(), scene.span(0.01, 0.2)
+    scene.add(kind, witnesses[0], down_ns, on=trigger, params={"unsynced": "torn"} if kind == "power" else None)
+    away_ns, swap_ns = scene.span(0.5, 1), scene.span(1.5, 2.5) + scene.recovery_ns // 2
+    scene.take_away(lagging, away_ns, at_ns=swap_ns - away_ns)
+    scene.crash(",".join(witnesses), scene.span(0.01, 0.3), at_ns=swap_ns)
+    scene.depose(scene.span(0.1, 1), at_ns=swap_ns)
+
+
 def followers_crash(scene: Scene) -> None:
     """All followers crash at once, and must go on without the leader from what is on their disks."""
     trigger = scene.moment(scene.followers[0], 10) if scene.chance(0.6) else None  # while a write is under way
@@ -163,24 +217,33 @@ def lagging_follower(scene: Scene) -> None:
 
 
 def contested_election(scene: Scene) -> None:
-    """Two nodes that hear each other late or not at all compete for the others' votes. Voters restart between their requests,
-    or their votes arrive in a later round."""
+    """Two nodes that cannot hear each other compete for the others' votes, which may arrive in a later round."""
     voter = scene.pick(scene.nodes)
     first, second = [node for node in scene.nodes if node != voter][:2]
-    length_ns, election = scene.span(3, 5), scene.election()
+    length_ns = scene.span(3, 5)
     scene.link("drop", first, second, length_ns, way="both", probability=1.0)
-    if "delay" in scene.kinds and scene.chance(0.35):
-        late: Parameters = {"delay_ns": min(scene.span(0.2, 1), LONGEST_NS), "way": scene.pick(("in", "out", "both"))}
-        scene.add("delay", scene.pick((voter, first, second)), length_ns, params=late)
-        scene.take_away(LEADER, scene.span(0.5, 1.2))
+    late: Parameters = {"delay_ns": min(scene.span(0.2, 1), LONGEST_NS), "way": scene.pick(("in", "out", "both"))}
+    scene.add("delay", scene.pick((voter, first, second)), length_ns, params=late)
+    scene.take_away(LEADER, scene.span(0.5, 1.2))
+
+
+def restarting_voter(scene: Scene) -> None:
+    """Two nodes that cannot hear each other start an election together. The voters come up when both are asking, with logs that
+    favour neither, and restart after they have answered one."""
+    first, second, *rest = scene.nodes
+    voters, election = ",".join(rest), scene.election()
+    lead_ns, down_ns = scene.unit_ns // 5, scene.span(0.01, 0.05)
+    back_ns = lead_ns + down_ns + scene.span(0.4, 0.7)
+    scene.crash(voters, back_ns)
+    scene.crash(f"{first},{second}", down_ns, at_ns=lead_ns)
+    scene.link("drop", first, second, back_ns + scene.span(1, 2), lead_ns, way="both", probability=1.0)
+    if election and scene.chance(0.75):
+        scene.take_away("it", scene.span(0.7, 1.5), on=election)
+        scene.crash(voters, 0, on=election)
         return
-    scene.crash("all", scene.span(0.01, 0.2))  # all start their election timers together
-    if election and scene.chance(0.65):
-        scene.take_away("it", scene.span(1.5, 3), on=election)
-        scene.crash("others", 0, on=election)
-        return
-    for _ in range(between(scene.draw, 2, 4)):
-        scene.crash(voter, 0, on=scene.moment(voter, 16), after_ns=scene.instant() // 8, at_ns=scene.span(0.5, 3))
+    for _ in range(between(scene.draw, 1, 3)):
+        when = scene.moment(rest[0], 8)
+        scene.crash(voters, 0, on=when, after_ns=scene.instant() // 8, at_ns=back_ns + scene.span(0.05, 1))
 
 
 def late_messages(scene: Scene) -> None:
@@ -209,7 +272,14 @@ def stale_connection(scene: Scene) -> None:
         scene.least_ns = at_ns + stuck_ns + silent_ns // 2
     if scene.chance(0.75):
         scene.add("pause", node, silent_ns)
-    scene.surge(LEADER, silent_ns)
+    lagging, witnesses = _minority(scene)
+    if not witnesses or scene.chance(0.65):
+        scene.surge(LEADER, silent_ns)  # perhaps past a snapshot
+        return
+    # Nobody repairs what the old messages do, and nobody else has the latest writes.
+    arrival_ns, away_ns = at_ns + stuck_ns, max(stuck_ns - silent_ns, scene.unit_ns // 10)
+    scene.take_away(lagging, away_ns + scene.unit_ns // 5, at_ns=max(0, arrival_ns - away_ns))
+    scene.depose(scene.span(0.1, 1), scene.kind("pause", "kill"), at_ns=max(0, arrival_ns - scene.unit_ns // 20))
 
 
 def partial_partition(scene: Scene) -> None:
@@ -313,16 +383,20 @@ SCENARIOS = (
     Scenario(isolated_leader, 1.0, OUTAGES),
     Scenario(paused_leader, 2.0, ("pause",)),
     Scenario(late_replies, 1.5, ("pause",), nodes=3),
-    Scenario(flapping_leaders, 3.0, OUTAGES),
+    Scenario(flapping_leaders, 2.0, OUTAGES),
+    Scenario(rival_leaders, 1.5, OUTAGES, nodes=3),
     Scenario(bare_quorum, 1.2, OUTAGES),
+    Scenario(housekeeping, 1.2, CRASHES, nodes=3),
+    Scenario(second_crash, 0.8, CRASHES, nodes=3),
     Scenario(followers_crash, 1.8, CRASHES),
     Scenario(blackout, 1.2, CRASHES, nodes=1),
     Scenario(crash_at_event, 1.0, CRASHES, nodes=1),
     Scenario(crash_in_recovery, 1.0, CRASHES, nodes=1),
     Scenario(lagging_follower, 1.2, OUTAGES),
-    Scenario(contested_election, 1.0, CRASHES, nodes=3),
+    Scenario(contested_election, 0.5, ("delay",), nodes=3),
+    Scenario(restarting_voter, 0.8, CRASHES, nodes=3),
     Scenario(late_messages, 1.0, ("delay", "hold")),
-    Scenario(stale_connection, 1.0, ("delay", "hold")),
+    Scenario(stale_connection, 1.5, ("delay", "hold")),
     Scenario(partial_partition, 0.7, ("partition",)),
     Scenario(lagging_reads, 0.4, ("delay",)),
     Scenario(operator_action, 10.0, ("action",), nodes=1),

@@ -121,6 +121,11 @@ class Scene:
         nth = ordinal(math.floor(log_uniform(self.draw, 1, latest + 1)))
         return f"{nth} agent {node} {kind}" if node else f"{nth} {kind}"
 
+    def rare_moment(self, node: str) -> str | None:
+        """A trigger at one of the next files that a node creates or renames; None if the backend sees neither."""
+        kinds = [kind for kind in RARE_MOMENTS if kind in self.offer.moments]
+        return f"{ordinal(self.pick((1, 1, 2, 2, 3)))} agent {node} {self.pick(kinds)}" if kinds else None
+
     def event(self, node: str | None = None) -> str | None:
         """A trigger at a log event, or else at a moment. An event that is named after an action comes only with that."""
         spontaneous = [name for name in self.offer.log_events if name not in self.offer.actions]

@@ -182,6 +182,26 @@ def test_a_paused_leader_wakes_while_replies_from_before_the_election_are_on_the
     assert len(arrivals_ns) == 2 and min(arrivals_ns) >= awake_ns - TICK_NS
 
 
+class Compacting(Model):
+    def _tick(self, scheduler):
+        super()._tick(scheduler)
+        if self.now % (300 * MILLISECOND) == 0:
+            for node in filter(self._healthy, range(self.nodes)):
+                scheduler.observe(node, "replica", "renamed", 0, self.now)
+
+
+def test_when_a_node_compacts_the_leader_goes_away_and_a_lagging_node_returns(monkeypatch):
+    only(monkeypatch, "housekeeping")
+    model, offer = Compacting(), Offer(OFFERED, ("renamed",), (), (), True, 45 * SECOND)
+    plan = model.run(StormScheduler(plan_of(seed=1, storm=Storm()), model, model.record, offer))
+    times = {(row[1], row[2]): row[0] for row in model.rows}
+    faults = list(enumerate(plan.faults))
+    returns = {times["end", index] for index, one in faults if one.until and one.target == "agent:@follower2"}
+    departures = {times.get(("begin", index)) for index, one in faults if one.trigger and "@leader" in one.target}
+    assert len(returns & departures) >= 3
+    assert all(time_ns % (300 * MILLISECOND) == 0 for time_ns in returns & departures)
+
+
 def test_a_log_event_of_an_action_is_awaited_only_with_that_action() -> None:
     offer = Offer(OFFERED, ("synced",), ("transfer_leadership",), ("transfer_leadership",), True, 45 * SECOND)
     awaiting = set()
