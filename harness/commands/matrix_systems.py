@@ -70,3 +70,5 @@ def _report(outcome: Outcome, as_json: bool) -> None:
         click.echo(f"not found again: {', '.join(outcome.not_found)}")
     runs = "1 run" if outcome.ran == 1 else f"{outcome.ran} runs"
     click.echo(f"{runs}, {len(outcome.alarms)} false alarms in controls")
+    if outcome.interrupted:
+        click.echo("interrupted: finished trials are saved, and the same command continues from them")

@@ -22,6 +22,7 @@ from harness.runs.execute import execute
 from harness.runs.system_plan import DEFAULT_STRATEGY, plan_for
 from harness.search.blackbox_tactics import BlackBoxTactics
 from harness.search.recorded_runner import RecordedRunner
+from harness.search.shrink import BUDGET as VIRTUAL_BUDGET
 from harness.search.shrink import Shrinker
 from harness.systems.find import load, must_have_packages, named
 from nemesis.plan import load_plan
@@ -31,6 +32,8 @@ BUDGET = 40
 BUDGET_S = 2400
 """Most load of all these runs: of a row that shows only after minutes there are fewer."""
 TRIES = 3
+VIRTUAL_S, REPLAYS = 120, 20
+"""In virtual time: the limit of a shrink on one core, and how often its result is replayed."""
 USUAL_S = 30
 ASK_S = 120
 """Longest that a program may take to tell its version: on a busy machine `npm list` needs a minute."""
@@ -132,12 +135,16 @@ def find_smallest(row: Row, seed: int, run: Path | None, progress: Callable[[str
         recorded = runner.read(read_results(run), run)
         if not recorded.rule:
             return None
+        tactics = BlackBoxTactics(deterministic=runner.deterministic, tries=TRIES)
+        if row.search_s:
+            tactics.final_runs = REPLAYS
         shrinker = Shrinker(
             load_plan(run / "plan.json"),
-            BUDGET if row.search_s else max(1, min(BUDGET, BUDGET_S // (row.duration_s or USUAL_S))),
+            VIRTUAL_BUDGET if row.search_s else max(1, min(BUDGET, BUDGET_S // (row.duration_s or USUAL_S))),
             lambda plan, runs: progress(f"{runs} runs: {len(plan.faults)} faults are enough"),
             runner=runner,
-            tactics=BlackBoxTactics(deterministic=runner.deterministic, tries=TRIES),
+            tactics=tactics,
+            seconds=VIRTUAL_S if row.search_s else None,
         )
         result = shrinker.shrink(recorded)
     if result.rule is None:
