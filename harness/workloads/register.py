@@ -45,6 +45,8 @@ class Registers(Workload):
         self._places = self._next_number
         self._acknowledged: list[str] = []
         """The key of each acknowledged change, in order."""
+        self._once_newest: list[str] = []
+        """The keys that were the newest at some probe. They sample the run's time evenly, even through a surge of writes."""
 
     def next(self, client: int) -> Request:
         place, function = int(self.draw() * self._places), self.function()
@@ -73,12 +75,16 @@ class Registers(Workload):
         return share
 
     def probe(self, node: int) -> Request:
-        """Mostly the key that changed last, which exposes a stale node; else a recent one; now and then any."""
+        """The key that changed last, which exposes a stale node; a recent one; or an older one that a node may have lost."""
         if not self._acknowledged:
             return Request("read", KEYS[0])
-        kind, count = self.draw(), len(self._acknowledged)
-        age = 0 if kind < 0.5 else -RECENT * math.log(1 - self.draw()) if kind < 0.8 else count ** self.draw()
-        return Request("read", self._acknowledged[max(0, count - 1 - int(age))])
+        if self._once_newest[-1:] != self._acknowledged[-1:]:
+            self._once_newest.append(self._acknowledged[-1])
+        kind = self.draw()
+        if kind >= 0.65:
+            return Request("read", self._once_newest[-int(len(self._once_newest) ** self.draw())])
+        age = 0 if kind < 0.45 else -RECENT * math.log(1 - self.draw())
+        return Request("read", self._acknowledged[max(0, len(self._acknowledged) - 1 - int(age))])
 
     def answered(self, client: int, request: Request, answer: Any) -> None:
         """The next compare-and-set expects the value that was last seen or written."""

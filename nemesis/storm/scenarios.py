@@ -263,17 +263,19 @@ def stale_connection(scene: Scene) -> None:
     node, silent_ns = scene.followers[0], scene.span(3.5, 8)
     stuck_ns = min(silent_ns + scene.span(0.5, 2), LONGEST_NS)
     at_ns = scene.span(0.1, 0.4)  # so that a sleeper wakes to find that it has heard from the leader
-    if scene.kind("hold", "delay") == "hold":
+    if "delay" not in scene.kinds or (
+        "hold" in scene.kinds and scene.chance(0.2)
+    ):  # a hold may pick an idle connection
         scene.add("hold", node, stuck_ns, at_ns=at_ns)
     else:
         scene.link(
             "delay", LEADER, node, int(silent_ns * (0.4 + 0.4 * scene.draw())), at_ns, delay_ns=stuck_ns, jitter_ns=0
         )
         scene.least_ns = at_ns + stuck_ns + silent_ns // 2
-    if scene.chance(0.75):
+    if scene.chance(0.9):
         scene.add("pause", node, silent_ns)
     lagging, witnesses = _minority(scene)
-    if not witnesses or scene.chance(0.65):
+    if not witnesses or scene.chance(0.7):
         scene.surge(LEADER, silent_ns)  # perhaps past a snapshot
         return
     # Nobody repairs what the old messages do, and nobody else has the latest writes.
