@@ -169,7 +169,10 @@ def _without_aliases(fault: Fault, members: list[tuple[str, str]]) -> Fault:
 def _chained(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]]) -> Iterator[str]:
     """The fields of ``chained_scheduler``."""
     if plan.built_in and (fault.until is not None or fault.from_ns is not None):
-        yield f"{where}: until and from_ns need a plan with a system; the built-in Paxos has triggers for each of its steps"
+        yield (
+            f"{where}: until and from_ns need a plan with a system; for the built-in Paxos, use a trigger on one of "
+            "its protocol steps"
+        )
     for name in ("from_ns", "within_ns", "linger_ns"):
         if (getattr(fault, name) or 0) < 0:
             yield f"{where}.{name}: must not be negative: {getattr(fault, name)}"
@@ -269,7 +272,10 @@ def _fault(where: str, fault: Fault, plan_ns: int, members: list[tuple[str, str]
     if fault.after_ns < 0:
         yield f"{where}.after_ns: must not be negative: {fault.after_ns}"
     elif fault.after_ns > 0 and fault.trigger is None:
-        yield f"{where}.after_ns: counts from a trigger, and this fault begins at a time; add it to at_ns"
+        yield (
+            f"{where}.after_ns: counts from a trigger, but this fault has none; remove after_ns and add its value to "
+            "at_ns"
+        )
     if fault.duration_ns < -1:
         yield f"{where}.duration_ns: must be at least 0, or -1 (until the final heal), not {fault.duration_ns}"
     elif fault.duration_ns == 0 and kind is not None and kind.lasts:

@@ -58,7 +58,11 @@ def _why_untouched(kind: str, tally: Tally) -> str:
     if tally.met:
         spared = _ON_MESSAGES[kind].spares.format(count=tally.met)
         return f"{spared}; {takers} had already dropped {sum(tally.taken.values())} more" if by else spared
-    return f"0 messages reached it: {takers} had already dropped them" if by else "no message was sent on its links"
+    return (
+        f"0 messages reached this fault: {takers} had already dropped them"
+        if by
+        else "no message was sent on its links"
+    )
 
 
 class Links:

@@ -451,4 +451,4 @@ def _allow(thread: int, cpus: set[int]) -> None:
     except ProcessLookupError:
         return
     except PermissionError as error:
-        raise NotSupported(f"may not pin a thread of another process: {error}") from None
+        raise NotSupported(f"no permission to pin a thread of another process to a CPU: {error}") from None

@@ -31,7 +31,8 @@ def check(target: PathLike, **options: Any) -> RunResult | CheckResult:
             raise UserError(str(error)) from error
     if options:
         raise UserError(
-            f"{', '.join(options)}: only for a history file, because a run is checked as its plan specifies"
+            f"{', '.join(options)}: only for a history file; leave this out for a recorded run, whose plan specifies "
+            "how it is checked"
         )
     directory = find_run(path)
     result = RunResult(directory, check_run(directory))

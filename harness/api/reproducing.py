@@ -74,7 +74,8 @@ def _inspected(
         return nullcontext()
     if backend != "virtual":
         raise UserError(
-            f"{'--trace' if trace else '--stop-at'} needs the backend virtual, but this replay uses {backend}"
+            f"{'--trace' if trace else '--stop-at'} needs the backend virtual, but this replay uses {backend}; add "
+            "--backend virtual if the system supports it"
         )
     from harness.backends.virtual.inspection import Inspection, inspecting
 

@@ -75,7 +75,7 @@ class KeyValueModel:
             return Outcome(None, None, len(items))
         if f == "multi":
             return Outcome(self._multi(expected, value))
-        raise ValueError(f"the model of the store knows no function {f!r}; it knows {', '.join(sorted(KNOWN))}")
+        raise ValueError(f"the store model does not support the function {f!r}; it supports {', '.join(sorted(KNOWN))}")
 
     def _multi(self, tests: Any, lists: Any) -> list[Any]:
         """Whether the tests held, and the answers of the list that was executed."""

@@ -80,14 +80,15 @@ class ModelName(Name):
     "--fails",
     type=Choice(["did-not-happen", "differed", "unknown"]),
     help=(
-        "What a failed operation means. `differed`: a compare-and-set ran and found another value.  [default: "
-        "depends on the format]"
+        "How to interpret a failed operation. `did-not-happen`: it had no effect; `differed`: a compare-and-set ran "
+        "and found another value; `unknown`: it may have taken effect.  [default: depends on the format]"
     ),
 )
 @click.option(
     "--nothing",
     type=Choice(["strict", "unknown"]),
-    help="Whether an empty read means an empty key or an unknown value.  [default: depends on the format]",
+    help="How to interpret a read that returns no value. `strict`: the key was empty; `unknown`: the key may have held "
+    "any value.  [default: depends on the format]",
 )
 @click.option(
     "--order",
@@ -126,7 +127,10 @@ def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> i
     directory = find_run(path)
     unused = [f"--{name.replace('_', '-')}" for name, value in options.items() if value not in _UNASKED]
     if unused:
-        raise UserError(f"{', '.join(unused)}: only for a history file, because a run is checked as its plan specifies")
+        raise UserError(
+            f"{', '.join(unused)}: only for a history file; leave this out for a recorded run, whose plan specifies "
+            "how it is checked"
+        )
     if export is not None:
         _export(directory, export)
     warnings: list[str] = []

@@ -31,7 +31,7 @@ from harness.commands.options import Duration, emit, jobs_option, json_option, o
 @click.option(
     "--plans",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
-    help="Plans to compare in virtual time.  [default: those of the gate]",
+    help="Plans to compare in virtual time.  [default: the plans of `torture gate`]",
 )
 @click.option(
     "--salts",

@@ -13,7 +13,7 @@ from harness.errors import UserError
 
 @click.command()
 @click.argument("run", type=click.Path(path_type=Path), default=Path("store/latest"))
-@click.option("--since", type=Duration(zero=True), help="Start at this time on the report's clock, such as 1.2s.")
+@click.option("--since", type=Duration(zero=True), help="Start at this time, as shown in the report, such as 1.2s.")
 @click.option("--until", type=Duration(zero=True), help="Stop at this time.")
 @click.option("--who", metavar="NAME,…", help="Show only these: nodes such as n1, clients such as 3, or `faults`.")
 @click.option("--slot", type=click.IntRange(1), help="Built-in Paxos: show only this slot.")

@@ -130,8 +130,8 @@ def print_matrix(result: MatrixResult, own: Path | None) -> None:
         click.secho(f"is not deterministic: {short(label, own)}", fg="yellow")
     if result.unsteady:
         click.echo(
-            "  this kill does not count: a planted bug must not use random numbers, a clock, or state in its class "
-            "or module"
+            "  this detection does not count: a planted bug must not use random numbers, a clock, or state in its "
+            "class or module"
         )
     for label in result.killed_equivalents:
         click.secho(f"marked as harmless, but killed: {short(label, own)}", fg="magenta")
@@ -144,7 +144,10 @@ def print_matrix(result: MatrixResult, own: Path | None) -> None:
             fg="yellow",
         )
     if slips:
-        click.echo("  if so, this kill says nothing about the rule that it should break; fix it and measure again")
+        click.echo(
+            "  if so, this failure does not show that the intended rule violation is detected; fix the planted bug "
+            "and measure again"
+        )
     mark = {0: "✔ PASS", 1: "✘ FAIL"}.get(result.exit_code, "? INCONCLUSIVE")
     click.secho(f"{mark}  {sentence_of(result)}", bold=True)
     if shown is not None:
@@ -216,7 +219,7 @@ def state_line(result: MatrixResult) -> str:
         told += f", {result.known} of them in an earlier session"
     if result.interrupted:
         return f"{told}; run the same command to resume"
-    return told + ("; a larger --budget continues with the survivors" if result.survivors else "")
+    return told + ("; a larger --budget continues the search for the undetected bugs" if result.survivors else "")
 
 
 def figure(value: float | None) -> str:

@@ -61,7 +61,7 @@ def other_readings(
         if check(part, type(model)(value), steps=steps).legal:
             if len({op.key for op in history.ops}) > 1 and not check(history, type(model)(value), steps=steps).legal:
                 what = f"key {result.key} began with {show_value(value)}"
-                return [f"{what}, and other keys with something else (--init any)"]
+                return [f"{what}, and other keys with different values (--init any)"]
             return [f"it began with {show_value(value)} (--init {shlex.quote(show_value(value))})"]
     return ["the keys had initial values (--init any)"]
 

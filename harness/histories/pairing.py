@@ -118,7 +118,7 @@ class Pairing:
             return range(self._rank, self._rank + len(events))
         times = [event.time for event in events]
         if None in times:
-            what = "no time_ns, but earlier lines have it: give it in all lines or in none"
+            what = "this line has no time_ns, but earlier lines do; give it in all lines or in none"
             raise self.error(events[times.index(None)], what)
         return times  # type: ignore[return-value]
 
@@ -180,7 +180,11 @@ class Pairing:
         """What a completion belongs to whose client has nothing in flight: to the operation that ended in info before."""
         if crashed is not None and crashed.f == event.f:
             if event.type != "info":
-                self.note(event, f"{event.f} of client {event.process} completes after it had ended with info")
+                self.note(
+                    event,
+                    f"{event.f} of client {event.process} completes after it was already recorded as info "
+                    "(indeterminate)",
+                )
             return crashed
         if event.type == "info":
             if isinstance(event.process, int):
@@ -267,7 +271,7 @@ def _whose(event: Event, in_flight: list[tuple[int, Event]], path: Path | str) -
         found = fitting[0]
         in_flight.remove(found)
         return found[0]
-    what = "nothing is in flight that it could complete" if not in_flight else "several operations are in flight"
+    what = "this completion matches no operation in flight" if not in_flight else "several operations are in flight"
     raise FormatError(path, event.line, f"{what}, and no event names its process")
 
 

@@ -253,4 +253,9 @@ def of_clients(blocks: Iterable[Block], task: Task, *, strict: bool = False) -> 
 def _expect_clients(events: list[Event], task: Task) -> None:
     nameless = next((event for event in events if event.process is None and event.type != "info"), None)
     if nameless is not None:
-        raise FormatError(task.path, nameless.line, f"the {nameless.type} of {nameless.f} names no client; others do")
+        raise FormatError(
+            task.path,
+            nameless.line,
+            f"the {nameless.type} event of {nameless.f} names no client, but other events do; name the client in every "
+            "event",
+        )

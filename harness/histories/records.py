@@ -124,7 +124,11 @@ def _expect_types(fields: Fields, rows: list[Mapping[str, Any]], task: Task, lin
         if known:
             odd = next((value for value in told if value not in known), None)
             if odd is None:
-                raise FormatError(task.path, line, f"no operation begins: {name!r} is never invoke, call or start")
+                raise FormatError(
+                    task.path,
+                    line,
+                    f"the history has no invocations: the field {name!r} is never invoke, call or start",
+                )
             what = f"unknown type {odd!r} in the field {name!r}; expected one of invoke, ok, fail, info"
             raise FormatError(task.path, line + told.index(odd), what)
 

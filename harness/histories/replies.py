@@ -143,7 +143,8 @@ class Replies:
             self.task.unclear_cas = fails is None
         if outcome != "info":
             self.task.note(
-                "an operation that did not succeed counts as one that may have happened (--fails did-not-happen: it did not)"
+                "an operation that did not succeed counts as one that may have happened (if such operations have no "
+                "effect, pass --fails did-not-happen)"
             )
         return Reply("info")
 

@@ -51,8 +51,11 @@ def maelstrom_words(words: Sequence[str], options: Collection[str], note: Callab
             name, equals, value = word.lstrip(LONG_DASHES + "-").partition("=")
             right = f"-{name}" if len(name) == 1 else f"--{name}"
             if right not in options:
-                raise UserError(f"{word!r} has a long dash, as web pages write it; type {right}")
-            note(f"{word!r} has a long dash, as web pages write it: it is read as {right}; Maelstrom would ignore it")
+                raise UserError(f"{word!r} has a long dash, probably copied from a web page; type {right}")
+            note(
+                f"{word!r} has a long dash, probably copied from a web page; it is read as {right}, but Maelstrom "
+                "would ignore it"
+            )
             words[place] = right + equals + value
         elif words[max(0, place - 1)] in options:
             continue  # its value

@@ -164,6 +164,7 @@ def with_planted_bug(plan: Plan, mutant: str | None, note: Callable[[str], None]
         with contextlib.suppress(OSError, UnicodeDecodeError):
             if plan.mutant is not None and Path(path).read_text() != text:
                 note(
-                    f"{path} has changed; the copy in the plan is running. --mutant {plan.mutant.id} plants the current one"
+                    f"{path} has changed, but this run uses the copy stored in the plan; to use the current file, add "
+                    f"--mutant {plan.mutant.id}"
                 )
     return plan

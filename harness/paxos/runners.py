@@ -154,9 +154,9 @@ def must_be_steady(plan: Plan) -> None:
     """Two runs of this plan differed. Raises UserError if the user's own planted bug is the likely cause."""
     if plan.mutant is not None and ":" in plan.mutant.id:
         raise UserError(
-            f"{plan.mutant.id} is not deterministic (strategy {plan.strategy}, seed {plan.seed}): randomize with "
-            "self.context.draw() (a client by self._draw()), read no clock, and keep no state in the class or the "
-            "module"
+            f"{plan.mutant.id} is not deterministic (strategy {plan.strategy}, seed {plan.seed}): get random numbers "
+            "from self.context.draw() (in a client, self._draw()), do not read a clock, and keep no state in the "
+            "class or the module"
         )
 
 

@@ -153,7 +153,7 @@ def _hand(figures: Sequence[Sequence[Figures]], plans: Sequence[int], salts: Seq
 def calibrate_wall(runs: Sequence[WallFigures], *, pairs: int, comparisons: int) -> Calibration:
     """``runs``: of one code, in the order they were made. Raises ValueError if they are fewer than two blocks."""
     if len(runs) < 2 * BLOCK:
-        raise ValueError(f"{len(runs)} runs are too few to draw blocks from; make at least {2 * BLOCK}")
+        raise ValueError(f"{len(runs)} runs are too few for block resampling; make at least {2 * BLOCK}")
     random = Random(0)
     alarms = untold = 0
     seen: Counter[str] = Counter()

@@ -218,9 +218,14 @@ def compare_recorded(
     sides = [_wall_figures(name, runs) for name, runs in ((base_name, base), (head_name, head))]
     both = min(len(side) for side in sides)
     compared = compare_wall(sides[0][:both], sides[1][:both], hard=hard_wall)
-    notes = ["the runs were made before, not in turns: what the machine did meanwhile is part of the difference"]
+    notes = [
+        "these runs were recorded earlier and not interleaved, so changes in machine load may account for part of the "
+        "difference"
+    ]
     if both < max(len(side) for side in sides):
-        notes.append(f"{len(sides[0])} runs against {len(sides[1])}: only the first {both} of each are paired")
+        notes.append(
+            f"base has {len(sides[0])} runs and head has {len(sides[1])}: only the first {both} of each are paired"
+        )
     compared = msgspec.structs.replace(compared, notes=tuple(notes))
     return GateResult(base_name, head_name, 0, broken, (compared,))
 
@@ -253,7 +258,7 @@ def repeated_runs(
             one = real_run(revision, plan, Path(scratch))
             if not isinstance(one, WallFigures):
                 raise HarnessFault(
-                    f"calibration needs passing runs, but run {len(found) + 1} of {count} was not: {_said(one)}"
+                    f"calibration needs passing runs, but run {len(found) + 1} of {count} did not pass: {_said(one)}"
                 )
             found.append(one)
             if kept is not None:

@@ -166,7 +166,8 @@ NEVER = "schedules that never recover"
 VIRTUAL: tuple[VirtualMetric, ...] = (
     VirtualMetric(
         RECOVERY,
-        "longest time without a success from the begin of a fault to the first success after its heal, mean over faults",
+        "longest gap between successful operations, from the start of a fault to the first success after it is "
+        "healed; mean over faults",
         0.05,
         lambda one: one.recovery_ns / one.recovered if one.recovered else None,
         span,
@@ -345,11 +346,15 @@ def _decide(draft: Finding, fallen: bool, counted: bool) -> Finding:
     if interval.worse and fallen and beyond_noise:
         decision, why = "worse", f"at least {_percent(interval.low)}"
     elif noise is not None and max(noise.high, 1 / max(noise.low, 1e-9)) > widest / (1.0 + interval.floor):
-        decision, why = "unknown", f"base against base shows {_percent(noise.low)} to {_percent(noise.high)}"
+        decision, why = (
+            "unknown",
+            f"too noisy to decide: base against base shows {_percent(noise.low)} to {_percent(noise.high)}",
+        )
     elif interval.high > widest:
         decision, why = (
             "unknown",
-            f"a loss of {TO_SEE:.0%} may hide in {_percent(interval.low)} to {_percent(interval.high)}",
+            f"a regression of {TO_SEE:.0%} cannot be ruled out: the interval is {_percent(interval.low)} to "
+            f"{_percent(interval.high)}",
         )
     elif interval.high < 1.0 - interval.floor:
         decision, why = "better", f"at most {_percent(interval.high)}"

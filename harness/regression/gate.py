@@ -103,9 +103,11 @@ def read_plans(path: Path, asked: Asked | None = None) -> list[Plan]:
     try:
         lines = path.read_bytes().splitlines()
     except OSError as error:
-        raise UserError(f"{path} cannot be read ({error.strerror}); `torture gate --draw-plans` makes it") from error
+        raise UserError(
+            f"{path} cannot be read ({error.strerror}); create it with `torture gate --draw-plans`"
+        ) from error
     if not lines:
-        raise UserError(f"{path} holds no plan; `torture gate --draw-plans` makes it")
+        raise UserError(f"{path} holds no plan; generate plans with `torture gate --draw-plans`")
     return [complete_plan(line, f"{path}, line {number}", asked) for number, line in enumerate(lines, 1)]
 
 
@@ -133,7 +135,7 @@ def read_baseline(path: Path) -> Baseline:
     try:
         found = msgspec.json.decode(path.read_bytes(), type=Baseline)
     except OSError as error:
-        raise UserError(f"{path} cannot be read ({error.strerror}); --write-baseline writes it") from error
+        raise UserError(f"{path} cannot be read ({error.strerror}); create it with --write-baseline") from error
     except msgspec.DecodeError as error:
         raise UserError(f"{path} is not a baseline ({error}); write it again with --write-baseline") from error
     if found.schema_version != SCHEMA_VERSION:

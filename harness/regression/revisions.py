@@ -104,12 +104,12 @@ def _git(where: Path, *arguments: str) -> str:
     try:
         ended = _run_git(where, *arguments)
     except FileNotFoundError:
-        raise UserError("git is not installed; revisions need it") from None
+        raise UserError("git is not installed; install it to compare revisions") from None
     if ended.returncode:
         what = arguments[-1].removesuffix("^{commit}")
         raise UserError(
             f"git {arguments[0]} {what}: {ended.stderr.strip() or 'no such revision'}; name a commit, a branch or `.`, "
-            "or on both sides what was recorded: directories of runs, or baselines"
+            "or give two directories of recorded runs or two baselines"
         )
     return ended.stdout.strip()
 

@@ -59,7 +59,9 @@ def as_maelstrom(directory: Path, results: Results, available: bool) -> Maelstro
         return MaelstromVerdict(CRASHED, f"{ended[0].targets[0]} exited with code {ended[0].evidence.get('code')}")
     deaf = next((row for row in notes(case, "mistake") if row.evidence["kind"] in BAD_LINES), None)
     if deaf is not None and not setting.one_mistake:
-        return MaelstromVerdict(INVALID, f"it would stop reading from {deaf.targets[0]}: {deaf.evidence['text']}")
+        return MaelstromVerdict(
+            INVALID, f"Maelstrom would stop reading from {deaf.targets[0]}: {deaf.evidence['text']}"
+        )
     if never := _never_succeeded(results):
         return MaelstromVerdict(INVALID, f"no {never[0]} ever succeeded")
     judged = _workload(case, setting.workload, results, setting.one_mistake)
@@ -151,7 +153,7 @@ def _counter(case: Case, read_once: bool) -> MaelstromVerdict:
     if wrong := [op.result for op in reads if op.result not in possible]:
         return MaelstromVerdict(INVALID, f"a final read returned {wrong[0]}, but the acknowledged adds total {total}")
     if not read_once and len(rounds) > 1 and note(case, "network").get("messages", {}).get("with_services"):
-        why = "the final reads had to be repeated, and Maelstrom makes them once; run with --like-maelstrom"
+        why = "the final reads had to be repeated, but Maelstrom reads only once; run with --like-maelstrom"
         return MaelstromVerdict(UNKNOWN, why)
     return MaelstromVerdict(VALID, f"all {len(reads)} final reads return the sum of the adds")
 

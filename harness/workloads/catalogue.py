@@ -77,8 +77,8 @@ def choose_workload(asked: str, offered: Collection[str], system: str) -> str:
     fitting = [f"{name}{at}{options}" for name, one in WORKLOADS.items() if set(one.needs) <= set(offered)]
     if not fitting:
         raise UserError(
-            f"{system}: its clients offer {methods}, and no workload runs with that; `torture list workloads` shows what "
-            "each needs. read and write are enough"
+            f"{system}: its clients offer {methods}, which is not enough for any workload; `torture list workloads` "
+            "shows what each needs. Implementing read and write is enough"
         )
     for candidate in fitting:
         with suppress(UserError):

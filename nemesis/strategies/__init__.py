@@ -134,8 +134,8 @@ STRATEGIES: dict[str, Strategy] = {
         ),
         (
             "boundaries",
-            "for a system file: all nodes lose power at the 1st write after a start, at the 2nd write after a later"
-            " start, and so on; with odd seeds at syncs",
+            "for a system file: all nodes lose power at the 1st write after a start, at the 2nd write after a later "
+            "start, and so on; odd seeds count syncs instead of writes",
             0.0,
         ),
         (

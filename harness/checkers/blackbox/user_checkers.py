@@ -27,7 +27,7 @@ def check_all(case: Case, taken: Iterable[str]) -> Iterator[CheckResult]:
         return
     try:
         checkers = system_of(case.plan).checkers
-        why = "the system no longer lists it"
+        why = "the system's `checkers` list no longer contains it"
     except UserError as error:
         checkers, why = (), f"the system cannot be loaded: {error}"
     used = set(taken)
@@ -76,7 +76,8 @@ def _as_violation(found: object, name: str) -> Violation:
         found = Violation("", found)
     if not isinstance(found, Violation):
         raise TypeError(
-            f"it produced {found!r:.80}; yield run.violation(...) or a message for each violation, or nothing"
+            f"the checker produced {found!r:.80}; yield run.violation(...) or a message for each violation, and "
+            "nothing if there is none"
         )
     return found if "/" in found.rule else replace(found, rule=f"{name}/{found.rule or 'violated'}")
 

@@ -206,7 +206,10 @@ def _zones_result(zones: Zones, encoded: Encoded, history: History) -> Result | 
         aborted = next((op for op in history.failed if op.key == key and _produces(op, ops[0])), None)
         if aborted is not None:
             rule, ops = "aborted-read", (ops[0], aborted)
-            because = (f"only {show(aborted)} would have written it, and that was reported as failed",)
+            because = (
+                f"the only operation that could have written this value is {show(aborted)}, which was reported as "
+                "failed",
+            )
             sentence = explain.sentence(rule, key, ops)
     return Result(False, sentence, "zones", rule, key, ops, because)
 

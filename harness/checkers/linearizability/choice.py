@@ -241,8 +241,9 @@ def settle(history: History, name: str, result: Result) -> Result:
         verdicts = {True: "legal", False: "illegal"}
         if other.another_object:
             sentence = (
-                f"as {name} it is {verdicts[result.legal]} ({result.sentence}), as {other.name} {verdicts[found.legal]} "
-                f"({found.sentence}); say which it is: --model {name} or --model {other.name}"
+                f"the verdict depends on the model: the history is {verdicts[result.legal]} as {name} "
+                f"({result.sentence}), but {verdicts[found.legal]} as {other.name} ({found.sentence}); choose --model "
+                f"{name} or --model {other.name}"
             )
             return Result(
                 None, sentence, result.engine, "two-models", result.key, result.ops or found.ops, stats=result.stats

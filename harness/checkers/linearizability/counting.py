@@ -45,22 +45,34 @@ def check_counter(changes: Sequence[tuple[Op, Any]], reads: Sequence[Op], first:
     for number, read in sorted(answered, key=lambda one: (one[0], one[1].call)):
         called = bisect.bisect_left(most, number)
         if number < 0 or called == len(most):
-            return CounterFinding(read, None, "the counter never held that much" if number > 0 else "it only grew")
+            return CounterFinding(
+                read,
+                None,
+                "a read returned a value that the counter could never have reached" if number > 0 else "it only grew",
+            )
         if len(sizes) == 1 and number % min(sizes):
-            return CounterFinding(read, None, f"it was only changed by {min(sizes)} at a time")
+            return CounterFinding(
+                read,
+                None,
+                f"a read returned a value that cannot be reached in steps of {min(sizes)}, the size of every change",
+            )
         earliest = by_call[called - 1][0] if called else -1
         returned = bisect.bisect_right(least, number)
         last = by_return[returned - 1][0] if returned < len(least) else NEVER
         if earliest > read.ret:
-            return CounterFinding(read, None, "less than that had been added when it returned")
+            return CounterFinding(
+                read, None, "a read counted more changes than had been invoked by the time it returned"
+            )
         if last < read.call:
-            return CounterFinding(read, None, "more than that had been added before it was called")
+            return CounterFinding(read, None, "a read missed changes that were acknowledged before it was invoked")
         if read.call > moment:
             moment, latest = read.call, read
         if earliest > moment:
             moment, latest = earliest, read
         if moment > min(last, read.ret):
-            return CounterFinding(read, latest, "another read must precede it, but could only have happened later")
+            return CounterFinding(
+                read, latest, "a read returned too early to follow another read that counted fewer changes"
+            )
     if len(sizes) != 1:
         return None
     (size,) = sizes
@@ -94,11 +106,16 @@ def _give_out(changes: list[Op], reads: list[tuple[int, Op]]) -> CounterFinding 
         if not called:
             assert after is not None  # or all changes were called
             return CounterFinding(
-                after, before, "less than that had been added when it returned, according to another read"
+                after,
+                before,
+                "a read counted more changes than could have taken effect before it returned, given what another "
+                "read saw",
             )
         if before is not None and called[0][0] < before.call:
             return CounterFinding(
-                before, earlier, "more had been added before it was called, according to another read"
+                before,
+                earlier,
+                "a read missed changes that must have taken effect before it was invoked, given what another read saw",
             )
         heapq.heappop(called)
         earlier = after

@@ -134,7 +134,7 @@ class _Encoder:
         if found is UNKNOWN:
             raise _Unsuitable("a failed compare-and-set does not report what it found")
         if found == expected:
-            raise _Broken("failed-on-a-match", "it failed although it found what it expected", op)
+            raise _Broken("failed-on-a-match", "the compare-and-set failed although it found the expected value", op)
         return READ, self.cluster(known, found), -1, op.call, op.ret
 
     def guess_initial(self, ops: list[Op], known: dict[Any, int]) -> None:
@@ -169,7 +169,7 @@ class _Encoder:
             else:
                 raise _Unsuitable("a key is used as a register and as a list")
         if self.init not in (None, ()):
-            raise _Unsuitable("a list that does not begin empty")
+            raise _Unsuitable("the list is not initially empty")
         if len(appends) > self.list_bound:
             raise _Unsuitable(f"a list may have grown beyond the {self.list_bound} values that are kept")
         place = self.places(reads, appends)
@@ -185,16 +185,16 @@ class _Encoder:
 
     def add_text(self, ops: list[Op]) -> None:
         if self.init != "":
-            raise _Unsuitable("a text that does not begin empty")
+            raise _Unsuitable("the string is not initially empty")
         pieces: dict[str, Op] = {}
         for op in ops:
             if op.f != "read":
                 if not isinstance(op.value, str) or not op.value or op.value in pieces:
-                    raise _Unsuitable("a text is added twice, or empty")
+                    raise _Unsuitable("a written or appended value is repeated, empty or not a string")
                 pieces[op.value] = op
         ordered = sorted(pieces)
         if any(longer.startswith(piece) for piece, longer in itertools.pairwise(ordered)):
-            raise _Unsuitable("of the texts that are added, one begins with another")
+            raise _Unsuitable("one written or appended string is a prefix of another")
         lengths = sorted({len(piece) for piece in pieces})
         before: dict[str, str] = {}
         known: dict[Any, int] = {}
@@ -273,7 +273,12 @@ def follow(read: Op, text: str, pieces: dict[str, Op], lengths: list[int], befor
                 detail = f"{piece!r}, appended once, follows {last!r} here but {before[piece]!r} elsewhere"
                 raise _Broken("forked-lists", detail, read, op)
         elif at:
-            raise _Broken("forked-lists", f"{piece!r} was not appended but written, yet it follows {last!r}", read, op)
+            raise _Broken(
+                "forked-lists",
+                f"{piece!r} follows {last!r} in a read, but it came from a write, which replaces the whole value",
+                read,
+                op,
+            )
         last = piece
         at += len(piece)
     return last

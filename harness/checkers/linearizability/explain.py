@@ -160,7 +160,7 @@ def add_witnesses(
         ops = (*ops, op)
         if op.pending:
             values.append(op.value[1])
-        told.append(f"{show(op)} shows that {show_value(value)} took effect, and in which order")
+        told.append(f"{show(op)} shows that {show_value(value)} took effect, and fixes its place in the order")
     return ops, tuple(told)
 
 

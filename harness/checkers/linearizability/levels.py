@@ -126,7 +126,9 @@ def _explain(early: Op | None, late: Op | None, levels: list[_Level], content: d
         )
     if late.f == "read":
         missing = _one_of(content[id(early)] - content[id(late)])
-        return SetFinding("lost-element", (early, late), (f"{missing} was read before, and is gone in the later read",))
+        return SetFinding(
+            "lost-element", (early, late), (f"an earlier read contained {missing}, but a later read does not",)
+        )
     if early.f == "read":
         return SetFinding(
             "read-from-future", (early, late), (f"{show_value(late.value)} was read before it was added",)
@@ -138,7 +140,10 @@ def _explain(early: Op | None, late: Op | None, levels: list[_Level], content: d
         and late.value in content[id(level.returned_first)]
         and early.value not in content[id(level.returned_first)]
     )
-    told = f"{show_value(late.value)} was added only after {show_value(early.value)} had been, and was read without it"
+    told = (
+        f"a read contains {show_value(late.value)} but not {show_value(early.value)}, whose add had completed before "
+        "the other add began"
+    )
     return SetFinding("lost-element", (early, late, between), (told,))
 
 
@@ -152,7 +157,9 @@ def _no_chain(
     more = _one_of(content[id(read)] - content[id(other)])
     missing = _one_of(content[id(other)] - content[id(read)])
     return SetFinding(
-        "forked-sets", (other, read), (f"the first has {missing} and not {more}, the second {more} and not {missing}",)
+        "forked-sets",
+        (other, read),
+        (f"the first read contains {missing} but not {more}; the second contains {more} but not {missing}",),
     )
 
 

@@ -136,7 +136,7 @@ class VersionedRegister(Model):
             return Illegal(f"cannot read {op.result!r} from a register that holds {state!r}")
         told, new = op.value
         if told not in (None, version + 1):
-            return Illegal(f"cannot make version {told}: the register is at version {version}")
+            return Illegal(f"cannot write version {told}: the register is at version {version}")
         if op.f == "write":
             return version + 1, new
         if op.f != "cas":
@@ -270,7 +270,7 @@ class MultiRegister(Model):
                 registers[key] = (*held, value)
                 changed.add(key)
             else:
-                return Illegal(f"a transaction has no step {f!r}")
+                return Illegal(f"a transaction does not support the micro-operation {f!r}")
         if not changed:
             return state
         # What stays must not be hashed again: the lists may be long, and many.

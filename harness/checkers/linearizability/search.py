@@ -153,7 +153,9 @@ def _illegal(run: Frontier, position: int, before: Configs) -> SearchResult:
             continue
         states.append(value)
         answer = run.model.step(value, op)
-        reasons.append(answer.why if isinstance(answer, Illegal) else "a concurrent operation would then be impossible")
+        reasons.append(
+            answer.why if isinstance(answer, Illegal) else "placing it here would make a concurrent operation illegal"
+        )
         if len(states) == 10:
             break
     others = tuple(run.ops[other.position] for other in run.in_flight() if other.position != position)

@@ -89,7 +89,8 @@ def condensed(history: History, model: Model, result: Result) -> Result:
     replaced: tuple[str, ...] = ()
     if replacing is not None:
         replaced = (
-            f"operations that ended before {show(replacing)} was called do not matter: it replaced their effects",
+            f"operations that ended before {show(replacing)} was called do not matter, because that operation "
+            "overwrote their effects",
         )
     if len(ops) > MOST_OPERATIONS:
         if len(ops) <= MOST_LISTED:

@@ -137,7 +137,11 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     waits = [fault for fault in faults if fault.begin_ns is None and _foresees(case.plan.faults[fault.index])]
     faults = tuple(fault for fault in faults if fault not in waits)
     if not faults:
-        text = "the plan's only faults wait for a trigger that needs a bug" if waits else "the plan has no faults"
+        text = (
+            "the plan's only faults wait for a trigger that needs a bug in the system to fire"
+            if waits
+            else "the plan has no faults"
+        )
         return CheckResult(NAME, Verdict.PASS, text, (), stats, ABOUT)
     missing = [fault for fault in faults if not fault.landed and "overshadowed_by" not in fault.evidence]
     if stats["landed"]:

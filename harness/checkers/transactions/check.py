@@ -39,8 +39,8 @@ def check_level(history: History, model: MultiRegister, steps: int = DEFAULT_STE
         assumed, result = result, _checked(history, model, first, steps)
         if result.legal is None:
             result.sentence = (
-                "the verdict depends on the initial values; give them with --init. "
-                f"If none equals a value that was written later: {assumed.sentence}"
+                "the verdict depends on the initial values; give them with --init. Assuming that no initial value is "
+                f"written again later: {assumed.sentence}"
             )
     if result.legal is not None:
         return result

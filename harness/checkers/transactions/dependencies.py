@@ -133,7 +133,7 @@ class _Builder:
             if version == key.first or version in finals or (version is None and key.first == ()):
                 continue
             if version is None and version not in key.writer:
-                because = f"it read nothing from {key.name}, which began with {show_value(key.first)}"
+                because = f"it read no value from {key.name}, whose initial value is {show_value(key.first)}"
                 self._odd("phantom", key, because, reader)
             elif version not in key.writer:
                 self._unwritten(key, version, reader)
@@ -187,7 +187,7 @@ class _Builder:
                     self._odd("future-read", key, told, reader)
                 elif writer >= 0:
                     if key.final[writer] != version[-1]:
-                        told = f"it read {key.name} between two appends of the other: {show_value(version)}"
+                        told = f"it read {key.name} between two appends of another transaction: {show_value(version)}"
                         self._odd("G1b", key, told, reader, writer)
                     edge(writer, WR, reader)
             if length == len(longest):

@@ -163,5 +163,5 @@ def _reads_have_sources(found: Dependencies) -> bool | Oddity | None:
                 if not missing[reader]:
                     committed.append(reader)
     stuck = tuple(number for number, count in enumerate(missing) if count)
-    because = "each read a value that could have been committed only after it"
+    because = "each transaction read a value whose writer could only have committed after that transaction"
     return Oddity("G1c", stuck[:6], next(iter(readers))[0], because) if stuck else True

@@ -197,8 +197,8 @@ def _no_progress(
         yield Violation(
             rule="liveness/no-progress",
             sentence=(
-                f"{_who(calls, bool(case.places))} asked {len(calls)} times after the heal and got no answer within "
-                f"{bound / 1e9:g} s"
+                f"{_who(calls, bool(case.places))} sent {len(calls)} requests after the faults were healed and got no "
+                f"answer within {bound / 1e9:g} s"
             ),
             time_ns=healed + bound,
             operations=tuple(call.as_dict() for call in calls[:3]),

@@ -141,8 +141,8 @@ class Answers:
         if proposed + refused > requests:
             self.sink.add(
                 "answer/refused",
-                f"{self.sink.name(agent)} received {requests} requests for command {key[1]} of client {key[0]}, proposed it "
-                f"{proposed} times and refused it {refused} times: now it {what}",
+                f"{self.sink.name(agent)} handles command {key[1]} of client {key[0]} more often than it was requested "
+                f"({requests} requests, {proposed} proposals, {refused} refusals); the latest step is that it {what}",
                 time_ns,
                 (agent,),
             )

@@ -106,7 +106,10 @@ class Comparisons:
     def _must_trust(self, agent: int, time_ns: int, known: _Known) -> None:
         if known.confirmed is not None and time_ns > known.confirmed[0]:
             (_, slot), known.confirmed = known.confirmed, None
-            what = f"still doubts its state, though a majority has sent it the same checksum after slot {slot}"
+            what = (
+                "still treats its state as unverified, though a majority has sent it the same checksum after slot "
+                f"{slot}"
+            )
             self.sink.add("checksum/still-doubts", f"{self.sink.name(agent)} {what}", time_ns, (agent,), slot)
 
     def on_snapshot(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:

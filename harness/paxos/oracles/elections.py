@@ -149,8 +149,8 @@ class Elections:
         if own is not None and learned is not None and own - learned > 2 * self.lag_slots:
             self.sink.add(
                 "election/lagging",
-                f"{self.sink.name(agent)} has learned {own} slots and grants {self.sink.name(ballot[1])}, which has learned "
-                f"{learned}, a pre-vote of {show(ballot)}",
+                f"{self.sink.name(agent)} grants a pre-vote for {show(ballot)} to the lagging candidate "
+                f"{self.sink.name(ballot[1])}, which has learned {learned} slots while the voter has learned {own}",
                 time_ns,
                 (agent, ballot[1]),
                 ballot=ballot,

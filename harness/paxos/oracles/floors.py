@@ -34,5 +34,8 @@ class Floors:
     def on_told_floor(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         covered = self.covered.get(agent, 0)
         if slot > covered:
-            what = f"promises {show(ballot)} with the floor {slot}; its compactions and snapshots cover only slot {covered}"
+            what = (
+                f"promises {show(ballot)} and reports its log as compacted up to slot {slot}, but its compactions and "
+                f"snapshots cover only slot {covered}"
+            )
             self.sink.add("promise/floor", f"{self.sink.name(agent)} {what}", time_ns, (agent,), slot, ballot=ballot)

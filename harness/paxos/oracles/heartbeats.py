@@ -191,8 +191,8 @@ class Heartbeats:
         if snapshots.heard and agent not in snapshots.learners and slot > snapshots.stable():
             self.sink.add(
                 "cut/not-stable",
-                f"{self.sink.name(agent)} compacts its log up to slot {slot}; durable snapshots of "
-                f"the learners make it stable up to slot {snapshots.stable()} only",
+                f"{self.sink.name(agent)} compacts its log up to slot {slot}, but the learners' durable snapshots "
+                f"allow compaction only up to slot {snapshots.stable()}",
                 time_ns,
                 (agent,),
                 slot,

@@ -132,8 +132,8 @@ class Leaderships:
             if at not in leads.inherited and not self._is_chosen(at):
                 self.sink.add(
                     "proposal/gap",
-                    f"{self.sink.name(agent)} begins slot {slot} at {show(ballot)} before slot {at}, which it has "
-                    "not proposed and is not known to be chosen",
+                    f"{self.sink.name(agent)} proposes in slot {slot} at {show(ballot)} before slot {at}, leaving a "
+                    "gap: that slot is neither proposed by this leader nor known to be chosen",
                     time_ns,
                     (agent,),
                     at,

@@ -60,8 +60,9 @@ class Leases:
             if node != ballot[1] and time_ns - since_ns < self.lease_ns - ROUNDING_NS:
                 self.sink.add(
                     "lease/broken",
-                    f"{self.sink.name(agent)} promises {show(ballot)} {(time_ns - since_ns) / 1e6:.1f} ms after it granted the "
-                    f"leader of {show(led)} a lease for at least {self.lease_ns / 1e6:.1f} ms, if its clock is right",
+                    f"{self.sink.name(agent)} promises {show(ballot)} only {(time_ns - since_ns) / 1e6:.1f} ms after "
+                    f"it granted the leader of {show(led)} a lease, which lasts at least {self.lease_ns / 1e6:.1f} ms "
+                    "on a correct clock",
                     time_ns,
                     (agent, node),
                     ballot=ballot,
@@ -81,8 +82,9 @@ class Leases:
         if not self.electorate.is_quorum(max(extra[3], slot) + 1, sum(1 << one for one in last)):
             self.sink.add(
                 "lease/not-granted",
-                f"{self.sink.name(agent)} answers read {extra[1]} of client {extra[0]} at {show(ballot)} by lease, but the "
-                f"leases of only {len(last)} acceptors, fewer than a quorum, are valid if its clock is right",
+                f"{self.sink.name(agent)} answers read {extra[1]} of client {extra[0]} at {show(ballot)} by lease, but "
+                f"only {len(last)} acceptors (fewer than a quorum) have granted a lease that is still valid on a "
+                "correct clock",
                 time_ns,
                 (agent,),
                 slot,

@@ -96,8 +96,9 @@ class MemberChanges:
         what = "carries out" if carried_out else "does not carry out"
         self.sink.add(
             "members/not-as-decreed",
-            f"{self.sink.name(agent)} {what} {command.f} {command.key} in slot {slot}, which names the members since slot "
-            f"{command.expected}; the latest are those since slot {self.electorate.last_change}",
+            f"{self.sink.name(agent)} {what} {command.f} {command.key} in slot {slot}; the command expects the "
+            f"membership of slot {command.expected}, and the latest membership change was in slot "
+            f"{self.electorate.last_change}",
             time_ns,
             (agent,),
             slot,
@@ -204,8 +205,9 @@ class MemberChanges:
             if applied < known:
                 self.sink.add(
                     "members/lagging",
-                    f"{self.sink.name(agent)} proposes {self.sink.name(one)} as a member in slot {slot}, which has applied "
-                    f"slot {applied}; {known} slots were applied {LAG_TIMEOUTS} election timeouts ago",
+                    f"{self.sink.name(agent)} proposes {self.sink.name(one)} as a member in slot {slot}, but that node "
+                    f"lags: it has applied only slot {applied}, while {known} slots were already applied "
+                    f"{LAG_TIMEOUTS} election timeouts ago",
                     time_ns,
                     (agent, one),
                     slot,
@@ -218,8 +220,8 @@ class MemberChanges:
         if time_ns - since_ns < self.timeout_ns and len(there) < len(members) // 2 + 1:
             self.sink.add(
                 "members/no-quorum-left",
-                f"{self.sink.name(agent)} proposes in slot {slot} that {self._names(members)} be the members, but reaches only "
-                f"{self._names(there) or 'none'} of them",
+                f"{self.sink.name(agent)} proposes the membership {self._names(members)} in slot {slot}, but cannot "
+                f"reach a majority of it (reachable: {self._names(there) or 'none'})",
                 since_ns,
                 (agent,),
                 slot,
@@ -244,8 +246,9 @@ class MemberChanges:
         if time_ns - since_ns > self.timeout_ns // 2:
             self.sink.add(
                 "members/goes-on",
-                f"{self.sink.name(agent)} still leads {show(ballot)}, {(time_ns - since_ns) / 1e9:.3f} s after the last slot "
-                f"was chosen in which it is a member; now these are {self._names(self.electorate.at(slot + 1).agents)}",
+                f"{self.sink.name(agent)} still leads {show(ballot)}, {(time_ns - since_ns) / 1e9:.3f} s after its "
+                "last slot as a member was chosen; the members are now "
+                f"{self._names(self.electorate.at(slot + 1).agents)}",
                 time_ns,
                 (agent,),
                 slot + 1,
@@ -271,7 +274,10 @@ class MemberChanges:
         if self.elections is None or ballot[1] in members or time_ns - since_ns <= self.timeout_ns // 2:
             return
         if self.elections.position.get(ballot, decree) < decree:
-            what = f"grants {self.sink.name(ballot[1])} a pre-vote, which was removed in slot {decree} and does not know it"
+            what = (
+                f"grants a pre-vote to {self.sink.name(ballot[1])}, a node that was removed in slot {decree} and has "
+                "not learned of its removal"
+            )
             self._disturbs(agent, ballot[1], time_ns, ballot, what)
 
     def _disturbs(self, agent: int, candidate: int, time_ns: int, ballot: Ballot, what: str) -> None:

@@ -173,8 +173,8 @@ class Memberships:
             have = (promised & members.bits).bit_count()
             self.sink.add(
                 "members/not-promised",
-                f"{self.sink.name(agent)} proposes in slot {slot} at {show(ballot)}, which {have} of its members promised; a "
-                f"quorum is {members.quorum}",
+                f"{self.sink.name(agent)} proposes in slot {slot} at {show(ballot)}, but only {have} members of that "
+                f"slot promised the ballot; a quorum is {members.quorum}",
                 time_ns,
                 (agent,),
                 slot,

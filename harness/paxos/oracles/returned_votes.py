@@ -63,7 +63,8 @@ class ReturnedVotes:
     def _returned(self, agent: int, time_ns: int, ballot: Ballot, slot: int | None, what: str) -> None:
         self.sink.add(
             "vote/returned",
-            f"{self.sink.name(agent)} restarts with {what} that it neither had after its previous restart nor gave since",
+            f"{self.sink.name(agent)} restarts with {what}, but it did not have that after its previous restart and "
+            "has not made it since",
             time_ns,
             (agent,),
             slot,

@@ -147,7 +147,7 @@ def test_what_is_too_noisy_cannot_be_told() -> None:
     base, head = plan_figures(Random(1), 3.0)[:12], plan_figures(Random(2), 3.0)[:12]
     found = by_name(compare_virtual(base, head))
     assert found[RECOVERY].decision == "unknown"
-    assert "may hide" in found[RECOVERY].sentence
+    assert "cannot be ruled out" in found[RECOVERY].sentence
 
 
 def test_different_numbers_of_plans_are_refused(base: list[Figures]) -> None:

@@ -91,7 +91,10 @@ def _find_lost(key: Any, log: _Log) -> None:
     last = max(log.polled, default=-1)
     for offset, (value, op) in log.values.items():
         if offset not in log.polled and offset < last:
-            told = f"{show_value(value)} has offset {offset} of {_of(key)}, which was polled up to {last}, and nobody saw it"
+            told = (
+                f"no poll returned {show_value(value)} at offset {offset} of {_of(key)}, although polls reached offset "
+                f"{last}"
+            )
             raise Broken("lost", told, op, log.polled[last])
 
 
@@ -108,7 +111,10 @@ def _check_sends(logs: dict[Any, _Log], ops: list[Op]) -> None:
         latest: tuple[Any, Op] | None = None
         for offset, op in sorted(placed, key=lambda send: send[0]):
             if latest is not None and op.ret < latest[1].call:
-                told = f"of two sends to {_of(key)}, one after the other, the first got offset {offset}, the second {latest[0]}"
+                told = (
+                    f"a send to {_of(key)} got offset {offset}, but a send that began after it had completed got "
+                    f"offset {latest[0]}"
+                )
                 raise Broken("send-order", told, op, latest[1])
             if latest is None or op.call > latest[1].call:
                 latest = offset, op

@@ -69,7 +69,7 @@ class Semaphore(Model):
         if op.f == "acquire":
             rule, told = "too-many-permits", f"all {most} permits were already held"
         else:
-            rule, told = "nothing-to-release", "no permit was held that it could release"
+            rule, told = "nothing-to-release", "a release succeeded while no permit was held"
         where = "" if key is None else f"{key}: "
         return Result(False, f"{where}{told} ({show(op)})", self.name, rule, key, (op,), (told,))
 

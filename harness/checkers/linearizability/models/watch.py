@@ -93,15 +93,22 @@ class _Key:
             found, by = table.setdefault(one, (other, watch))
             if found != other:
                 told = (
-                    f"right {side} {show_value(one)} one watcher saw {show_value(found)}, another {show_value(other)}"
+                    f"watchers disagree on the value right {side} {show_value(one)}: one saw {show_value(found)}, "
+                    f"another saw {show_value(other)}"
                 )
                 raise Broken("two-orders", told, watch, by, key=self.key)
         first, second = self.writes[before], self.writes[after]
         if second.ret < first.call:
-            told = f"{show_value(after)} was written before {show_value(before)}, and seen after it"
+            told = (
+                f"{show_value(after)} was written before {show_value(before)}, but a watcher saw them in the opposite "
+                "order"
+            )
             raise Broken("order", told, watch, second, first, key=self.key)
         at = bisect.bisect_right(self.calls, first.ret)
         if at < len(self.first_back) and self.first_back[at].ret < second.call:
             missed = self.first_back[at]
-            told = f"{show_value(missed.value)} was written between {show_value(before)} and {show_value(after)}, and not seen"
+            told = (
+                f"a watcher missed {show_value(missed.value)}, which was written between {show_value(before)} and "
+                f"{show_value(after)}"
+            )
             raise Broken("missed", told, watch, missed, key=self.key)
