@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from harness.backends.virtual.support import why_not
 from harness.cli import main
 from harness.examples import my_store
 from harness.record.figures import Figures
@@ -44,4 +45,37 @@ def test_the_current_file_is_compared_with_its_baseline(
     assert slower["exit_code"] == 4
     assert [one["metric"] for one in slower["comparisons"][0]["findings"] if one["decision"] == "worse"] == [
         "recovery time"
+    ]
+
+
+SLOWER_ELECTIONS = """
+from harness.systems import raft_kv
+
+class Tuned(raft_kv.RaftKv):
+    name = "tuned"
+
+    def files(self, node, cluster):
+        return {"server.py": raft_kv.SERVER.read_text().replace("(0.15, 0.30)", "TIMEOUTS")}
+
+    def command(self, node, cluster):
+        return [word.replace(str(raft_kv.SERVER), f"{node.folder}/server.py") for word in super().command(node, cluster)]
+"""
+
+
+@pytest.mark.nightly
+@pytest.mark.skipif(bool(why_not()), reason="needs virtual time")
+def test_a_real_server_with_slower_elections_fails_the_gate(tmp_path, monkeypatch, capsys):
+    def gate(timeouts, *words):
+        Path("tuned.py").write_text(SLOWER_ELECTIONS.replace("TIMEOUTS", timeouts))
+        with pytest.raises(SystemExit):
+            main(["gate", "--system", "tuned.py", "--json", *words])
+        return json.loads(capsys.readouterr().out)
+
+    monkeypatch.chdir(tmp_path)
+    assert gate("(0.15, 0.30)", "--write-baseline", "--salts", "1", "--duration", "3s")["exit_code"] == 0
+    assert gate("(0.15, 0.3)")["exit_code"] == 0
+    slower = gate("(0.30, 0.60)")
+    assert slower["exit_code"] == 4
+    assert "recovery time" in [
+        one["metric"] for one in slower["comparisons"][0]["findings"] if one["decision"] == "worse"
     ]
