@@ -16,7 +16,7 @@ from harness.record.results import CheckResult, Verdict
 from harness.record.rows import TIMED_OUT
 
 NAME = "set-up"
-ABOUT = "Clients are served, and the program keeps its files where power loss reaches them."
+ABOUT = "Clients are served, and the program keeps its files in the folder that power cuts affect."
 SURELY = 10
 """If this many operations of one function all fail, that is not chance."""
 NO_ANSWER = "the client did not return in time"
