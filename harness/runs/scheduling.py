@@ -30,7 +30,7 @@ def scheduler_for(
 ) -> ChainedScheduler:
     """``served``: whether an operation has succeeded during a fault."""
     if plan.storm is not None:
-        return StormScheduler(plan, backend, record, _offer(plan, backend))
+        return StormScheduler(plan, backend, record, _offer(plan, backend), served)
     if adaptive:
         return AdaptiveScheduler(plan, backend, record, served)
     return ChainedScheduler(plan, backend, record)

@@ -4,7 +4,8 @@
   after the other is taken away until writes succeed without it. That time sizes all later faults.
 * A scenario starts when the system has recovered from the one before; at a fast pace, sometimes earlier.
 * Each run has its own weights for fault kinds and scenarios, and its own pace.
-* The run is extended until the measurement is done, each requested kind has been used, and ``storm.scenarios`` have run.
+* The run is extended until the measurement is done, each requested kind has been used, and ``storm.scenarios`` have run;
+  and by a few more scenarios while no operation has succeeded during a fault.
 
 This class only appends faults whose time is still to come, and moves the end of the plan. It records nothing and never touches
 the backend, so the finished plan repeats the run on a deterministic backend.
@@ -42,6 +43,7 @@ ONLY_ON_REQUEST = frozenset({"corrupt", "wipe", "upgrade"})
 WEIGHTS = {"partition": 4.0, "power": 4.0, "kill": 2.0, "pause": 2.0, "delay": 2.0, "hog": 0.2}
 """Of a kind; all others have ``OTHER_WEIGHT``."""
 OTHER_WEIGHT = 0.5
+EXTRA_SCENARIOS = 8
 TRIES = 3
 """Attempts to make a requested kind take effect."""
 
@@ -55,10 +57,13 @@ def _may_slow_down(scene: Scene) -> bool:
 
 
 class StormScheduler(ChainedScheduler):
-    def __init__(self, plan: Plan, world: World, record: Record, offer: Offer) -> None:
+    def __init__(
+        self, plan: Plan, world: World, record: Record, offer: Offer, served: Callable[[], bool] = lambda: True
+    ) -> None:
+        """``served``: whether an operation has succeeded during a fault."""
         assert plan.storm is not None
         super().__init__(replace(plan, storm=None), world, record)
-        self._storm, self._offer = plan.storm, offer
+        self._storm, self._offer, self._served = plan.storm, offer, served
         self._planned_ns = plan.duration_ns
         self._follows_leader = True
         self._nodes = len(world.agents())
@@ -142,7 +147,7 @@ class StormScheduler(ChainedScheduler):
             upgrading = bool(self._to_upgrade)
             if upgrading:
                 yield from self._upgrade(self._to_upgrade.pop(0))
-            self._extending &= upgrading or self._count < self._storm.scenarios
+            self._extending &= upgrading or self._count < self._least_scenarios()
             if not self._kinds:
                 continue
             if not self._extending and self._now_ns + 2 * self.unit_ns > self._planned_ns:
@@ -156,6 +161,10 @@ class StormScheduler(ChainedScheduler):
                 slow_down(scene)
             yield from self._play(scene, scenario.name)
         self._extending = False
+
+    def _least_scenarios(self) -> int:
+        """A run of a cluster is inconclusive unless it serves somebody during a fault."""
+        return self._storm.scenarios + (0 if self._nodes == 1 or self._served() else EXTRA_SCENARIOS)
 
     def _upgrade(self, node: str) -> Steps:
         """One step of a rolling upgrade, often with another fault during it. A scenario follows each step."""

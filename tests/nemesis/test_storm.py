@@ -212,6 +212,17 @@ def test_a_log_event_of_an_action_is_awaited_only_with_that_action() -> None:
     assert awaiting == {"operator-action"}
 
 
+def test_a_run_goes_on_for_a_while_if_nobody_was_served_during_a_fault():
+    def scenarios(served):
+        model, offer = Model(), Offer(OFFERED, names_leader=True)
+        plan = plan_of(seconds=1, seed=1, storm=Storm(scenarios=1))
+        stored = model.run(StormScheduler(plan, model, model.record, offer, lambda: served))
+        return len({fault.from_ns for fault in stored.faults})
+
+    assert scenarios(True) == 1
+    assert 5 < scenarios(False) < 15
+
+
 def test_a_short_plan_waits_for_a_slow_failover() -> None:
     model = Model(failover_ns=20 * SECOND)
     assert storm(model, 1, seconds=2).duration_ns > 20 * SECOND
