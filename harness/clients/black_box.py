@@ -352,6 +352,7 @@ class BlackBoxClients:
         finally:
             if client.index != NOBODY and client.connection is not None:
                 self._declining.learn(node.number, request.f, raised)
+            raised = None  # a cycle through its traceback would keep the sockets of a failed connect() open
 
     def _end(self, client: Client, type_: OperationType, error: str, answer: Any = None) -> None:
         """Record the completion of the operation in flight. The caller holds the lock."""

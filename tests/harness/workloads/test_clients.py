@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import random
 import threading
 import time
+import weakref
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -82,6 +84,24 @@ def test_writes_resume_while_every_earlier_request_is_still_stuck() -> None:
         until(clients, lambda: not clients.progress()["in_flight"])
     assert clients.counts["ok"] == clients.counts["invoke"], "late answers are recorded too"
     assert {row.node for row in rows if row.type == "invoke"} == {0, 1, 2}
+
+
+def test_a_client_that_fails_halfway_through_connecting_is_freed_at_once():
+    alive = weakref.WeakSet()
+
+    class HalfConnected(Store):
+        def connect(self, node, cluster):
+            first = Connection(self, node.number)
+            alive.add(first)
+            raise ConnectionError("the second socket is refused")
+
+    gc.disable()
+    try:
+        with load(HalfConnected()) as (clients, _):
+            until(clients, lambda: clients.counts["fail"] > 20)
+        until(clients, lambda: not alive)
+    finally:
+        gc.enable()
 
 
 class NotLeader(Refused):
