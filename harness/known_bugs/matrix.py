@@ -135,7 +135,10 @@ class _Measurement:
         trial, run = result
         self._keep(trial)
         self.tell(told(row, trial))
-        if trial.found_s is None or row.id in self._runs:
+        if alarms_of(row, [trial]):
+            kept = shutil.move(run, tempfile.mkdtemp(prefix="torture-alarm-"))
+            self.tell(f"  {row.id}: the run is kept in {kept}")
+        elif trial.found_s is None or row.id in self._runs:
             shutil.rmtree(run)
         else:
             self._runs[row.id] = run

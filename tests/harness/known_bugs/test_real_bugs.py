@@ -106,9 +106,11 @@ def test_runs_side_by_side_are_each_done_once(monkeypatch: pytest.MonkeyPatch, t
     assert len(read_lines(file)) == 6
 
 
-def test_an_alarm_of_a_control_is_a_failure(world: dict[str, list[Any]], tmp_path: Path) -> None:
-    world["control"] = [2.0]
+def test_an_alarm_of_a_control_is_a_failure_whose_run_is_kept(world, tmp_path, monkeypatch):
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    world["control"] = [None, 2.0]
     assert measure(tmp_path / "state.jsonl").exit_code == 1
+    assert [run.name for run in tmp_path.glob("torture-*/*")] == ["control-2"]
 
 
 def test_a_gate_looks_a_few_times_and_then_fails(world: dict[str, list[Any]]) -> None:
