@@ -163,8 +163,9 @@ class StormScheduler(ChainedScheduler):
         self._extending = False
 
     def _least_scenarios(self) -> int:
-        """A run of a cluster is inconclusive unless it serves somebody during a fault."""
-        return self._storm.scenarios + (0 if self._nodes == 1 or self._served() else EXTRA_SCENARIOS)
+        """A run is inconclusive unless a fault takes effect, and a cluster serves somebody during one."""
+        conclusive = self._served() if self._nodes > 1 else bool(self._took_effect)
+        return self._storm.scenarios + (0 if conclusive else EXTRA_SCENARIOS)
 
     def _upgrade(self, node: str) -> Steps:
         """One step of a rolling upgrade, often with another fault during it. A scenario follows each step."""
