@@ -47,6 +47,6 @@ def _plan(seed: int, kind: str, duration_ns: int) -> dict[str, Any]:
         "seed": seed,
         "duration": f"{duration_ms}ms",
         "final_power_cut": False,
-        "workload": {"rate": RATE},
+        "workload": {"rate": RATE, "pinned": True},  # or recovery would measure how long clients stay blocked
         "faults": [fault],
     }
