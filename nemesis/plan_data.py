@@ -79,6 +79,10 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
     names: tuple[str, ...] = ()
     """The names of Maelstrom nodes, if they are not n0, n1, …"""
+    processors: int = 1
+    """Virtual time: how many processors each node sees, at most 64. Threads still run one at a time, but runtimes such as Go
+    and tokio start a worker for each processor, so their races can happen.
+    """
 
 
 class Timing(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

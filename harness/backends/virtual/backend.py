@@ -99,9 +99,8 @@ class VirtualBackend(WithLoad):
         self._tracer = Tracer(tuple(self.system.packages))
         nodes = tuple((node.name, node.address) for node in self.cluster.nodes)
         events, trace = dict(self.system.log_events), self._inspection.trace
-        self._tracer.begin(
-            Setup(self.plan.seed, str(self.directory), str(Path.cwd()), nodes, events, dict(os.environ), trace)
-        )
+        setup = Setup(self.plan.seed, str(self.directory), str(Path.cwd()), nodes, events, dict(os.environ), trace)
+        self._tracer.begin(setup._replace(processors=self.plan.cluster.processors))
         for name, seen in self.restart([node.number for node in self._nodes]).items():
             if "error" in seen:
                 raise BackendError(f"{name} did not start: {seen['error']}")

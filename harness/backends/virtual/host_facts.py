@@ -20,17 +20,12 @@ from harness.backends.virtual.tracee import Thread
 MEMORY_BYTES = 8 << 30
 PREFIXES = (b"/proc/", b"/etc/host", b"/etc/resolv.conf")
 SYS = {
-    **{
-        f"devices/system/cpu/{name}": "0\n"
-        for name in ("online", "possible", "present", "kernel_max", "cpu0/topology/core_id")
-    },
     "kernel/mm/transparent_hugepage/enabled": "always [madvise] never\n",
     "kernel/mm/transparent_hugepage/hpage_pmd_size": "2097152\n",
 }
-"""All that /sys holds."""
+"""What /sys holds besides ``processor_files``."""
 _KB = MEMORY_BYTES >> 10
 _MOUNTS = "/dev/sda1 / ext4 rw,relatime 0 0\nproc /proc proc rw 0 0\n"
-_CPU = " 0 0 0 100000 0 0 0 0 0 0\n"
 _CONSTANT = {
     "/etc/resolv.conf": "nameserver 127.0.0.1\n",
     "/proc/loadavg": "0.00 0.00 0.00 1/1 1\n",
@@ -39,8 +34,6 @@ _CONSTANT = {
         f"{name}: 0 kB\n" for name in ("Buffers", "Cached", "Active", "Inactive", "SwapTotal", "SwapFree", "Shmem")
     )
     + "Hugepagesize: 2048 kB\n",
-    "/proc/stat": f"cpu {_CPU}cpu0{_CPU}intr 0\nctxt 0\nbtime {(EPOCH_NS - BOOT_NS) // 10**9}\nprocesses 1\n"
-    "procs_running 1\nprocs_blocked 0\n",
     "/proc/mounts": _MOUNTS,
     "/proc/sys/fs/file-nr": "1024\t0\t1048576\n",
     "/proc/sys/kernel/random/entropy_avail": "256\n",
@@ -62,9 +55,7 @@ _CONSTANT_OF_A_PROCESS = {
     "oom_score": "0\n",
     **dict.fromkeys(("smaps", "smaps_rollup", "numa_maps", "sched", "mountstats"), ""),
 }
-_CHANGING_STATUS = re.compile(
-    r"^(?:(Vm|Rss)\w+:\t).*|^(\w*ctxt_switches:\t|SigQ:\t|Cpus_allowed_list:\t).*", re.MULTILINE
-)
+_CHANGING_STATUS = re.compile(r"^(?:(Vm|Rss)\w+:\t).*|^(\w*ctxt_switches:\t|SigQ:\t).*", re.MULTILINE)
 
 
 def content(thread: Thread, path: bytes) -> bytes | None:
@@ -76,7 +67,7 @@ def content(thread: Thread, path: bytes) -> bytes | None:
         own = {"self": thread.process.pid, "thread-self": thread.tid}
         pid = int(match[2] or own.get(match[1]) or match[1])
         stopped = any(process.stopped and process.pid == pid for process in thread.machine.processes)
-        text = _of_a_process(pid, match[3], "T" if stopped else "S")
+        text = _of_a_process(pid, match[3], "T" if stopped else "S", thread.machine.processors)
     elif name in _CONSTANT or not name.startswith("/proc/"):
         text = _CONSTANT.get(name)
     else:
@@ -85,7 +76,7 @@ def content(thread: Thread, path: bytes) -> bytes | None:
     return None if text is None else text.encode(errors="surrogateescape")
 
 
-def _of_a_process(pid: int, name: str, state: str) -> str | None:
+def _of_a_process(pid: int, name: str, state: str, processors: int) -> str | None:
     if name not in ("stat", "status", "maps"):
         return _CONSTANT_OF_A_PROCESS.get(name)
     text = Path(f"/proc/{pid}/{name}").read_text(errors="surrogateescape")
@@ -95,7 +86,8 @@ def _of_a_process(pid: int, name: str, state: str) -> str | None:
         text = _CHANGING_STATUS.sub(
             lambda line: line[0].partition("\t")[0] + ("\t   25600 kB" if line[1] else "\t0"), text
         )
-        return re.sub(r"Cpus_allowed:\t.*", "Cpus_allowed:\t1", re.sub(r"State:\t[^Z].*", f"State:\t{state}", text))
+        allowed = f"Cpus_allowed:\t{2**processors - 1:x}\nCpus_allowed_list:\t{_processor_list(processors)}"
+        return re.sub(r"Cpus_allowed:\t.*\n.*", allowed, re.sub(r"State:\t[^Z].*", f"State:\t{state}", text))
     head, _, tail = text.rpartition(") ")
     fields = tail.split()
     fields[0], fields[6:17] = (
@@ -107,12 +99,35 @@ def _of_a_process(pid: int, name: str, state: str) -> str | None:
     return f"{head}) {' '.join(fields)}\n"
 
 
+def processor_files(count: int) -> dict[str, str]:
+    """The files below /sys that describe one socket with that many cores."""
+    files = dict.fromkeys(("online", "possible", "present"), _processor_list(count)) | {"kernel_max": "63"}
+    for number in range(count):
+        topology = {"core_id": number, "physical_package_id": 0, "thread_siblings_list": number}
+        files |= {f"cpu{number}/topology/{name}": str(value) for name, value in topology.items()}
+    return {f"devices/system/cpu/{name}": f"{text}\n" for name, text in files.items()}
+
+
+def _processor_list(count: int) -> str:
+    return f"0-{count - 1}" if count > 1 else "0"
+
+
+def _statistics(thread: Thread) -> str:
+    count = thread.machine.processors
+    idle = [("cpu ", count), *((f"cpu{number}", 1) for number in range(count))]
+    return "".join(f"{name} 0 0 0 {100_000 * share} 0 0 0 0 0 0\n" for name, share in idle) + (
+        f"intr 0\nctxt 0\nbtime {(EPOCH_NS - BOOT_NS) // 10**9}\nprocesses 1\nprocs_running 1\nprocs_blocked 0\n"
+    )
+
+
 @cache
-def _processor() -> str:
+def _processors(count: int) -> str:
     first = Path("/proc/cpuinfo").read_text().partition("\n\n")[0]
     first = re.sub(r"^(cpu MHz|bogomips)(\s*): .*", r"\1\2: 2000.000", first, flags=re.MULTILINE)
-    first = re.sub(r"^(siblings|cpu cores)(\s*): .*", r"\1\2: 1", first, flags=re.MULTILINE)
-    return re.sub(r" rd(rand|seed|pid)\b", "", first) + "\n\n"
+    first = re.sub(r"^(siblings|cpu cores)(\s*): .*", rf"\1\2: {count}", first, flags=re.MULTILINE)
+    first = re.sub(r" rd(rand|seed|pid)\b", "", first) + "\n\n"
+    numbered = re.compile(r"^(processor|core id|apicid|initial apicid)(\s*): .*", re.MULTILINE)
+    return "".join(numbered.sub(rf"\1\2: {number}", first) for number in range(count))
 
 
 def _hosts(thread: Thread) -> str:
@@ -123,7 +138,8 @@ def _hosts(thread: Thread) -> str:
 _COMPUTED: dict[str, Callable[[Thread], str]] = {
     "/etc/hosts": _hosts,
     "/etc/hostname": lambda thread: f"{thread.machine.name}\n",
-    "/proc/cpuinfo": lambda thread: _processor(),
+    "/proc/cpuinfo": lambda thread: _processors(thread.machine.processors),
+    "/proc/stat": _statistics,
     str(BOOT_ID): lambda thread: (
         boot_id(thread.machine.scheduler.seed, thread.machine.name, thread.machine.boots) + "\n"
     ),

@@ -22,6 +22,7 @@ class Setup(NamedTuple):
     """The harness's, for the clients."""
     trace: tuple[str, ...]
     """Machines whose system calls are printed."""
+    processors: int = 1
 
 
 class Program(NamedTuple):

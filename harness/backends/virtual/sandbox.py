@@ -25,7 +25,7 @@ _GET_FLAGS, _RUNNING = 0x8913, 0x40
 _NAMESPACES = {"net": Space.NETWORK, "uts": Space.HOST_NAME, "ipc": Space.IPC, "mnt": Space.MOUNTS}
 
 
-def prepare(directory: Path) -> None:
+def prepare(directory: Path, processors: int) -> None:
     """In the tracer, as the first process of its namespaces. ``directory``: the run's. Raises OSError."""
     mount("proc", Path("/proc"), "proc", Mount.NO_SUID | Mount.NO_DEVICES | Mount.NO_EXEC)
     socket.sethostname("clients")
@@ -34,7 +34,7 @@ def prepare(directory: Path) -> None:
         mount("virtual", Path("/dev/shm"), "tmpfs")
     if Path("/sys").is_dir():
         mount("virtual", Path("/sys"), "tmpfs", options="mode=755")
-        for name, text in host_facts.SYS.items():
+        for name, text in (host_facts.SYS | host_facts.processor_files(processors)).items():
             Path("/sys", name).parent.mkdir(parents=True, exist_ok=True)
             Path("/sys", name).write_text(text)
     for path in (CLOCK.parent, ASSERTIONS, _SCRATCH):

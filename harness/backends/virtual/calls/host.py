@@ -1,4 +1,4 @@
-"""Calls that ask about the machine, or for random bytes. Every node is the same machine with one processor."""
+"""Calls that ask about the machine, or for random bytes. Every node is the same kind of machine."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def random_bytes(thread: Thread, address: int, size: int, *_: int) -> Result:
 def tell_processors(thread: Thread, pid: int, size: int, address: int, *_: int) -> Result:
     if size & 0xFFFFFFFF < 8:
         return -errno.EINVAL
-    thread.write(address, struct.pack("Q", 1))
+    thread.write(address, struct.pack("Q", 2**thread.machine.processors - 1))
     return 8
 
 
