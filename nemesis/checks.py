@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterable, Iterator
 
 from nemesis.aliases import bound, in_order
+from nemesis.dates import date_ns
 from nemesis.faults import ALL_CLIENTS, KINDS, KINDS_ON_PROCESS, TARGETS, Fault, Parameter, ParameterSpec
 from nemesis.plan_data import Plan
 from nemesis.suggest import did_you_mean
@@ -119,6 +120,7 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
     if plan.workload.malformed and not plan.built_in:
         yield "workload.malformed: only clients of the built-in Paxos send such requests; leave it out"
     yield from _costs(plan)
+    yield from _virtual(plan)
     yield from _mix(plan.workload.mix, list(functions))
     if plan.mutant is not None and not plan.mutant.id:
         yield "mutant.id: must name a planted bug"
@@ -237,6 +239,17 @@ def _value(plan: Plan, path: str) -> float:
         found = getattr(found, name)
     assert isinstance(found, (int, float))
     return found
+
+
+def _virtual(plan: Plan) -> Iterator[str]:
+    try:
+        date_ns(plan.virtual.start_date)
+    except ValueError as error:
+        yield f"virtual.start_date: {error}"
+    if not 0 <= plan.virtual.split_share <= 1:
+        yield f"virtual.split_share: must be between 0 and 1, not {plan.virtual.split_share}"
+    if (size := plan.virtual.socket_buffer_bytes) and not 4096 <= size <= 1 << 20:
+        yield f"virtual.socket_buffer_bytes: must be 0, or between 4096 and {1 << 20}, not {size}"
 
 
 def _costs(plan: Plan) -> Iterator[str]:

@@ -34,6 +34,7 @@ from nemesis.plan_data import (
     Storm,
     SystemUsed,
     Timing,
+    Virtual,
     Workload,
     changes_members,
     fault_key,
@@ -63,6 +64,7 @@ __all__ = [
     "Storm",
     "SystemUsed",
     "Timing",
+    "Virtual",
     "Workload",
     "changes_members",
     "fault_key",
@@ -278,6 +280,8 @@ def encode_plan(plan: Plan) -> bytes:
     for name in ("system", "costs", "storm"):
         if told[name] is None:
             del told[name]
+    if not told["virtual"]:
+        del told["virtual"]
     if plan.cluster.reads == "log":
         del told["cluster"]["reads"]
     if plan.cluster.processors == 1:

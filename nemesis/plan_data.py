@@ -217,6 +217,19 @@ class Storm(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Kinds to leave out if `kinds` is empty."""
 
 
+class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """The machines and the network that the backend `virtual` simulates. Other backends ignore it."""
+
+    start_date: str = "2026-01-01"
+    """What the wall clocks show when the run begins: an ISO 8601 date or time, in UTC unless it names a zone."""
+    split_share: float = 0.0
+    """The share of TCP messages to a node that arrive in pieces, once the load has begun. Unless it is 0, messages that are
+    longer than a segment are split more often.
+    """
+    socket_buffer_bytes: int = 0
+    """The size of the nodes' TCP buffers once the load has begun, unless a program sets it. 0: large buffers."""
+
+
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """What a run does. All fields have defaults."""
 
@@ -262,6 +275,7 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
     storm: Storm | None = None
     """With `system`: generate faults during the run."""
+    virtual: Virtual = Virtual()
 
     @property
     def built_in(self) -> bool:

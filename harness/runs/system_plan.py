@@ -11,9 +11,12 @@ from msgspec.structs import replace
 from harness.errors import UserError
 from harness.systems.find import load, must_have_packages, named, parse_settings
 from harness.systems.hooks import default_nodes, node_roles
+from harness.systems.system import System
 from harness.workloads.catalogue import find_workload, with_options
 from nemesis.checks import is_name
-from nemesis.plan import SECOND, Cluster, Plan, Storm, SystemUsed, Workload, validate
+from nemesis.dates import fixed_date
+from nemesis.draws import choice, stream
+from nemesis.plan import SECOND, Cluster, Plan, Storm, SystemUsed, Virtual, Workload, validate
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 from nemesis.strategies.storm import varied_load
@@ -27,6 +30,8 @@ LEAST_SCENARIOS = 6
 """Unless the user gives a duration, a slow system gets the time for this many."""
 SET_UP_NS = 5 * SECOND
 """The load of a run without faults, which checks the system file."""
+SPLIT_SHARES = (0.0, 0.01, 0.05, 0.2)
+SOCKET_BUFFERS = (0, 0, 0, 0, 32_768, 4096)
 
 
 class Asked(msgspec.Struct, frozen=True):
@@ -79,7 +84,26 @@ def base_plan(asked: Asked) -> Plan:
         timing=replace(TIMING, operation_timeout_ns=int(system.operation_timeout_s * SECOND)),
         workload=workload,
         system=used,
+        virtual=Virtual(start_date=_start_date(system, used)),
     )
+
+
+def _start_date(system: System, used: SystemUsed) -> str:
+    try:
+        return fixed_date(system.start_date)
+    except ValueError as error:
+        raise UserError(f'{used.name}: start_date: {error}; "today" is allowed too') from None
+
+
+def _virtual(plan: Plan, system: System) -> Virtual:
+    """The simulated machines and network, which vary with the seed."""
+    virtual = plan.virtual
+    if not system.whole_messages:
+        draw = stream(f"{plan.seed}/virtual/network")
+        virtual = replace(
+            virtual, split_share=choice(draw, SPLIT_SHARES), socket_buffer_bytes=choice(draw, SOCKET_BUFFERS)
+        )
+    return virtual
 
 
 def plan_for(asked: Asked) -> Plan:
@@ -92,6 +116,8 @@ def plan_for(asked: Asked) -> Plan:
         plan = _storm(plan, asked)
     elif asked.kinds is not None:
         plan = _with_only(plan, set(asked.kinds), asked)
+    if asked.virtual:
+        plan = replace(plan, virtual=_virtual(plan, load(system_used(asked))))
     validate(plan)
     return plan
 

@@ -106,6 +106,12 @@ class System:
     """Seconds that the default strategy waits for a new leader. Set it to 0 if the system never fails over."""
     excluded_faults: tuple[str, ...] = ()
     """Fault kinds that the system does not claim to tolerate. The default strategy uses them only if ``--faults`` asks."""
+    start_date: str = "2026-01-01"
+    """The date on which a run in virtual time begins: an ISO 8601 date or time, or ``"today"`` for certificates that you have
+    just made. The plan stores the date.
+    """
+    whole_messages: bool = False
+    """In virtual time, never split a TCP message or shrink a socket buffer. Set it to look past a known framing bug."""
     quiet_s: float = 0.0
     """Seconds to wait before the final reads, for systems that replicate lazily, such as by gossip."""
     final_reads_once: bool = False

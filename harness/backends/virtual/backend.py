@@ -38,7 +38,7 @@ from harness.systems.system import replaces_nodes
 from nemesis.faults import DISK_COUNTERS, KINDS, Parameter, beyond_disks, steps_as
 from nemesis.faults.disks import DiskCondition, DiskSteps
 from nemesis.faults.members import MemberChange
-from nemesis.plan import MILLISECOND, SECOND, Plan, encode_plan, members
+from nemesis.plan import MILLISECOND, SECOND, Plan, Virtual, encode_plan, members
 from nemesis.port import AgentView, Evidence, LinkRule, NotSupported
 
 GRID_NS = 50 * MILLISECOND
@@ -100,7 +100,8 @@ class VirtualBackend(WithLoad):
         nodes = tuple((node.name, node.address) for node in self.cluster.nodes)
         events, trace = dict(self.system.log_events), self._inspection.trace
         setup = Setup(self.plan.seed, str(self.directory), str(Path.cwd()), nodes, events, dict(os.environ), trace)
-        self._tracer.begin(setup._replace(processors=self.plan.cluster.processors))
+        until_load = msgspec.structs.replace(self.plan.virtual, split_share=0.0, socket_buffer_bytes=0)
+        self._tracer.begin(setup._replace(processors=self.plan.cluster.processors, virtual=until_load))
         for name, seen in self.restart([node.number for node in self._nodes]).items():
             if "error" in seen:
                 raise BackendError(f"{name} did not start: {seen['error']}")
@@ -159,6 +160,7 @@ class VirtualBackend(WithLoad):
 
     def start_clock(self) -> None:
         self._call("start_clock")
+        self._call("network.configure", self.plan.virtual)
         self.started_ns, self._clock_runs = self._now_ns, True
 
     def now_ns(self) -> int:
@@ -223,7 +225,9 @@ class VirtualBackend(WithLoad):
 
     def _plan_for_clients(self) -> bytes:
         """Without what shrinking and replaying change, which must not move a single byte in the clients' memory."""
-        return encode_plan(msgspec.structs.replace(self.plan, faults=(), storm=None, duration_ns=SECOND, name="run"))
+        return encode_plan(
+            msgspec.structs.replace(self.plan, faults=(), storm=None, duration_ns=SECOND, name="run", virtual=Virtual())
+        )
 
     def ask_nodes(self) -> None:
         self._asker = self.run_in_clients_box(ask_nodes, self._plan_for_clients(), self.cluster)

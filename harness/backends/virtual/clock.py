@@ -20,8 +20,6 @@ from harness.backends.virtual.seccomp import libc
 from harness.backends.virtual.tracee import FIRST_RESULT, Thread
 from harness.backends.virtual.x86_64 import CLOCK_CODE, PAGE
 
-EPOCH_NS = 1_767_225_600 * 10**9
-"""The wall clock at the start of a run: 2026-01-01 00:00 UTC."""
 WALL_CLOCKS = (0, 5, 8, 11)
 """CLOCK_REALTIME, and its coarse, alarm and TAI variants."""
 _EVERYTHING = mmap.PROT_READ | mmap.PROT_WRITE | mmap.PROT_EXEC
@@ -33,9 +31,11 @@ _DYNAMIC_SYMBOLS, _FUNCTION = 11, 2
 class NodeClock:
     """The clocks of one node, as functions of virtual time. Drift affects both clocks; a jump only the wall clock."""
 
-    def __init__(self) -> None:
+    def __init__(self, epoch_ns: int) -> None:
         self.rate = 1.0
-        self.wall_offset_ns = EPOCH_NS - BOOT_NS
+        self.epoch_ns = epoch_ns
+        """The wall clock at the start of the run."""
+        self.wall_offset_ns = epoch_ns - BOOT_NS
         self.floor_ns = 0
         """The latest reading that a program may have seen. A slow clock must not fall behind it."""
         self._since_ns = self._reading_ns = 0

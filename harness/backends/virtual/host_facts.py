@@ -13,7 +13,6 @@ from functools import cache
 from pathlib import Path
 
 from harness.backends.boxes.private_files import BOOT_ID, boot_id
-from harness.backends.virtual.clock import EPOCH_NS
 from harness.backends.virtual.messages import BOOT_NS
 from harness.backends.virtual.tracee import Thread
 
@@ -113,10 +112,10 @@ def _processor_list(count: int) -> str:
 
 
 def _statistics(thread: Thread) -> str:
-    count = thread.machine.processors
+    count, boot_s = thread.machine.processors, (thread.machine.clock.epoch_ns - BOOT_NS) // 10**9
     idle = [("cpu ", count), *((f"cpu{number}", 1) for number in range(count))]
     return "".join(f"{name} 0 0 0 {100_000 * share} 0 0 0 0 0 0\n" for name, share in idle) + (
-        f"intr 0\nctxt 0\nbtime {(EPOCH_NS - BOOT_NS) // 10**9}\nprocesses 1\nprocs_running 1\nprocs_blocked 0\n"
+        f"intr 0\nctxt 0\nbtime {boot_s}\nprocesses 1\nprocs_running 1\nprocs_blocked 0\n"
     )
 
 

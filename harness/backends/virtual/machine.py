@@ -9,6 +9,8 @@ from zlib import crc32
 from harness.backends.virtual import call_log
 from harness.backends.virtual.clock import NodeClock
 from harness.backends.virtual.tracee import Process, Thread
+from nemesis.dates import date_ns
+from nemesis.plan_data import Virtual
 
 if TYPE_CHECKING:
     from harness.backends.virtual.descriptors import Description
@@ -24,14 +26,17 @@ TIME_SLICE_NS = 3_000_000
 class Machine:
     """``number``: of the node, or ``CLIENTS``."""
 
-    def __init__(self, number: int, name: str, address: str, supervisor: Supervisor, network: Network) -> None:
+    def __init__(
+        self, number: int, name: str, address: str, supervisor: Supervisor, network: Network, virtual: Virtual
+    ) -> None:
         self.number = number
         self.name = name
         self.address = address
         self.supervisor = supervisor
         self.scheduler: Scheduler = supervisor.scheduler
         self.network = network
-        self.clock = NodeClock()
+        self.virtual = virtual
+        self.clock = NodeClock(date_ns(virtual.start_date))
         self.entropy: Random = self.scheduler.stream(f"{name}/entropy")
         self.draw = self.scheduler.stream(f"{name}/timing").random
         self.disk: Disk | None = None

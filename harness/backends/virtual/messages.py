@@ -5,6 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from nemesis.plan_data import Virtual
+
 BOOT_NS = 1000 * 10**9
 """The monotonic clock at the start of a run."""
 FOLDERS = Path("/run/torture")
@@ -22,6 +24,8 @@ class Setup(NamedTuple):
     """The harness's, for the clients."""
     trace: tuple[str, ...]
     """Machines whose system calls are printed."""
+    virtual: Virtual = Virtual(split_share=0.05)
+    """The plan's. The default is for programs that run without a plan."""
     processors: int = 1
 
 

@@ -20,6 +20,7 @@ from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.scheduler import Scheduler
 from harness.backends.virtual.tracee import Thread
 from nemesis.links import Links
+from nemesis.plan_data import Virtual
 
 Address = tuple[str, int]
 WILDCARDS = ("0.0.0.0", "::")
@@ -49,6 +50,9 @@ class Network:
         self._draws: dict[tuple[Machine, Machine], Callable[[], float]] = {}
         self._wire: list[tuple[Any, ...]] = []
         self._wire_file = (directory / WIRE).open("wb", buffering=0)
+
+    def configure(self, virtual: Virtual) -> None:
+        self.split_share, self.buffer_bytes = virtual.split_share, virtual.socket_buffer_bytes
 
     def route(self, source: Machine, ip: str) -> Machine:
         """Raises OSError."""

@@ -55,6 +55,7 @@ class Simulation:
         self.supervisor = Supervisor(self.scheduler, CallLog(self.directory), pages, instructions)
         self.supervisor.on_end = self._on_end
         self.network = Network(self.scheduler, self.directory)
+        self.network.configure(setup.virtual)
         self.ended: list[Ended] = []
         """Processes whose end the harness has not seen yet."""
         self.clients = self._add_machine(CLIENTS, "clients", CLIENTS_ADDRESS)
@@ -78,7 +79,8 @@ class Simulation:
         instructions.forbid()
 
     def _add_machine(self, number: int, name: str, address: str) -> Machine:
-        machine = self.network.machines[address] = Machine(number, name, address, self.supervisor, self.network)
+        machine = Machine(number, name, address, self.supervisor, self.network, self.setup.virtual)
+        self.network.machines[address] = machine
         machine.processors = self.setup.processors
         return machine
 

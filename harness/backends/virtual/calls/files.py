@@ -11,7 +11,6 @@ from contextlib import suppress
 from harness.backends.virtual import x86_64
 from harness.backends.virtual.calls.names import AT_CWD, PRIVATE, locate, reach
 from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.clock import EPOCH_NS
 from harness.backends.virtual.descriptors import UNSEEN, Result, describe
 from harness.backends.virtual.disk import DiskFile
 from harness.backends.virtual.machine import Machine
@@ -137,7 +136,7 @@ def _set_modified(thread: Thread, path: bytes, time_ns: int | None, follow: bool
         status = os.stat(path, follow_symlinks=follow)  # noqa: PTH116
         machine.modified_ns[status.st_dev, status.st_ino] = time_ns
         if machine.disk and status.st_dev == machine.disk.device and (inode := machine.disk.inode(status.st_ino)):
-            inode.mtime_ns = time_ns - EPOCH_NS + BOOT_NS
+            inode.mtime_ns = time_ns - machine.clock.epoch_ns + BOOT_NS
 
 
 # -- status
@@ -152,20 +151,21 @@ def _may_change(thread: Thread, directory: int, address: int) -> bool:
 
 def _stable(machine: Machine, device: int, number: int, mode: int, links: int, times: list[int]) -> tuple[int, ...]:
     """Device, inode, links, and the times of modification and of change, as the program is to see them."""
+    epoch_ns = machine.clock.epoch_ns
     if machine.disk is not None and device == machine.disk.device:
         inode = machine.disk.inode(number)
         if inode is None:
-            return DISK_DEVICE, number, links, EPOCH_NS, EPOCH_NS
+            return DISK_DEVICE, number, links, epoch_ns, epoch_ns
         links = inode.links if stat.S_ISREG(mode) else links
-        return DISK_DEVICE, number, links, *(one - BOOT_NS + EPOCH_NS for one in (inode.mtime_ns, inode.ctime_ns))
-    modified_ns, began_ns = machine.modified_ns.get((device, number), EPOCH_NS), machine.supervisor.real_start_ns
+        return DISK_DEVICE, number, links, *(one - BOOT_NS + epoch_ns for one in (inode.mtime_ns, inode.ctime_ns))
+    modified_ns, began_ns = machine.modified_ns.get((device, number), epoch_ns), machine.supervisor.real_start_ns
     if not (stat.S_ISREG(mode) or stat.S_ISLNK(mode) or stat.S_ISDIR(mode)) or not links:
         return (
             1,
             machine.stable_numbers.setdefault((device, number), len(machine.stable_numbers) + 1),
             links,
-            EPOCH_NS,
-            EPOCH_NS,
+            epoch_ns,
+            epoch_ns,
         )
     if stat.S_ISDIR(mode):
         return device, number, links, modified_ns, modified_ns
@@ -206,7 +206,9 @@ def extended_status(thread: Thread, directory: int, address: int, flags: int, ma
         struct.pack_into("I", data, _STATX_LINKS, links)
         struct.pack_into("Q", data, _STATX_INODE, number)
         struct.pack_into("IIQ", data, _STATX_DEVICE, os.major(device), os.minor(device), 1)
-        _write_times(data, _STATX_TIMES, (modified_ns, min(modified_ns, EPOCH_NS), changed_ns, modified_ns))
+        _write_times(
+            data, _STATX_TIMES, (modified_ns, min(modified_ns, thread.machine.clock.epoch_ns), changed_ns, modified_ns)
+        )
         thread.write(buffer, bytes(data))
     return UNSEEN
 

@@ -9,18 +9,20 @@ from harness.backends.virtual.launcher import Tracer
 from harness.backends.virtual.messages import BOOT_NS, Program, Setup
 from harness.backends.virtual.support import why_not
 from harness.record.log_lines import last_lines
+from nemesis.plan import Virtual
 
 PROBES = Path(__file__).with_name("probes.py")
 
 
 class Cluster:
-    def __init__(self, directory, seed):
+    def __init__(self, directory, seed, virtual):
         self.directory = directory
         for name in ("logs", "assertions"):
             (directory / name).mkdir(parents=True)
         self.now_ns, self.exit_codes, self.events, self.refused, self.starts = BOOT_NS, {}, [], [], [0, 0]
         self.tracer = Tracer(())
-        self.tracer.begin(Setup(seed, str(directory), "/", (("n1", "10.77.0.1"), ("n2", "10.77.0.2")), {}, {}, ()))
+        nodes = (("n1", "10.77.0.1"), ("n2", "10.77.0.2"))
+        self.tracer.begin(Setup(seed, str(directory), "/", nodes, {}, {}, (), virtual=virtual))
 
     def call(self, name, *arguments):
         reply = self.tracer.call(name, *arguments)
@@ -68,8 +70,8 @@ def virtual_time():
 def new_cluster(virtual_time, tmp_path):
     made = []
 
-    def make(seed=1):
-        made.append(Cluster(tmp_path / str(len(made)), seed))
+    def make(seed=1, **virtual):
+        made.append(Cluster(tmp_path / str(len(made)), seed, Virtual(**virtual)))
         return made[-1]
 
     yield make

@@ -1,0 +1,31 @@
+"""The date on which a run in virtual time begins."""
+
+from __future__ import annotations
+
+from datetime import UTC, date, datetime
+
+TODAY = "today"
+FIRST_YEAR, LAST_YEAR = 1971, 2199
+"""Clocks are 64-bit nanoseconds since 1970, and faults move them in both directions."""
+
+
+def date_ns(text: str) -> int:
+    """An ISO 8601 date or time as nanoseconds since 1970, in whole seconds. Raises ValueError."""
+    try:
+        moment = datetime.fromisoformat(text)
+    except ValueError:
+        raise ValueError(f'{text!r} is not a date such as "2027-03-01" or "2027-03-01T12:00:00Z"') from None
+    if not FIRST_YEAR <= moment.year <= LAST_YEAR:
+        raise ValueError(f"{text!r} is not between the years {FIRST_YEAR} and {LAST_YEAR}")
+    return int(moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()) * 10**9
+
+
+def fixed_date(wanted: str | date) -> str:
+    """A system's ``start_date`` as a plan stores it. Raises ValueError.
+
+    "today" is the end of the present hour, so that a certificate is valid even if it is made after the plan."""
+    text = str(wanted).strip()
+    if text.lower() in (TODAY, "now"):
+        return f"{datetime.now(UTC):%Y-%m-%dT%H}:59:59Z"
+    date_ns(text)
+    return text
