@@ -35,7 +35,7 @@ HIGHEST_MESSAGE_BYTES = 131_072
 _POSITIVE = (
     "duration_ns",
     "cluster.nodes",
-    "cluster.processors",
+    "virtual.processors",
     "cluster.proposers",
     "cluster.acceptors",
     "cluster.learners",
@@ -72,7 +72,7 @@ _NOT_NEGATIVE = (
 )
 _AT_MOST = {
     "cluster.nodes": HIGHEST_NODES,
-    "cluster.processors": 64,
+    "virtual.processors": 64,
     "cluster.proposers": HIGHEST_NODES,
     "cluster.acceptors": HIGHEST_NODES,
     "cluster.learners": HIGHEST_NODES,

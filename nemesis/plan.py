@@ -284,8 +284,6 @@ def encode_plan(plan: Plan) -> bytes:
         del told["virtual"]
     if plan.cluster.reads == "log":
         del told["cluster"]["reads"]
-    if plan.cluster.processors == 1:
-        del told["cluster"]["processors"]
     for name in ("spares", "names"):
         if not told["cluster"][name]:
             del told["cluster"][name]

@@ -79,10 +79,6 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
     names: tuple[str, ...] = ()
     """The names of Maelstrom nodes, if they are not n0, n1, …"""
-    processors: int = 1
-    """Virtual time: how many processors each node sees, at most 64. Threads still run one at a time, but runtimes such as Go
-    and tokio start a worker for each processor, so their races can happen.
-    """
 
 
 class Timing(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -228,6 +224,10 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     """
     socket_buffer_bytes: int = 0
     """The size of the nodes' TCP buffers once the load has begun, unless a program sets it. 0: large buffers."""
+    processors: int = 1
+    """How many processors each node sees, at most 64. Threads still run one at a time, but runtimes such as Go
+    and tokio start a worker for each processor, so their races can happen.
+    """
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -101,7 +101,7 @@ class VirtualBackend(WithLoad):
         events, trace = dict(self.system.log_events), self._inspection.trace
         setup = Setup(self.plan.seed, str(self.directory), str(Path.cwd()), nodes, events, dict(os.environ), trace)
         until_load = msgspec.structs.replace(self.plan.virtual, split_share=0.0, socket_buffer_bytes=0)
-        self._tracer.begin(setup._replace(processors=self.plan.cluster.processors, virtual=until_load))
+        self._tracer.begin(setup._replace(virtual=until_load))
         for name, seen in self.restart([node.number for node in self._nodes]).items():
             if "error" in seen:
                 raise BackendError(f"{name} did not start: {seen['error']}")

@@ -66,7 +66,7 @@ def content(thread: Thread, path: bytes) -> bytes | None:
         own = {"self": thread.process.pid, "thread-self": thread.tid}
         pid = int(match[2] or own.get(match[1]) or match[1])
         stopped = any(process.stopped and process.pid == pid for process in thread.machine.processes)
-        text = _of_a_process(pid, match[3], "T" if stopped else "S", thread.machine.processors)
+        text = _of_a_process(pid, match[3], "T" if stopped else "S", thread.machine.virtual.processors)
     elif name in _CONSTANT or not name.startswith("/proc/"):
         text = _CONSTANT.get(name)
     else:
@@ -112,7 +112,7 @@ def _processor_list(count: int) -> str:
 
 
 def _statistics(thread: Thread) -> str:
-    count, boot_s = thread.machine.processors, (thread.machine.clock.epoch_ns - BOOT_NS) // 10**9
+    count, boot_s = thread.machine.virtual.processors, (thread.machine.clock.epoch_ns - BOOT_NS) // 10**9
     idle = [("cpu ", count), *((f"cpu{number}", 1) for number in range(count))]
     return "".join(f"{name} 0 0 0 {100_000 * share} 0 0 0 0 0 0\n" for name, share in idle) + (
         f"intr 0\nctxt 0\nbtime {boot_s}\nprocesses 1\nprocs_running 1\nprocs_blocked 0\n"
@@ -137,7 +137,7 @@ def _hosts(thread: Thread) -> str:
 _COMPUTED: dict[str, Callable[[Thread], str]] = {
     "/etc/hosts": _hosts,
     "/etc/hostname": lambda thread: f"{thread.machine.name}\n",
-    "/proc/cpuinfo": lambda thread: _processors(thread.machine.processors),
+    "/proc/cpuinfo": lambda thread: _processors(thread.machine.virtual.processors),
     "/proc/stat": _statistics,
     str(BOOT_ID): lambda thread: (
         boot_id(thread.machine.scheduler.seed, thread.machine.name, thread.machine.boots) + "\n"

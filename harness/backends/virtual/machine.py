@@ -45,7 +45,6 @@ class Machine:
         self.boots: int = 0
         self.interfaces = -1
         """A real socket in the node's network namespace, which answers questions about its interfaces."""
-        self.processors = 1
         self.calls_per_turn = 10**9
         """After how many calls, on average, a thread is preempted although it could go on."""
 

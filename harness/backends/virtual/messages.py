@@ -26,7 +26,6 @@ class Setup(NamedTuple):
     """Machines whose system calls are printed."""
     virtual: Virtual = Virtual(split_share=0.05)
     """The plan's. The default is for programs that run without a plan."""
-    processors: int = 1
 
 
 class Program(NamedTuple):

@@ -49,7 +49,7 @@ class Simulation:
     def __init__(self, setup: Setup) -> None:
         self.setup = setup
         self.directory = Path(setup.directory)
-        sandbox.prepare(self.directory, setup.processors)
+        sandbox.prepare(self.directory, setup.virtual.processors)
         pages, instructions = ClockPages(sandbox.CLOCK), Instructions()
         self.scheduler = Scheduler(setup.seed)
         self.supervisor = Supervisor(self.scheduler, CallLog(self.directory), pages, instructions)
@@ -81,7 +81,6 @@ class Simulation:
     def _add_machine(self, number: int, name: str, address: str) -> Machine:
         machine = Machine(number, name, address, self.supervisor, self.network, self.setup.virtual)
         self.network.machines[address] = machine
-        machine.processors = self.setup.processors
         return machine
 
     def disk(self, node: int) -> Disk:

@@ -21,7 +21,7 @@ def random_bytes(thread: Thread, address: int, size: int, *_: int) -> Result:
 def tell_processors(thread: Thread, pid: int, size: int, address: int, *_: int) -> Result:
     if size & 0xFFFFFFFF < 8:
         return -errno.EINVAL
-    thread.write(address, struct.pack("Q", 2**thread.machine.processors - 1))
+    thread.write(address, struct.pack("Q", 2**thread.machine.virtual.processors - 1))
     return 8
 
 
