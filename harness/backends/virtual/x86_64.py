@@ -83,7 +83,8 @@ READ_NS = 100
 
 
 def clock_functions() -> dict[str, bytes]:
-    """Replacements for the functions of the vDSO, by name. The one named "" answers ENOSYS for all others."""
+    """Replacements for the functions of the vDSO, by name. The one named "" answers ENOSYS for all others. The first one only
+    lets time pass, and keeps all registers."""
     read = (
         b"\x48\xb9" + struct.pack("Q", CLOCK_DATA)  # mov rcx, CLOCK_DATA
         + b"\x48\x83\x01" + bytes([READ_NS])  # add qword [rcx], READ_NS
@@ -109,6 +110,7 @@ def clock_functions() -> dict[str, bytes]:
 
     store_at_rsi, store_at_rdi = b"\x48\x89\x06\x48\x89\x56\x08", b"\x48\x89\x07\x48\x89\x57\x08"  # rax, then rdx
     return {
+        "tick": b"\x50\x51\x41\x53" + read + b"\x41\x5b\x59\x58\xc3",  # saves rax, rcx and r11
         "clock_gettime": read + if_wall_clock + wall + divide(10**9) + store_at_rsi + return_zero,
         "gettimeofday": read + wall + divide(1000) + divide(10**6) + if_rdi(store_at_rdi) + return_zero,
         "time": read + wall + divide(10**9) + if_rdi(b"\x48\x89\x07") + b"\xc3",
@@ -120,6 +122,20 @@ def clock_functions() -> dict[str, bytes]:
 
 def jump(address: int) -> bytes:
     return b"\x48\xb8" + struct.pack("Q", address) + b"\xff\xe0"  # mov rax, address; jmp rax
+
+
+DETOUR_BYTES = 25
+
+
+def detour(stub: int, target: int) -> tuple[bytes, bytes]:
+    """Replace a ``jbe target`` of six bytes with a jump to a stub, which also calls the clock's "tick" if the branch is not
+    taken. Both addresses are relative to the ``jbe``. Returns the jump and the stub."""
+    return b"\xe9" + struct.pack("i", stub - 5) + b"\x90", (
+        b"\x0f\x86" + struct.pack("i", target - stub - 6)  # jbe target
+        + b"\xff\x15\x05\0\0\0"  # call [rip + 5]
+        + b"\xe9" + struct.pack("i", 6 - stub - 17)  # jmp back
+        + struct.pack("Q", CLOCK_CODE)
+    )  # fmt: skip
 
 
 # -- instructions that would leak the state of the host ---------------------------------------------------------------------
