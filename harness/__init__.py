@@ -9,7 +9,7 @@ import sys
 from importlib import import_module
 from types import ModuleType
 
-from harness.moved import MOVED, FunctionAndModule, keep_old_paths
+from harness import _compat
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -63,8 +63,8 @@ class _Package(ModuleType):
         if home is None:
             raise AttributeError(f"module 'harness' has no attribute {name!r}")
         value = getattr(import_module(home), name)
-        old = MOVED.get(f"harness.{name}")
-        vars(self)[name] = value if old is None else FunctionAndModule(value, old)
+        old = _compat.table.MODULES.get(f"harness.{name}")
+        vars(self)[name] = value if old is None else _compat.FunctionAndModule(value, old)
         return vars(self)[name]
 
     def __setattr__(self, name: str, value: object) -> None:
@@ -76,4 +76,4 @@ class _Package(ModuleType):
 
 
 sys.modules[__name__].__class__ = _Package
-keep_old_paths()
+_compat.install(__name__)

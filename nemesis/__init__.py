@@ -1,5 +1,5 @@
 """Faults, plans, the schedulers that carry plans out, and the strategies that generate them."""
 
-from harness.moved import keep_old_paths
+from harness._compat import install
 
-keep_old_paths()
+install(__name__)

@@ -18,3 +18,7 @@ Keys and values hold at most 65,536 bytes. A heartbeat waits behind the node's o
 Three steps still grow with the state: loading a snapshot (about 1 s per million keys), resizing the store's dictionary (0.2 s
 at 1.4 million keys), and scanning the votes for a Prepare (0.1 s for 300,000).
 """
+
+from harness._compat import install
+
+install(__name__)

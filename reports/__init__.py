@@ -1,5 +1,5 @@
 """Generate HTML pages, plots and machine-readable files from a finished run directory."""
 
-from harness.moved import keep_old_paths
+from harness._compat import install
 
-keep_old_paths()
+install(__name__)

@@ -119,7 +119,6 @@ class Coverage:
     """(kind of fault, how often it landed on each agent)"""
     empty: tuple[str, ...]
     """Kinds used here, with the agents that they never hit."""
-    not_tested: tuple[tuple[str, str], ...]
     unused: tuple[str, ...]
     """Kinds of the vocabulary that this run did not use."""
     checks: tuple[tuple[str, str, str, str], ...]
@@ -127,6 +126,7 @@ class Coverage:
     counts: tuple[tuple[str, str], ...]
     situations: tuple[str, ...]
     """What came up of the situations that a campaign counts, as far as the record shows it."""
+    not_tested: tuple[tuple[str, str], ...] = ()
 
 
 def coverage(model: RunModel) -> Coverage:

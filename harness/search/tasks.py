@@ -50,7 +50,7 @@ class Task(msgspec.Struct, frozen=True):
 
 
 class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The summary of one run. The fields from ``cells`` on are consumed by the campaign and not stored."""
+    """The summary of one run. ``stored`` leaves out the fields that only the running campaign needs."""
 
     strategy: str
     seed: int
@@ -63,12 +63,12 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     digest: str
     deployment: str
     faults: int
-    undecided: str = ""
-    """INCONCLUSIVE or ERROR, if the run neither passed nor failed."""
     cells: dict[str, int] = {}
     """``kind target`` -> number of faults in the plan."""
     situations: tuple[str, ...] = ()
     """The coverage points that the run reached."""
+    undecided: str = ""
+    """INCONCLUSIVE or ERROR, if the run neither passed nor failed."""
     missed: tuple[str, ...] = ()
     """Coverage points that the run knew of and did not reach."""
     untested: tuple[str, ...] = ()

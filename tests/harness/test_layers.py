@@ -17,7 +17,7 @@ from harness.backends.boxes.machine import why_no_boxes
 
 ROOT = Path(harness.__file__).parents[1]
 LAYERS = (
-    {"harness.__main__", "harness.pytest_plugin"},
+    {"harness.__main__", "harness.pytest_plugin", "harness._compat"},
     {"harness.documents"},
     {"harness.cli"},
     {"harness.commands"},
@@ -65,7 +65,8 @@ def package_of(module: str) -> str:
 @functools.cache
 def imports() -> dict[str, set[str]]:
     """Module -> the project's modules that it imports, also inside functions and for types only. The public API in
-    ``harness/__init__.py`` is left out: it imports everything, on first use."""
+    ``harness/__init__.py`` is left out: it imports everything, on first use. So is the import hook in
+    ``harness/_compat/__init__.py``, which each top-level package installs."""
     paths = {
         ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__"): path
         for package in ("harness", "reports", "nemesis", "paxos_impl")
@@ -80,7 +81,7 @@ def imports() -> dict[str, set[str]]:
             elif isinstance(node, ast.ImportFrom):
                 members = (f"{node.module}.{alias.name}" for alias in node.names)
                 named |= {member if member in paths else str(node.module) for member in members}
-        found[module] = {one for one in named - {module, "harness"} if one.split(".")[0] in paths}
+        found[module] = {one for one in named - {module, "harness", "harness._compat"} if one.split(".")[0] in paths}
     del found["harness"]
     return found
 
@@ -109,7 +110,7 @@ def test_no_files_import_each_other_in_a_cycle() -> None:
 
 
 def test_generic_code_does_not_import_the_built_in_paxos() -> None:
-    allowed = (*PAXOS, "harness.commands", "harness.documents")
+    allowed = (*PAXOS, "harness.commands", "harness.documents", "harness._compat")
     assert [edge for edge in edges() if package_of(edge[1]) in PAXOS and package_of(edge[0]) not in allowed] == []
 
 

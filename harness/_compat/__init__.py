@@ -1,0 +1,173 @@
+"""Keeps released Python names working, so that no other file needs an alias or a re-export.
+
+``table.py`` lists the old names, and an import hook applies it:
+
+* An old module is the current module itself, not a copy, so patching either affects both. ``python -m`` works too.
+* An old name in a module is imported on first use.
+* An old class member forwards to the new one, and a subclass that overrides the old method overrides the new one.
+
+The other files here hold code that only old callers need. Nothing imports them until such a caller does.
+"""
+
+from __future__ import annotations
+
+import sys
+from importlib import import_module
+from importlib.machinery import ModuleSpec, PathFinder
+from importlib.util import find_spec
+from types import CodeType, ModuleType
+
+from harness._compat.table import MEMBERS, MODULES, NAMES, SPLIT
+
+TYPE_CHECKING = False  # importing `typing` would double the time of `import harness`
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from typing import Any
+
+_packages: dict[str, ModuleType] = {}
+
+
+def install(package: str) -> None:
+    """Apply the table to this top-level package. Another project's package of the same name is left alone."""
+    if not _packages:
+        # First, because the path finder would load a second copy of a module whose whole package has moved.
+        sys.meta_path.insert(0, _Finder())
+    _packages[package] = sys.modules[package]
+
+
+class _Finder:
+    def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
+        package = name.partition(".")[0]
+        if package not in _packages or _packages[package] is not sys.modules.get(package):
+            return None
+        loader: Any
+        if new := _new_path(name):
+            spec = find_spec(new)
+            loader = spec and _AliasLoader(spec)
+            return spec and ModuleSpec(name, loader, origin=spec.origin)
+        if (name in NAMES or name in MEMBERS or name in SPLIT) and (spec := PathFinder.find_spec(name, path)):
+            spec.loader = loader = _OldNamesLoader(spec.loader)  # type: ignore[assignment]
+            return spec
+        return None
+
+
+def _new_path(old: str) -> str | None:
+    if old in MODULES:
+        return MODULES[old]
+    package, _, name = old.rpartition(".")
+    new_package = _new_path(package) if package else None
+    return None if new_package is None else f"{new_package}.{name}"
+
+
+class _AliasLoader:
+    """Registers the current module under its old name as well."""
+
+    def __init__(self, current: Any) -> None:
+        self._current = current
+
+    def create_module(self, spec: ModuleSpec) -> None:
+        return None
+
+    def exec_module(self, module: ModuleType) -> None:
+        sys.modules[module.__name__] = import_module(self._current.name)
+
+    def get_code(self, name: str) -> CodeType | None:
+        """For ``python -m``."""
+        code: CodeType | None = self._current.loader.get_code(self._current.name)
+        return code
+
+
+class _OldNamesLoader:
+    """Loads a module as usual, then adds its old names and members."""
+
+    def __init__(self, loader: Any) -> None:
+        self._loader = loader
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(object.__getattribute__(self, "_loader"), name)
+
+    def exec_module(self, module: ModuleType) -> None:
+        self._loader.exec_module(module)
+        _add_old_names(module)
+        for old, new in MEMBERS.get(module.__name__, {}).items():
+            owner, _, member = old.partition(".")
+            add_old_member(getattr(module, owner), member, new)
+
+
+def _resolve(target: str, default_module: str = "") -> Any:
+    module, _, name = target.rpartition(":")
+    return getattr(import_module(module or default_module), name)
+
+
+def _add_old_names(module: ModuleType) -> None:
+    here, names = module.__name__, NAMES.get(module.__name__, {})
+
+    def find(name: str) -> Any:
+        if name in names:
+            return _resolve(names[name], here)
+        if name == "__all__" and names:  # for `from module import *`
+            return [one for one in dir(module) if not one.startswith("_")]
+        if here in SPLIT and not name.startswith("__") and not find_spec(f"{here}.{name}"):
+            return _resolve(name, SPLIT[here])
+        raise AttributeError(f"module {here!r} has no attribute {name!r}")
+
+    vars(module).update(__getattr__=find, __dir__=lambda: sorted({*vars(module), *names}))
+
+
+def add_old_member(owner: type[Any], old: str, new: str) -> None:
+    """Make ``owner.old`` mean ``new``: another member, or a function given as ``module:name``."""
+    if ":" in new:
+        setattr(owner, old, _OldMethod(new))
+        return
+    setattr(owner, old, _RenamedMember(old, new))
+    previous = vars(owner).get("__init_subclass__")
+
+    def forward_override(subclass: type[Any], /, **options: Any) -> None:
+        (previous.__get__(None, subclass) if previous else super(owner, subclass).__init_subclass__)(**options)
+        nearest = next(vars(base) for base in subclass.__mro__ if old in vars(base) or new in vars(base))
+        if new not in nearest and not isinstance(nearest[old], _RenamedMember):
+            setattr(subclass, new, nearest[old])
+
+    owner.__init_subclass__ = classmethod(forward_override)  # type: ignore[assignment]
+
+
+class _OldMethod:
+    def __init__(self, function: str) -> None:
+        self._function = function
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        return _resolve(self._function).__get__(instance, owner)
+
+
+class _RenamedMember:
+    def __init__(self, old: str, new: str) -> None:
+        self._old, self._new = old, new
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        if instance is None:
+            return getattr(owner, self._new, self)
+        # `super().old()` in an override must not come back to that override under its new name.
+        overriding = [base for base in owner.__mro__ if vars(base).get(self._old, self) is not self]
+        return getattr(super(overriding[-1], instance) if overriding else instance, self._new)
+
+    def __set__(self, instance: object, value: object) -> None:
+        setattr(instance, self._new, value)
+
+
+class FunctionAndModule:
+    """A public function, such as ``harness.run``, that has the name of a released module. Its attributes are the module's."""
+
+    def __init__(self, function: Callable[..., Any], module: str) -> None:
+        copied = {name: getattr(function, name) for name in ("__name__", "__qualname__", "__doc__", "__module__")}
+        vars(self).update(copied, __wrapped__=function, _module=module)
+
+    def __call__(self, *arguments: Any, **options: Any) -> Any:
+        return self.__wrapped__(*arguments, **options)
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("__"):
+            raise AttributeError(name)
+        return _resolve(name, self._module)
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        setattr(import_module(self._module), name, value)

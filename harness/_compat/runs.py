@@ -1,0 +1,34 @@
+"""Released ways to start a run; current code calls ``record_run``."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from harness.backends.registry import find_backend
+from harness.record.rows import RowWriter
+from harness.runs.black_box import BlackBoxProcedure
+from harness.runs.progress import Progress
+from harness.runs.run import Run
+from nemesis.plan import Plan
+
+
+class SystemRun(Run):
+    """A run of a user's system in real time. ``interrupts`` is ignored: a run now handles Ctrl-C itself."""
+
+    def __init__(
+        self,
+        plan: Plan,
+        directory: Path,
+        data: Path,
+        faults: RowWriter,
+        interrupts: object,
+        progress: Progress | None,
+        drawn: bool,
+    ) -> None:
+        super().__init__(plan, find_backend(plan, None), BlackBoxProcedure, directory, data, faults, progress, drawn)
+
+    def carry_out(self) -> None:
+        """Raises UserError if the system could not be set up."""
+        super().carry_out()
+        if self.refusal is not None:
+            raise self.refusal

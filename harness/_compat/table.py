@@ -1,0 +1,142 @@
+"""Every released module, name and class member that has since moved or been renamed."""
+
+
+def _into(old: str, new: str, modules: str) -> dict[str, str]:
+    """Modules that moved from one package to another under the same name."""
+    return {f"{old}.{name}": f"{new}.{name}" for name in modules.split()}
+
+
+def _now_in(module: str, names: str) -> dict[str, str]:
+    return {name: f"{module}:{name}" for name in names.split()}
+
+
+MODULES = {
+    **_into("harness", "harness.paxos", "confirm hypothesis_machine mutation simulated_run"),
+    **_into("harness", "harness.paxos.mutation", "matrix override_calls power pure_rules"),
+    **_into("harness", "harness.record", "availability figures results state_file store"),
+    **_into("harness", "harness.regression", "calibrate compare gate measure revisions"),
+    **_into("harness", "harness.search", "campaign dask_cluster interrupt replay shrink shrunk time_limit"),
+    **_into("harness.checkers", "harness.checkers.recorded", "availability evidence linearizable"),
+    **_into(
+        "harness.checkers",
+        "harness.paxos.checkers",
+        "agreement applied_order completeness crashes durability endgame exactly_once invariants last_members "
+        "liveness local_reads misled positions sessions validity witness",
+    ),
+    **_into(
+        "harness.checkers",
+        "harness.paxos.oracles",
+        "answers ballots catch_ups decisions durable_promises durable_votes elections heartbeats leaderships "
+        "open_slots oracle promises recall retransmissions returned_votes situations votes",
+    ),
+    **_into(
+        "harness.checkers.recorded",
+        "harness.paxos.checkers",
+        "agreement applied_order completeness crashes durability exactly_once invariants liveness local_reads "
+        "sessions validity witness",
+    ),
+    **_into("harness.clients", "harness.paxos.clients", "malformed open_loop operator process"),
+    **_into("harness.worlds", "harness.paxos.backends", "lockstep newest_record real rot simulated"),
+    **_into(
+        "nemesis.strategies",
+        "harness.paxos.strategies",
+        "aimed brink castaway checksums coup doubt echo epochs forgetful gaps hangover heavy heir laggard legacy "
+        "long_promise malformed margins members molasses multi_ops palimpsest portfolio power_sweep reads relapse "
+        "relay scatter schism second_try sizes succession together twins untimely usurp",
+    ),
+    "harness.checkers.counted": "harness.paxos.oracles.counted_votes",
+    "harness.checkers.formats": "harness.histories",
+    "harness.checkers.heard": "harness.paxos.oracles.counted_promises",
+    "harness.checkers.online": "harness.paxos.oracles",
+    "harness.checkers.outside": "harness.checkers.blackbox",
+    "harness.checkers.told": "harness.paxos.oracles.acceptor_memory",
+    "harness.cli_reference": "harness.documents.commands",
+    "harness.cluster_setup": "harness.paxos.system",
+    "harness.doctor": "harness.commands.machine",
+    "harness.judgement": "harness.runs.checking",
+    "harness.kill_matrix_page": "harness.paxos.mutation.page",
+    "harness.matrix_confirmation": "harness.paxos.mutation.confirmation",
+    "harness.matrix_document": "harness.paxos.mutation.document",
+    "harness.matrix_gate": "harness.paxos.mutation.gate",
+    "harness.matrix_record": "harness.paxos.mutation.record",
+    "harness.memory": "harness.backends.memory",
+    "harness.mutants_document": "harness.documents.planted_bugs",
+    "harness.mutation.real_bugs": "harness.known_bugs",
+    "harness.regression.costs": "harness.paxos.costs",
+    "harness.rules_document": "harness.documents.rules",
+    "harness.run": "harness.runs.run",
+    "harness.runs.simulated_run": "harness.paxos.simulated_run",
+    "harness.runs.system_run": "harness.runs.black_box",
+    "harness.sample_report": "harness.documents.sample_report",
+    "harness.search.confirm": "harness.paxos.confirm",
+    "harness.search.hypothesis_machine": "harness.paxos.hypothesis_machine",
+    "harness.systems.multi_paxos": "harness.paxos.system",
+    "harness.verdict": "harness.checkers.verdict",
+    "harness.workloads.mixed": "harness.paxos.workload",
+    "harness.worlds": "harness.backends",
+    "harness.worlds.boxed": "harness.backends.boxes",
+    "harness.worlds.simulated.hearsay": "harness.paxos.backends.simulated.seen_messages",
+    "reports.compare_plot": "harness.regression.plot",
+    "reports.gate": "harness.regression.decision",
+    "reports.gate_text": "harness.regression.text",
+    "harness.runs.judgement": "harness.runs.checking",
+    "harness.clients.foreign_process": "harness.clients.processes",
+    "harness.clients.foreign": "harness.clients.black_box",
+    "nemesis.conductor": "nemesis.scheduler",
+    "nemesis.patient_conductor": "nemesis.adaptive_scheduler",
+    "harness.worlds.boxed.world": "harness.backends.boxes.cluster",
+    "harness.worlds.maelstrom.world": "harness.backends.maelstrom.backend",
+    "harness.worlds.process_world": "harness.backends.real_time",
+    "harness.worlds.served": "harness.backends.boxes.backend",
+}
+"""Old module -> current module. A package takes its modules along, except those that have their own entry."""
+
+SPLIT = {"harness.record": "harness.record.rows", "harness.paxos.oracles": "harness.paxos.oracles.all_oracles"}
+"""Package that replaced a module -> the submodule that now holds that module's names."""
+
+NAMES = {
+    "harness.checkers.registry": _now_in("harness.paxos.checkers.registry", "MODULES CHECKERS SIMULATED"),
+    "harness.histories.edn": {"events": "harness.histories.jepsen_edn:client_events"},
+    "harness.histories.events": {name: f"harness.histories.pairing:{name}" for name in ("collect", "of_one_client")},
+    "harness.search.shrink_by_trying": {"FEW": "harness.search.tactics:FEW_FAULTS"}
+    | _now_in("harness.search.blackbox_tactics", "AFTERWARDS_NS GAP_NS WARM_UP_NS earlier")
+    | _now_in("harness.search.recorded_runner", "DATA KINDS NO_DATA NO_RECOVERY"),
+    "harness.search.shrink": _now_in(
+        "harness.paxos.shrinking",
+        "CANDIDATE_S CANDIDATE_TIMES LEAVE_OUT_REPLAYS MANY_FAULTS PATIENT_REPLAYS "
+        "SEARCHED_FAULTS SEARCH_REPLAYS SEEDS TRIGGER_COUNT_MAX TRIGGER_KINDS",
+    ),
+    "harness.search.campaign": _now_in("harness.paxos.runners", "first_difference must_be_steady notes_of"),
+    "harness.search.replay": _now_in(
+        "harness.paxos.runners", "REAL_ELECTION_NS free in_real_time in_worker lockstep simulated"
+    ),
+    "harness.commands.run": _now_in("harness.paxos.planning", "LARGE_STATE_BYTES SEEDS_TRIED"),
+    "harness.commands.options": _now_in("harness.search.time_limit", "LOAD_S loading"),
+    "harness.commands.simulate": _now_in("harness.api.running", "REPORTS_AT_MOST")
+    | _now_in("harness.commands.campaign_output", "SITUATIONS_AT_MOST"),
+    "harness.backends.boxes.node": {
+        "PROXIES": "harness.systems.incarnation:PROXIES",
+        "SCRATCH_PLACES": "harness.backends.boxes.private_files:PRIVATE",
+    },
+    "harness.backends.boxes.supervisor": {
+        "FDS_MAX": "harness.backends.boxes.orders:FDS_MAX",
+        "SCRATCH": "harness.backends.boxes.private_files:SCRATCH_OPTIONS",
+    },
+    "nemesis.faults.fault": {"Kind": "nemesis.faults.kind:Kind"},
+    "harness.runs.run": {
+        "BOXED": "harness.backends.registry:BOXED",
+        "CLIENTS_PER_PROCESS": "harness.paxos.backends.real.cluster:CLIENTS_PER_PROCESS",
+        "CLIENT_PROCESSES_MAX": "harness.paxos.backends.real.cluster:CLIENT_PROCESSES_MAX",
+        "client_processes": "harness.paxos.backends.real.cluster:client_processes",
+        "REPORTED_NS": "harness.runs.progress:REPORTED_NS",
+        "STEP_S": "harness.backends.real_time:STEP_S",
+        "STOPPED_NS": "harness.backends.real_time:STOPPED_NS",
+    },
+    "harness.runs.black_box": {"SystemRun": "harness._compat.runs:SystemRun"},
+}
+"""Current module -> old name -> ``module:name``, or just ``name`` if it is in the same module."""
+
+MEMBERS = {
+    "paxos_impl.agent": {"Agent.household": "local"},
+}
+"""Current module -> ``Class.old_member`` -> the new member, or ``module:function`` for a method that only old callers use."""
