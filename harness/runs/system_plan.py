@@ -30,6 +30,7 @@ LEAST_SCENARIOS = 6
 """Unless the user gives a duration, a slow system gets the time for this many."""
 SET_UP_NS = 5 * SECOND
 """The load of a run without faults, which checks the system file."""
+PROCESSORS = (1, 2, 4)
 SPLIT_SHARES = (0.0, 0.01, 0.05, 0.2)
 SOCKET_BUFFERS = (0, 0, 0, 0, 32_768, 4096)
 
@@ -97,7 +98,7 @@ def _start_date(system: System, used: SystemUsed) -> str:
 
 def _virtual(plan: Plan, system: System) -> Virtual:
     """The simulated machines and network, which vary with the seed."""
-    virtual = plan.virtual
+    virtual = replace(plan.virtual, processors=choice(stream(f"{plan.seed}/virtual/processors"), PROCESSORS))
     if not system.whole_messages:
         draw = stream(f"{plan.seed}/virtual/network")
         virtual = replace(

@@ -368,6 +368,7 @@ class Supervisor:
             self.log.add(self.scheduler.now, thread, call_log.SPIN, thread.loop)
             if thread.spins > SPINS_MAX:
                 self.watchdog.give_up(thread, "is in an endless loop that makes no system call")
+            self.watchdog.count_spin(thread, self.scheduler.now)
             yield from self.scheduler.delay(thread, min(SPIN_NS * thread.loop << thread.spins, LONGEST_SPIN_NS))
         elif not os.WIFSTOPPED(status):
             self.watchdog.give_up(thread, KILLED)

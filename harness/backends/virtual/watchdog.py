@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import signal
+from collections import defaultdict, deque
 from collections.abc import Callable
 from contextlib import suppress
 from typing import NoReturn
@@ -18,6 +19,8 @@ from harness.backends.virtual.x86_64 import NAMES
 TICK_S = 0.02
 SPIN_S = 5.0
 """Processor time that a thread may use between two system calls."""
+SPINS_MAX, SPINS_WITHIN_NS = 60, 10**9
+"""Recognizing a spin takes tens of milliseconds. A thread that spins this often makes a run hopelessly slow."""
 STUCK_S = 3.0
 """How long a thread may sleep in the kernel. No call that the tracer lets through should sleep."""
 
@@ -34,6 +37,7 @@ class Watchdog:
         self._suspect: tuple[Thread, int] | None = None
         self._asleep_ticks = 0
         self._used_before_s = self._examine_at_s = 0.0
+        self._spins: defaultdict[Thread, deque[int]] = defaultdict(lambda: deque(maxlen=SPINS_MAX))
 
     def start(self, heartbeats: int, now_ns: Callable[[], int]) -> None:
         """``heartbeats``: a pipe that gets a byte each second in which a thread runs or virtual time passes."""
@@ -75,6 +79,17 @@ class Watchdog:
             return 0
         self._examine_at_s *= 2
         return used_s - self._used_before_s
+
+    def count_spin(self, thread: Thread, now_ns: int) -> None:
+        """Raises Unsupported if the thread does little else."""
+        times_ns = self._spins[thread]
+        times_ns.append(now_ns)
+        if len(times_ns) == SPINS_MAX and now_ns - times_ns[0] < SPINS_WITHIN_NS:
+            self.give_up(
+                thread,
+                f"spins in a loop without a system call, such as `while True: pass`, and had to be stopped {SPINS_MAX} times "
+                f"in {(now_ns - times_ns[0]) / 1e9:.2f} s of virtual time. Make that loop sleep or wait",
+            )
 
     def give_up(self, thread: Thread, what: str) -> NoReturn:
         try:
