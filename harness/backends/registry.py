@@ -17,6 +17,9 @@ BOXED = "boxed"
 _PAXOS = ("collapsed", "classic")
 
 
+ONLY_FOR_PROGRAMS = {"io_error": "the built-in Paxos's simulated disk has no such fault; use sync_error or disk_full"}
+
+
 class BackendEntry(msgspec.Struct, frozen=True):
     name: str
     about: str
@@ -48,7 +51,7 @@ class BackendEntry(msgspec.Struct, frozen=True):
 
     def unsupported_kinds(self) -> Mapping[str, str]:
         """Fault kind -> why this backend cannot inject it on this machine."""
-        return {} if self.own_loop else self.load().unsupported_kinds()
+        return ONLY_FOR_PROGRAMS if self.own_loop else self.load().unsupported_kinds()
 
 
 BACKENDS = {

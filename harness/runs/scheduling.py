@@ -75,9 +75,15 @@ def unavailable_kinds(plan: Plan, system: System, unsupported: Mapping[str, str]
     wanted = {fault.kind for fault in plan.faults} | ({"power"} if plan.final_power_cut else set())
     if plan.storm is not None:
         usual = {name for name, kind in KINDS.items() if kind.device not in ("members", "memory")} - ONLY_ON_REQUEST
-        usual -= {*system.excluded_faults, *impossible_kinds(system, plan.cluster.nodes, {})}
+        usual -= {*excluded_kinds(system), *impossible_kinds(system, plan.cluster.nodes, {})}
         wanted |= set(plan.storm.kinds) or usual
     return {kind: why for kind, why in unsupported.items() if kind in wanted}
+
+
+def excluded_kinds(system: System) -> tuple[str, ...]:
+    """A system that cannot cope with a failed sync or a failed write cannot cope with ``io_error``, which causes both."""
+    excluded = tuple(system.excluded_faults)
+    return (*excluded, "io_error") if {"sync_error", "disk_full"} & set(excluded) else excluded
 
 
 def impossible_kinds(system: System, nodes: int, unsupported: Mapping[str, str]) -> dict[str, str]:
@@ -108,5 +114,5 @@ def _offer(plan: Plan, backend: Backend) -> Offer:
         actions=system.actions,
         names_leader=asks_leader(system),
         failover_ns=int(system.failover_s * SECOND),
-        excluded=system.excluded_faults,
+        excluded=excluded_kinds(system),
     )

@@ -3,10 +3,14 @@ its disks offer."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 from nemesis.faults.steps import Active, Crash, Nodes, Steps
 from nemesis.port import Evidence, Parameter
+
+MET = "met"
+"""In the evidence of a healed ``DiskCondition``: for each target, how many of its operations the fault has affected."""
 
 
 class DiskSteps(Steps):
@@ -28,8 +32,20 @@ class DiskCondition(DiskSteps):
         self.counter = counter
         self.amount = amount
 
+    def amount_of(self, params: Mapping[str, Parameter]) -> int:
+        return int(params[self.amount]) if self.amount else 1
+
+    def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
+        """Only if a program has met it. The built-in simulator and the runs of earlier releases do not record that."""
+        return any(evidence[MET].values()) if MET in evidence else super().took_effect(targets, evidence)
+
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         evidence = nodes.backend.heal_disk(active.index, active.fault.kind, active.targets)
+        counted = [name for name in active.names if name in evidence and name in active.evidence]
+        if met := {name: evidence[name][self.counter] - active.evidence[name]["so_far"] for name in counted}:
+            evidence[MET] = met
+            if not any(met.values()):
+                evidence["untouched"] = "the program made no call that it affects"
         stopped = [view.id for view in nodes.backend.agents() if view.id in active.targets and not view.up]
         return evidence | nodes.restart([one for one in stopped if not nodes.down.get(one)], active)
 
@@ -43,7 +59,12 @@ class DiskDamage(DiskSteps):
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         evidence = Crash().inject(active, nodes)
         nodes.damaged.update(active.targets)
-        return evidence | super().inject(active, nodes)
+        evidence |= super().inject(active, nodes)
+        intact = [name for name in active.names if evidence.get(name, {}).get("nothing_to_damage")]
+        return evidence | ({"intact": intact} if intact else {})
+
+    def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
+        return bool(set(targets) - set(evidence.get("intact", ())))
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         return Crash().heal(active, nodes)
@@ -57,7 +78,7 @@ class Conditions:
         """Fault -> (operation, amount)."""
 
     def add(self, fault: int, steps: DiskCondition, params: Mapping[str, Parameter]) -> None:
-        self.faults[fault] = (steps.operation, int(params[steps.amount]) if steps.amount else 1)
+        self.faults[fault] = (steps.operation, steps.amount_of(params))
 
     def remove(self, fault: int) -> str | None:
         """Returns its operation, if it was active."""

@@ -45,6 +45,7 @@ _DRAWN: dict[str, Callable[[Draw, int], Parameters]] = {
     # The scheduler waits for the exit, and other faults would last longer meanwhile.
     "terminate": lambda draw, unit: {"grace_ns": 2 * SECOND},
     "slow_sync": lambda draw, unit: {"delay_ns": _time(draw, 5 * MILLISECOND, min(2 * unit, SECOND))},
+    "io_error": lambda draw, unit: {"operations": choice(draw, (1, 1, 3, 0))},
     "stutter": lambda draw, unit: {"running": _share(draw, 0.05, 0.5), "period_ns": _time(draw, unit / 10, unit)},
     "clock_jump": lambda draw, unit: {"offset_ns": choice(draw, (-1, 1)) * _time(draw, unit / 2, 10 * SECOND)},
     # Leases are sound only while the drift is bounded.

@@ -15,7 +15,8 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from harness.backends.boxes.disk.volume import EXPIRE_NS, Inode, Volume, written_ranges
+from harness.backends.boxes.disk.unsynced import END_OF_FILE
+from harness.backends.boxes.disk.volume import EXPIRE_NS, PAGE, Coverage, Inode, Volume, written_ranges
 from harness.backends.virtual.descriptors import Description, Result
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.tracee import Spans, Thread, Waiting
@@ -25,7 +26,6 @@ from nemesis.port import Evidence
 
 SYNC_TIMES_NS = (200_000, 1_000_000, 1_000_000, 5_000_000)
 """Each run has one of these. A sync takes between a half and twice as long."""
-PAGE = 4096
 MAPPED_BYTES_MAX = 64 << 20
 """Of a larger file, writes through a shared mapping are taken to have reached the disk."""
 COUNTS = ("writes", "written_bytes", "syncs", "syncs_failed", "syncs_slowed")
@@ -102,26 +102,24 @@ class Disk:
 
     # -- syncs
 
-    def sync(self, thread: Thread, file: DiskFile | None, data_only: bool = False) -> Waiting:
+    def sync(
+        self, thread: Thread, file: DiskFile | None, data_only: bool = False, start: int = 0, end: int = END_OF_FILE
+    ) -> Waiting:
         """Of one file, or of the whole disk. Returns 0 or an error."""
         machine, began_ns = self.machine, self.machine.scheduler.now
         end_naps(thread.process)
         self.counts["syncs_slowed"] += bool(self.slow_sync_ns)
+        inode = None if file is None else self.inode(file.number)
+        coverage = Coverage([], 0, 0) if file and not inode else self.volume.begin_sync(inode, data_only, start, end)
         yield from machine.scheduler.delay(
             thread, int(self._sync_ns * (0.5 + 1.5 * machine.draw())) + self.slow_sync_ns
         )
-        inode = None if file is None else self.inode(file.number)
-        if self.fail_next_sync:
-            self._fail(
-                [one for one in self.volume.files() if one.unsynced] if file is None else [inode] if inode else []
-            )
+        if self.volume.take_failure() or self.fail_next_sync:
+            self._fail(coverage.files)
             if file is not None:
                 file.owes_error = False
             return -errno.EIO
-        if file is None:
-            self.volume.all_synced()
-        elif inode is not None:
-            self.volume.sync(inode, data_only)
+        self.volume.end_sync(coverage)
         for one in [one for one in self._mapped if file is None or one is inode]:
             self._remember_pages(one)
         if file is not None and file.owes_error:
@@ -194,6 +192,9 @@ class Disk:
     def sync_error(self, on: int) -> None:
         self.fail_next_sync = bool(on)
 
+    def fail_operations(self, count: int) -> None:
+        self.volume.fail_operations(count)
+
     def slow_sync(self, delay_ns: int) -> None:
         self.slow_sync_ns = delay_ns
 
@@ -204,7 +205,11 @@ class Disk:
         return self.volume.flip_bit(stream(seed), newest)
 
     def count(self) -> dict[str, int]:
-        return {**self.counts, "appends_refused": self.volume.refused}
+        return {
+            **self.counts,
+            "appends_refused": self.volume.refused,
+            "operations_failed": self.volume.operations_failed,
+        }
 
     # -- while no program runs
 
@@ -273,6 +278,7 @@ class DiskFile(Description):
         disk, inode = self.disk, self.writable_inode(thread, fd)
         if inode is None or not data:
             return None
+        disk.volume.check_io()
         flags = self._flags | sync
         at = inode.size if flags & os.O_APPEND else os.lseek(self.ours, 0, os.SEEK_CUR) if offset is None else offset
         written = disk.volume.write(inode, at, data)
@@ -282,10 +288,10 @@ class DiskFile(Description):
         disk.counts["written_bytes"] += written
         disk.machine.log_data(thread, data)
         disk.machine.scheduler.report(disk.machine.number, "appended")
-        return self._and_sync(thread, written, flags & os.O_SYNC != os.O_SYNC) if flags & os.O_DSYNC else written
+        return self._and_sync(thread, at, written, flags & os.O_SYNC != os.O_SYNC) if flags & os.O_DSYNC else written
 
-    def _and_sync(self, thread: Thread, written: int, data_only: bool) -> Waiting:
-        return (yield from self.disk.sync(thread, self, data_only)) or written
+    def _and_sync(self, thread: Thread, at: int, written: int, data_only: bool) -> Waiting:
+        return (yield from self.disk.sync(thread, self, data_only, at, at + written)) or written
 
 
 def _pages_between(start: int, end: int) -> range:

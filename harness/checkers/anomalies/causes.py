@@ -11,7 +11,7 @@ from typing import Any
 from harness.checkers.anomalies.missed_writes import accesses
 from harness.checkers.recording import InjectedFault, Op, Recording, seconds
 
-CRASHES = {"wipe": 3, "corrupt": 3, "power": 3, "sync_error": 2, "kill": 1, "terminate": 1, "upgrade": 1}
+CRASHES = {"wipe": 3, "corrupt": 3, "power": 3, "sync_error": 2, "io_error": 2, "kill": 1, "terminate": 1, "upgrade": 1}
 """Faults that can destroy a write, by how likely they are to."""
 SEPARATES = ("partition", "pause")
 UNCLEAR = "No single fault explains it"

@@ -10,12 +10,13 @@ from harness.checkers.case import Case
 from harness.record.rows import FaultEvent
 from harness.systems.declared import NOTE, Declared
 from nemesis.faults import KINDS
+from nemesis.faults.disks import MET
 
 LAST_BLOWS = ("power", "kill")
 """The kinds of the fault that ends a run: power loss on all nodes, or a kill where the backend cannot cut the power."""
 LOSES_DATA = ("corrupt", "wipe")
 """Faults that damage what a node had made durable."""
-IO_ERRORS = ("disk_full", "sync_error")
+IO_ERRORS = ("disk_full", "sync_error", "io_error")
 _RECORDING_DELAY_NS = 250_000_000
 """A fault is recorded after it was injected, so its effects can be a little older than its record."""
 
@@ -79,7 +80,8 @@ def restarts(case: Case, name: str) -> list[tuple[int, int]]:
 def may_stop(case: Case, name: str, time_ns: int) -> bool:
     """Whether a disk fault entitles the node to stop at this time of the record's clock.
 
-    A damaged disk does for the rest of the run. An I/O error does until the node is next taken down after the fault ended.
+    A damaged disk does for the rest of the run. An I/O error that the node has met does until the node is next
+    taken down after the fault ended.
     """
     for begin in case.faults:
         if begin.edge != "begin" or begin.time_ns - _RECORDING_DELAY_NS > time_ns or not _hits(begin, name):
@@ -87,8 +89,9 @@ def may_stop(case: Case, name: str, time_ns: int) -> bool:
         if begin.kind in LOSES_DATA:
             return True
         if begin.kind in IO_ERRORS:
-            ends = (row.time_ns for row in case.faults if row.fault == begin.fault and row.edge == "end")
-            end_ns = max(ends, default=time_ns)
-            if not any(end_ns < down_ns < time_ns for down_ns, _ in restarts(case, name)):
+            ends = [row for row in case.faults if row.fault == begin.fault and row.edge == "end"]
+            end_ns = max((row.time_ns for row in ends), default=time_ns)
+            met = all(row.evidence.get(MET, {}).get(name, True) for row in ends)
+            if met and not any(end_ns < down_ns < time_ns for down_ns, _ in restarts(case, name)):
                 return True
     return False

@@ -20,7 +20,7 @@ ABOUT = "Clients are served, and the program keeps its files in the folder that 
 SURELY = 10
 """If this many operations of one function all fail, that is not chance."""
 NO_ANSWER = "the client did not return in time"
-REACH_DISKS = ("power", "corrupt", "wipe", "disk_full", "sync_error", "slow_sync")
+REACH_DISKS = ("power", "corrupt", "wipe", "disk_full", "sync_error", "io_error", "slow_sync")
 
 
 def check(case: Case) -> CheckResult:

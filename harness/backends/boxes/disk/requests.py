@@ -221,6 +221,7 @@ class Requests:
             protocol.SETATTR.unpack_from(body)
         )
         if valid & Valid.SIZE:
+            self.volume.check_io()
             self.volume.resize(inode, size)
         if valid & Valid.MODE:
             inode.mode = stat.S_IFMT(inode.mode) | stat.S_IMODE(mode)
@@ -271,6 +272,7 @@ class Requests:
 
     def tell_room(self, inode: Inode, body: memoryview) -> Reply:
         room = os.statvfs(self.volume.store)
+        self.volume.refused += self.volume.full  # a program may stop because it sees no free space
         free, available = (0, 0) if self.volume.full else (room.f_bfree, room.f_bavail)
         return protocol.FILE_SYSTEM.pack(
             room.f_blocks, free, available, room.f_files, room.f_ffree, room.f_bsize, NAME_BYTES_MAX, room.f_frsize, 0

@@ -29,12 +29,17 @@ from harness.backends.boxes.disk import protocol
 from harness.backends.boxes.disk.plain_folder import give_back, take_in
 from harness.backends.boxes.disk.protocol import ROOT_NODE, Operation
 from harness.backends.boxes.disk.requests import WRITE_BYTES_MAX, Reply, Requests
-from harness.backends.boxes.disk.volume import Inode
+from harness.backends.boxes.disk.volume import Coverage, Inode
 from nemesis.draws import stream
 from nemesis.port import Evidence
 
 HOLD_S = 2.0
 HOST_FAILURES = (errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EROFS, errno.EMFILE, errno.ENFILE, errno.ENOMEM)
+CHANGES = frozenset(
+    Operation[name]
+    for name in "WRITE FALLOCATE CREATE TMPFILE MKNOD MKDIR SYMLINK LINK RENAME RENAME2 UNLINK RMDIR".split()  # noqa: SIM905
+)
+"""The requests that the fault ``io_error`` fails, besides syncs and truncations."""
 
 
 class _Sync(NamedTuple):
@@ -42,8 +47,8 @@ class _Sync(NamedTuple):
 
     unique: int
     inode: Inode
+    coverage: Coverage
     handle: int = 0
-    data_only: bool = False
     whole_disk: bool = False
 
 
@@ -160,6 +165,8 @@ class Server:
                 raise OSError(errno.ENOSYS, "not needed")
             if not self.power and operation != Operation.INIT:
                 raise OSError(errno.EIO, "the power is off")
+            if operation in CHANGES:
+                self.volume.check_io()
             reply = answer(self.volume.top if operation == Operation.INIT else requests.known(node), body)
         except OSError as error:
             self._refuse(self.unique, error)
@@ -201,12 +208,13 @@ class Server:
 
     def sync(self, inode: Inode, body: memoryview) -> Reply:
         handle, flags, _ = protocol.OPENED.unpack_from(body)
-        return self._begin_sync(_Sync(self.unique, inode, handle, bool(flags & protocol.DATA_ONLY)))
+        coverage = self.volume.begin_sync(inode, bool(flags & protocol.DATA_ONLY))
+        return self._begin_sync(_Sync(self.unique, inode, coverage, handle))
 
     def sync_all(self, inode: Inode, body: memoryview) -> Reply:
         if protocol.IOCTL.unpack_from(body)[2] != protocol.SYNC_ALL:
             raise OSError(errno.ENOTTY, "unknown ioctl")
-        return self._begin_sync(_Sync(self.unique, inode, whole_disk=True))
+        return self._begin_sync(_Sync(self.unique, inode, self.volume.begin_sync(None), whole_disk=True))
 
     def _begin_sync(self, sync: _Sync) -> Reply:
         if self.slow_sync_ns:
@@ -216,13 +224,10 @@ class Server:
         return self._sync(sync)
 
     def _sync(self, sync: _Sync) -> Reply:
-        if self.fail_sync:
+        if self.volume.take_failure() or self.fail_sync:
             self._fail(sync)
             raise OSError(errno.EIO, "writeback failed")
-        if sync.whole_disk:
-            self.volume.all_synced()
-        else:
-            self.volume.sync(sync.inode, sync.data_only)
+        self.volume.end_sync(sync.coverage)
         if not sync.inode.is_folder and self.requests.handles.take_error(sync.handle):
             raise OSError(errno.EIO, "writeback failed since this descriptor was last synced")
         self.counts["syncs"] += 1
@@ -232,7 +237,7 @@ class Server:
     def _fail(self, sync: _Sync) -> None:
         self.fail_sync = False
         self.counts["syncs_failed"] += 1
-        files = [one for one in self.volume.files() if one.unsynced] if sync.whole_disk else [sync.inode]
+        files = sync.coverage.files
         for inode in files:
             self.volume.fail_sync(inode)
             self.requests.handles.writeback_failed(inode)
@@ -386,6 +391,7 @@ class Server:
         return {
             **self.counts,
             "appends_refused": self.volume.refused,
+            "operations_failed": self.volume.operations_failed,
             "written_back": self.volume.written_back,
             "unsynced_bytes": unsynced_bytes,
             "unsynced_names": unsynced_names,
@@ -406,6 +412,7 @@ class Server:
         "corrupt": corrupt,
         "set_full": set_full,
         "sync_error": sync_error,
+        "fail_operations": lambda self, count: self.volume.fail_operations(count),
         "slow_sync": slow_sync,
         "counts": count,
         "close": close,

@@ -19,6 +19,7 @@ import os
 from nemesis.draws import Draw, below
 
 SECTOR_BYTES = 512
+END_OF_FILE = 1 << 63
 GARBAGE_BYTES_MAX = 64
 PIECES_MAX = 1 << 14
 """Files with more unsynced sectors are scattered in larger pieces."""
@@ -27,19 +28,25 @@ PIECES_MAX = 1 << 14
 class Change:
     """One change of a file since its last sync: a write, writes that continue each other at its end, or a new size."""
 
-    __slots__ = ("last", "length", "offset", "old", "size", "time_ns")
+    __slots__ = ("last", "length", "number", "offset", "old", "size", "time_ns")
 
-    def __init__(self, offset: int, length: int, old: bytes, size: int, time_ns: int) -> None:
+    def __init__(self, offset: int, length: int, old: bytes, size: int, time_ns: int, number: int = 0) -> None:
+        self.number = number
+        """Its place among all changes of the disk."""
         self.offset = offset
         self.length = length
         """Bytes written; 0: a new size."""
         self.old = old
-        """What stood from ``offset`` on (up to the end that the file had)."""
+        """The previous bytes from ``offset`` on. Beyond them, the file had zeros or had ended."""
         self.size = size
         """Of the file before."""
         self.last = offset
         """Where the last of the joined writes began."""
         self.time_ns = time_ns
+
+    @property
+    def is_append(self) -> bool:
+        return self.length > 0 and self.offset >= self.size
 
 
 class Loss:
@@ -80,11 +87,33 @@ def undo(fd: int, changes: list[Change]) -> None:
         _undo_behind(fd, change, 0)
 
 
+def outside(changes: list[Change], start: int, end: int) -> list[Change]:
+    """What remains unsynced of these changes when the bytes from ``start`` to ``end`` are synced.
+
+    Such a sync also commits the file's truncations, and the size that the synced bytes need."""
+    first = max((place + 1 for place, change in enumerate(changes) if not change.length), default=0)
+    size = changes[first - 1].offset if first else 0
+    for change in changes[first:]:
+        if change.offset < end and start < change.offset + change.length:
+            size = max(size, min(end, change.offset + change.length))
+    left, limit = [], END_OF_FILE
+    for place, change in reversed(list(enumerate(changes))):
+        limit = limit if change.length else min(limit, change.offset)
+        stop = min(change.offset + change.length, limit)
+        for low, high in ((max(change.offset, end), stop), (change.offset, min(stop, start))):
+            if low < high:
+                old = change.old[low - change.offset : high - change.offset]
+                before = size if place < first else max(size, change.size)
+                left.append(Change(low, high - low, old, before, change.time_ns, change.number))
+    return left[::-1]
+
+
 def _undo_behind(fd: int, change: Change, kept: int) -> None:
     """Take back a change but for its first ``kept`` bytes."""
     os.ftruncate(fd, max(change.size, change.offset + kept) if kept else change.size)
-    if len(change.old) > kept:
-        os.pwrite(fd, memoryview(change.old)[kept:], change.offset + kept)
+    stop = min(change.size, change.offset + (change.length or len(change.old)))
+    if stop > change.offset + kept:
+        _restore(fd, change, change.offset + kept, stop)
 
 
 def _whole_sectors(change: Change, kept: int) -> int:

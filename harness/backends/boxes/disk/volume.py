@@ -1,7 +1,7 @@
 """The files, directories and names of one disk, and which of their changes a power cut can still undo.
 
 A change becomes durable as on ext4 and xfs; POSIX promises less:
-* *Contents and size of a file*: when that file is synced.
+* *Contents and size of a file*: when that file is synced. A sync covers only the changes made before it began.
 * *Names* (create, link, rename, unlink, mkdir, …): in the order in which they changed, as with a single journal. Syncing a
   file or directory commits all name changes on the disk up to its own last change. A new file that was synced therefore
   keeps its name and its parent directories. A rename is committed by a sync of its directory, or of any file that was
@@ -25,9 +25,10 @@ import time
 from collections import deque
 from collections.abc import Callable
 from pathlib import Path
+from typing import NamedTuple
 
 from harness.backends.boxes.disk import unsynced
-from harness.backends.boxes.disk.unsynced import Change
+from harness.backends.boxes.disk.unsynced import END_OF_FILE, Change
 from nemesis.draws import Draw, below, choice
 from nemesis.port import Evidence
 
@@ -44,6 +45,7 @@ EXPIRE_NS = 30_000_000_000
 JOIN_NS = 1_000_000_000
 """Writes that continue each other are remembered as one for so long."""
 NAME_BYTES_MAX = 255
+PAGE = 4096
 TOP = 1
 """Number of the top folder."""
 
@@ -131,6 +133,16 @@ class NameChange:
         self.removed_bytes = removed_bytes
 
 
+class Coverage(NamedTuple):
+    """What a sync makes durable when it ends. It is fixed when the sync begins."""
+
+    files: list[Inode]
+    last_change: int
+    last_name: int
+    start: int = 0
+    end: int = END_OF_FILE
+
+
 class Volume:
     """One disk. Methods raise OSError as the system calls do."""
 
@@ -143,11 +155,15 @@ class Volume:
         self.full = False
         self.refused = 0
         """Changes that found the disk full."""
+        self.failures_left = self.operations_failed = self._failures_ordered = 0
+        """How many more operations fail with EIO, how many have failed, and how many the active faults ask for."""
         self.written_back = 0
         """Changes that were made durable without a sync, since too much was unsynced."""
         self._numbers = TOP
         self._names: deque[NameChange] = deque()
         self._names_changed = 0
+        self._last_change = self._last_covered = 0
+        """The numbers of the latest change of a file, and of the latest one that a sync may cover."""
         self._removed_bytes = 0
         self._old_bytes = 0
         self._unsynced: dict[Inode, None] = {}
@@ -297,7 +313,7 @@ class Volume:
         written = os.pwrite(fd, data, offset)
         now = self.now_ns()
         last = inode.unsynced[-1] if inode.unsynced and offset == size else None
-        if last is not None and last.length and not last.old and now - last.time_ns < JOIN_NS:
+        if last and last.number > self._last_covered and last.is_append and now - last.time_ns < JOIN_NS:
             last.last = offset
             last.length = offset + written - last.offset
         else:
@@ -345,6 +361,7 @@ class Volume:
     def _remember(self, inode: Inode, change: Change) -> None:
         if not inode.unsynced:
             self._unsynced[inode] = None
+        change.number = self._last_change = self._last_change + 1
         inode.unsynced.append(change)
         self._old_bytes += len(change.old) + CHANGE_BYTES
         while self._old_bytes > OLD_BYTES_MAX:
@@ -366,15 +383,39 @@ class Volume:
     # -- syncs --------------------------------------------------------------------------------------------------------
 
     def sync(self, inode: Inode, data_only: bool = False) -> None:
-        """fsync(2) of a file or a folder; ``data_only``: fdatasync(2)."""
-        changes = inode.unsynced
-        if changes:
-            last = changes[-1]
-            if last.length:
-                self._newest = (inode, last.last, last.offset + last.length)
-            self._forget_changes(inode)
+        """A sync that takes no time."""
+        self.end_sync(self.begin_sync(inode, data_only))
+
+    def begin_sync(
+        self, inode: Inode | None, data_only: bool = False, start: int = 0, end: int = END_OF_FILE
+    ) -> Coverage:
+        """fsync(2) of a file or folder, or with None syncfs(2). ``data_only``: fdatasync(2). msync(2) and O_DSYNC cover only
+        the pages from ``start`` to ``end``."""
+        self._last_covered = self._last_change
+        if inode is None:
+            return Coverage(list(self._unsynced), self._last_change, self._names_changed)
+        last_name = inode.reshaped if data_only else inode.changed
+        return Coverage([inode], self._last_change, last_name, start - start % PAGE, end + -end % PAGE)
+
+    def end_sync(self, coverage: Coverage) -> None:
+        files, last_change, last_name, start, end = coverage
+        for inode in files:
+            changes = inode.unsynced
+            count = len(changes)
+            while count and changes[count - 1].number > last_change:
+                count -= 1
+            if not count:
+                continue
+            last = changes[count - 1]
+            if last.length and start <= last.last < end:
+                self._newest = (inode, last.last, min(end, last.offset + last.length))
+            left = unsynced.outside(changes[:count], start, end) if start or end < END_OF_FILE else []
+            if left:
+                changes[count:count] = left
+                self._old_bytes += sum(len(change.old) + CHANGE_BYTES for change in left)
+            self._forget_changes(inode, count)
         if self._names:
-            self._sync_names(inode.reshaped if data_only else inode.changed)
+            self._sync_names(last_name)
 
     def fail_sync(self, inode: Inode) -> None:
         """Writeback failed, and the kernel has dropped the pages: they read as before, or as zeros where the file grew.
@@ -409,6 +450,26 @@ class Volume:
         del inode.unsynced[-count:]
         if not inode.unsynced:
             del self._unsynced[inode]
+
+    # -- I/O errors ---------------------------------------------------------------------------------------------------
+
+    def fail_operations(self, count: int) -> None:
+        """``count``: the sum over the active faults. A fault that begins adds its failures to those that are left."""
+        self.failures_left = min(count, self.failures_left + max(0, count - self._failures_ordered))
+        self._failures_ordered = count
+
+    def take_failure(self) -> bool:
+        """Whether this operation fails."""
+        if not self.failures_left:
+            return False
+        self.failures_left -= 1
+        self.operations_failed += 1
+        return True
+
+    def check_io(self) -> None:
+        """Call it before an operation other than a sync changes anything. Raises OSError (EIO) if that operation fails."""
+        if self.failures_left and self.take_failure():
+            raise OSError(errno.EIO, "injected I/O error")
 
     # -- power and damage (nothing runs that uses the disk) -----------------------------------------------------------
 

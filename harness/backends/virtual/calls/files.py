@@ -52,6 +52,7 @@ def resize(thread: Thread, fd: int, size: int, *_: int) -> Result:
     file = describe(thread, signed(fd))
     if not isinstance(file, DiskFile) or size < 0 or (inode := file.writable_inode(thread, fd)) is None:
         return UNSEEN
+    file.disk.volume.check_io()
     file.disk.volume.resize(inode, size)
     return 0
 
@@ -62,6 +63,7 @@ def resize_by_name(thread: Thread, address: int, size: int, *_: int) -> Result:
     inode = place and place.folder.entries.get(place.name)
     if not inode or disk is None or size < 0 or not stat.S_ISREG(inode.mode):
         return UNSEEN
+    disk.volume.check_io()
     disk.volume.resize(inode, size)
     return 0
 
@@ -76,6 +78,7 @@ def allocate(thread: Thread, fd: int, mode: int, offset: int, length: int, *_: i
         or (inode := file.writable_inode(thread, fd)) is None
     ):
         return UNSEEN
+    file.disk.volume.check_io()
     file.disk.volume.allocate(inode, offset, length, signed(mode))
     return 0
 
@@ -236,5 +239,6 @@ def file_system_status(thread: Thread, which: int, buffer: int, *_: int) -> Resu
         with suppress(OSError):
             if disk is not None and os.stat(path).st_dev == disk.device:  # noqa: PTH116
                 kind, free = struct.pack("q", EXT4), 0 if disk.volume.full else free
+                disk.volume.refused += disk.volume.full  # a program may stop because it sees no free space
         thread.write(buffer, kind + struct.pack("7q", 4096, DISK_BLOCKS, free, free, DISK_BLOCKS, DISK_BLOCKS // 2, 0))
     return UNSEEN

@@ -62,6 +62,8 @@ def _create(thread: Thread, place: Place | None) -> Result:
     disk = thread.machine.disk
     if place is None or disk is None:
         return UNSEEN
+    if place.name not in place.folder.entries:
+        disk.volume.check_io()
     if disk.volume.full and place.name not in place.folder.entries:
         disk.volume.refused += 1
         return -errno.ENOSPC
@@ -91,6 +93,7 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
     if place is None or (inode := place.folder.entries.get(place.name)) is None:
         return _create(thread, place) if flags & os.O_CREAT else UNSEEN
     if flags & os.O_TRUNC and not flags & os.O_EXCL and inode.size:
+        disk.volume.check_io()
         disk.volume.resize(inode, 0)
     return None
 
@@ -190,6 +193,7 @@ def remove_at(thread: Thread, directory: int, address: int, *_: int) -> Result:
     place, disk = locate(thread, directory, thread.read_path(address)), thread.machine.disk
     if place is None or disk is None or place.name not in place.folder.entries:
         return UNSEEN
+    disk.volume.check_io()
     if (result := thread.perform()) == 0:
         disk.volume.remove(place.folder, place.name)
     return result
@@ -211,6 +215,7 @@ def rename_with_flags(
     machine, disk = thread.machine, thread.machine.disk
     if source is None or target is None or disk is None or source.name not in source.folder.entries:
         return UNSEEN
+    disk.volume.check_io()
     if disk.volume.full and target.name not in target.folder.entries:
         disk.volume.refused += 1
         return -errno.ENOSPC

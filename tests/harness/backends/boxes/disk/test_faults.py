@@ -90,7 +90,7 @@ def test_a_full_disk(tmp_path: Path) -> None:
     with refused(errno.ENOSPC):
         (disk.folder / "new").mkdir()
     assert os.statvfs(disk.folder).f_bavail == 0
-    assert disk.control.counts()["appends_refused"] == 2
+    assert disk.control.counts()["appends_refused"] == 3
     disk.control.set_full(False)
     (disk.folder / "new").mkdir()
 
@@ -113,6 +113,30 @@ def test_a_failed_sync_is_told_once_and_its_bytes_are_gone(tmp_path: Path) -> No
     os.close(file)
     disk.control.power_cut("kept", "")
     assert (disk.folder / "log").read_bytes() == b"a" * 4096 + bytes(4096) + b"c" * 4096
+
+
+@inside
+def test_an_io_error_fails_so_many_changes_and_leaves_reads_alone(tmp_path: Path) -> None:
+    disk = Disk(tmp_path)
+    os.chdir(disk.folder)
+    file = os.open("log", os.O_RDWR | os.O_CREAT)
+    os.write(file, b"old")
+    os.fsync(file)
+    changes = [
+        (os.write, file, b"new"),
+        (os.fsync, file),
+        (os.ftruncate, file, 0),
+        (os.mkdir, "folder"),
+        (os.rename, "log", "other"),
+        (os.unlink, "log"),
+    ]
+    disk.control.ask("fail_operations", len(changes))
+    for function, *arguments in changes:
+        with refused(errno.EIO):
+            function(*arguments)
+        assert (names(disk.folder), Path("log").read_bytes()) == (["log"], b"old")
+    Path("log").unlink()
+    assert disk.control.counts()["operations_failed"] == len(changes)
 
 
 @inside

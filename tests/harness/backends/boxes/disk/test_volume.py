@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 import stat
 from pathlib import Path
 
@@ -91,3 +92,59 @@ def test_the_truncation_of_a_preallocated_log_can_be_undone_whatever_its_size(vo
     volume.resize(log, 3)
     volume.cut_power("lost", stream(""))
     assert (log.size, volume.read(log, 0, 8)) == (2 * module.OLD_BYTES_MAX, b"entries\0")
+
+
+def test_a_sync_covers_only_what_was_changed_before_it_began(volume):
+    log = make(volume, b"log")
+    volume.write(log, 0, b"early")
+    coverage = volume.begin_sync(log)
+    volume.write(log, 5, b"late")
+    volume.rename(volume.top, b"log", volume.top, b"renamed")
+    volume.end_sync(coverage)
+    volume.cut_power("lost", stream(""))
+    assert content(volume, b"log") == b"early"
+
+
+@pytest.mark.parametrize("seed", range(150))
+def test_syncs_of_ranges_leave_what_a_page_cache_would(volume, seed):
+    """The reference is a cache and a disk. A sync copies pages, and commits truncations."""
+    draw, file, page = random.Random(seed), make(volume, b"file"), module.PAGE
+    volume.sync(file)
+    cache, disk, truncations, dirty = bytearray(), bytearray(), [], set()
+
+    def resize(data, size):
+        data[:] = data[:size].ljust(size, b"\0")
+
+    for step in range(1, 15):
+        start, length, action = draw.randrange(5 * page), draw.randrange(1, 2 * page), draw.random()
+        if action < 0.6:
+            start = draw.choice((start, len(cache)))
+            volume.write(file, start, bytes([step]) * length)
+            resize(cache, max(len(cache), start))
+            cache[start : start + length] = bytes([step]) * length
+            dirty |= set(range(start, start + length))
+        elif action < 0.7:
+            volume.resize(file, start)
+            resize(cache, start)
+            truncations.append(start)
+            dirty = {at for at in dirty if at < start}
+        else:
+            volume.end_sync(volume.begin_sync(file, True, start, start + length))
+            while truncations:
+                resize(disk, truncations.pop(0))
+            first, end = start // page * page, -(-(start + length) // page) * page
+            written = dirty.intersection(range(first, end))
+            resize(disk, max(len(disk), max(written, default=-1) + 1))
+            disk[first:end] = cache[first : min(end, len(disk))]
+            dirty -= written
+    volume.cut_power("lost", stream(""))
+    assert (file.size, content(volume, b"file")) == (len(disk), disk)
+
+
+def test_overlapping_io_errors_add_up_and_do_not_come_back(volume):
+    volume.fail_operations(2)
+    assert volume.take_failure()
+    volume.fail_operations(3)
+    assert [volume.take_failure() for _ in range(3)] == [True, True, False]
+    volume.fail_operations(1)
+    assert not volume.take_failure()

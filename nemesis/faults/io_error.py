@@ -1,0 +1,27 @@
+"""Operations that change the disk fail with an I/O error."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from nemesis.faults.disks import DiskCondition
+from nemesis.faults.fault import Parameter, ParameterSpec
+from nemesis.faults.kind import Kind
+
+ALL_OPERATIONS = 10**12
+
+
+class FailOperations(DiskCondition):
+    def amount_of(self, params: Mapping[str, Parameter]) -> int:
+        return int(params["operations"]) or ALL_OPERATIONS
+
+
+KIND = Kind(
+    "io_error",
+    "disk",
+    "Writes, syncs, creations, renames, truncations and removals fail with EIO. "
+    "If the node exits, it restarts when the fault ends.",
+    "fail the disk operations of {targets}",
+    {"operations": ParameterSpec(0, 0, 10**6, about="only so many operations fail; 0: all, until the fault ends")},
+    steps=FailOperations("fail_operations", "operations_failed"),
+)
