@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from nemesis.draws import Draw, sample
 from nemesis.faults import Fault
+from nemesis.triggers import split_site
 
 if TYPE_CHECKING:
     from nemesis.port import AgentView
@@ -44,10 +45,14 @@ def bound(fault: Fault, names: Mapping[str, str]) -> Fault:
     def named(text: str) -> str:
         return _ALIAS.sub(lambda alias: names.get(alias[0], alias[0]), text)
 
+    def event(text: str) -> str:
+        head, site = split_site(text)
+        return f"{named(head)} {site}".strip() if site else named(text)
+
     return replace(
         fault,
         target=named(fault.target),
-        trigger=fault.trigger and named(fault.trigger),
-        until=fault.until and named(fault.until),
+        trigger=fault.trigger and event(fault.trigger),
+        until=fault.until and event(fault.until),
         params={name: named(str(value)) if name == "peer" else value for name, value in fault.params.items()},
     )

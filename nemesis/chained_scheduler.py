@@ -1,12 +1,13 @@
-"""Carries out faults that depend on what the system does: the fields ``from_ns``, ``within_ns``, ``until`` and
-``linger_ns``.
+"""Carries out faults that depend on what the system does: the fields ``from_ns``, ``wait_ns``, ``within_ns``,
+``until``, ``linger_ns`` and ``name``.
 
-* At ``from_ns`` the aliases of a fault are bound to nodes, and its trigger starts to count. After ``within_ns`` it is
-  skipped.
+* At ``from_ns`` the aliases of a fault are bound to nodes. Its trigger starts to count ``wait_ns`` later. After ``within_ns``
+  it is skipped.
 * ``until`` counts from the beginning of the fault. When it comes, the fault ends ``linger_ns`` later, or at ``duration_ns``
   if that is sooner. ``until: failover`` waits for a leader that the fault does not hit.
-* Two events are derived here. ``failover``: a node other than the last known leader leads. ``served``: a write succeeded.
-  The clients' counts are sampled on a fixed grid, so a deterministic backend repeats the run however it is stepped.
+* Three events are derived here. ``failover``: a node other than the last known leader leads. ``fault:NAME``: a fault with that
+  name has begun. ``served``: a write succeeded. The clients' counts are sampled on a fixed grid, so a deterministic backend
+  repeats the run however it is stepped.
 """
 
 from __future__ import annotations
@@ -21,12 +22,12 @@ from nemesis.faults.clients import ClientHost
 from nemesis.plan import MILLISECOND, Plan
 from nemesis.port import World
 from nemesis.scheduler import BEGIN, END, Record, Scheduler
-from nemesis.triggers import FAILOVER, SERVED, Triggers
+from nemesis.triggers import FAILOVER, FAULT, SERVED, Triggers, event_of
 
 GRID_NS = 50 * MILLISECOND
 REPORTED_NS = 150 * MILLISECOND
 """Clients report late: what they report this soon after a fault began may have succeeded before it."""
-ARM, EXPIRE = 0, 1
+BIND, ARM, EXPIRE = 0, 1, 2
 
 
 def successes(totals: Mapping[str, int]) -> int:
@@ -39,7 +40,7 @@ class ChainedScheduler(Scheduler):
         super().__init__(plan, world, record)
         self._endings = Triggers({}, {view.id: view.name for view in world.agents()})
         self._windows: list[tuple[int, int, int]] = []
-        """(time, ARM or EXPIRE, index of the fault)"""
+        """(time, BIND or ARM or EXPIRE, index of the fault)"""
         self._names_at: dict[int, dict[str, str]] = {}
         """``from_ns`` -> what the aliases mean."""
         self._awaiting_service: dict[int, int | None] = {}
@@ -47,14 +48,14 @@ class ChainedScheduler(Scheduler):
         self._sample_ns = 0
         self._leader: int | None = None
         self._follows_leader = any(
-            FAILOVER in f"{fault.trigger} {fault.until}".split() or fault.scenario for fault in plan.faults
+            FAILOVER in (event_of(fault.trigger), event_of(fault.until)) or fault.scenario for fault in plan.faults
         )
         self.waited_ns: dict[int, int] = {}
         """Fault -> how long its ``until`` took to come."""
         for index, fault in enumerate(plan.faults):
             if fault.from_ns is not None:
                 self._triggers.forget(index)
-                heapq.heappush(self._windows, (fault.from_ns, ARM, index))
+                self._open_window(index, fault, fault.from_ns)
 
     @property
     def watched_kinds(self) -> frozenset[str]:
@@ -70,7 +71,9 @@ class ChainedScheduler(Scheduler):
     def advance(self, now_ns: int) -> None:
         while self._windows and self._windows[0][0] <= now_ns:
             _, edge, index = heapq.heappop(self._windows)
-            if edge == ARM:
+            if edge == BIND:
+                self._fault(index)
+            elif edge == ARM:
                 self._arm(index)
             elif index in self._triggers.waiting():
                 self._triggers.forget(index)
@@ -99,12 +102,18 @@ class ChainedScheduler(Scheduler):
         super().heal_all(broken)
 
     def _add(self, fault: Fault) -> None:
-        """Schedule the fault that was just appended to the plan. It has a ``from_ns`` that is still to come."""
+        """Schedule the fault that was just appended to the plan. It begins, or its trigger starts to count, in the future."""
         assert fault.from_ns is not None
         index = len(self.plan.faults) - 1
-        heapq.heappush(self._windows, (fault.from_ns, ARM, index))
+        self._open_window(index, fault, fault.from_ns)
         if fault.at_ns is not None:
             heapq.heappush(self._due, (fault.at_ns, BEGIN, index))
+
+    def _open_window(self, index: int, fault: Fault, from_ns: int) -> None:
+        if from_ns not in self._names_at:
+            heapq.heappush(self._windows, (from_ns, BIND, index))
+        if fault.trigger is not None:
+            heapq.heappush(self._windows, (from_ns + fault.wait_ns, ARM, index))
 
     def _fault(self, index: int) -> Fault:
         fault = self.plan.faults[index]
@@ -127,15 +136,18 @@ class ChainedScheduler(Scheduler):
         self._leader = self.world.leader() if self._follows_leader else None
 
     def _begin(self, index: int, now_ns: int, it: int | None) -> None:
+        targets = self._targets(index, it)[0] if self.plan.faults[index].name else []
         super()._begin(index, now_ns, it)
-        until = self._fault(index).until
-        if until is None or index not in self._active:
-            return
-        if until.split()[-1] == SERVED:
-            self._awaiting_service[index] = None
-            self._sample_ns = (now_ns // GRID_NS + 1) * GRID_NS
-        else:
-            self._endings.add(index, until)
+        fault = self._fault(index)
+        if fault.until is not None and index in self._active:
+            if event_of(fault.until) == SERVED:
+                self._awaiting_service[index] = None
+                self._sample_ns = (now_ns // GRID_NS + 1) * GRID_NS
+            else:
+                self._endings.add(index, fault.until)
+        if fault.name:
+            node = it if it is not None and (it in targets or not targets) else next(iter(targets), 0)
+            self.observe(node, "replica", FAULT + fault.name, 0, now_ns)
 
     def _sample(self, now_ns: int) -> None:
         self._sample_ns = (now_ns // GRID_NS + 1) * GRID_NS

@@ -13,9 +13,11 @@ from nemesis.aliases import bound, in_order
 from nemesis.dates import date_ns
 from nemesis.faults import ALL_CLIENTS, KINDS, KINDS_ON_PROCESS, TARGETS, Fault, Parameter, ParameterSpec
 from nemesis.plan_data import Plan
+from nemesis.sites import PREFIXES
 from nemesis.suggest import did_you_mean
 from nemesis.triggers import (
     FAILOVER,
+    FAULT,
     NOT_BUILT_IN,
     ROLES,
     SAID,
@@ -24,6 +26,7 @@ from nemesis.triggers import (
     WATCHABLE,
     TriggerError,
     parse_trigger,
+    split_site,
 )
 
 HIGHEST_NODES = 25
@@ -177,14 +180,19 @@ def _chained(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]
             f"{where}: until and from_ns need a plan with a system; for the built-in Paxos, use a trigger on one of "
             "its protocol steps"
         )
-    for name in ("from_ns", "within_ns", "linger_ns"):
+    for name in ("from_ns", "within_ns", "linger_ns", "wait_ns"):
         if (getattr(fault, name) or 0) < 0:
             yield f"{where}.{name}: must not be negative: {getattr(fault, name)}"
-    if fault.from_ns is None and "@" in f"{fault.target}{fault.trigger}{fault.until}{fault.params.get('peer')}":
+    trigger, until = (split_site(text or "")[0] for text in (fault.trigger, fault.until))
+    if fault.from_ns is None and "@" in f"{fault.target}{trigger}{until}{fault.params.get('peer')}":
         yield f"{where}: a name such as @leader needs from_ns, the time at which it is bound to a node"
     if fault.within_ns and (fault.from_ns is None or fault.trigger is None):
         yield f"{where}.within_ns: limits the wait for a trigger; give trigger and from_ns too"
-    if (fault.trigger or "").split()[-1:] == [SERVED]:
+    if fault.wait_ns and (fault.from_ns is None or fault.trigger is None):
+        yield f"{where}.wait_ns: delays the counting of a trigger's events; give trigger and from_ns too"
+    if fault.name and not re.fullmatch(r"[\w-]+", fault.name):
+        yield f"{where}.name: must be one word of letters, digits, _ and -, not {fault.name!r}"
+    if trigger.split()[-1:] == [SERVED]:
         yield f"{where}.trigger: {SERVED!r} can only end a fault; use it as until"
     if fault.until is None:
         if fault.linger_ns:
@@ -335,7 +343,7 @@ def _target(where: str, fault: Fault, members: list[tuple[str, str]], own_roles:
     simple = [target for target in TARGETS if ":" not in target]
     if colon and kind == "role":
         yield from () if own_roles else _role(where, name, members)
-    elif colon and kind == "agent":
+    elif colon and kind in ("agent", "others"):
         for one in name.split(","):
             if one not in dict(members):
                 yield _no_agent(where, one, members)
@@ -362,17 +370,17 @@ def _trigger(where: str, text: str, members: list[tuple[str, str]]) -> Iterator[
 
 
 def _seen_there(where: str, text: str | None, foreign: bool) -> Iterator[str]:
-    """Our Paxos tells every step; of another program only what shows outside can be waited for."""
+    """The built-in Paxos reports every step; other programs offer only what can be observed from outside."""
     try:
         kind = parse_trigger(text).kind if text else ""
     except TriggerError:
         return  # told already
     if foreign and kind in WATCHABLE and kind not in SEEN_FROM_OUTSIDE:
-        seen = _list([*sorted(SEEN_FROM_OUTSIDE), "said:NAME"])
+        seen = _list([*sorted(SEEN_FROM_OUTSIDE), "said:NAME", "fault:NAME", *(f"{prefix}…" for prefix in PREFIXES)])
         yield f"{where}: {kind!r} cannot be observed in a --system; observable events are: {seen}"
     elif not foreign and kind == FAILOVER:
         yield f"{where}: {kind!r} needs a plan with a system; for the built-in Paxos, use '2nd leader'"
-    elif not foreign and kind in NOT_BUILT_IN:
+    elif (not foreign and kind in NOT_BUILT_IN) or (not foreign and kind.startswith((FAULT, *PREFIXES))):
         yield f"{where}: {kind!r} needs a plan with a system; the built-in Paxos names its steps, such as 'sent_accept'"
     elif not foreign and kind.startswith(SAID):
         yield f"{where}: {kind!r} waits for a log line of a --system, but this plan runs the built-in Paxos"

@@ -38,7 +38,7 @@ def describe(fault: Fault, index: int, targets: Sequence[str] = ()) -> str:
     if fault.after_ns:
         when = f"{human_ns(fault.after_ns)} after {fault.trigger}"
     if fault.trigger is not None and fault.from_ns:
-        when += f" (counted from {human_ns(fault.from_ns)})"
+        when += f" (counted from {human_ns(fault.from_ns + fault.wait_ns)})"
     whom = "" if ignores_target(fault) else ", ".join(targets) or _in_words(fault.target)
     whom = f"process {fault.process} of {whom}" if fault.process else whom
     shown = {
@@ -69,4 +69,4 @@ def _in_words(target: str) -> str:
         return f"one {name}"
     if kind == "agent":
         return name.replace(",", ", ")
-    return _TARGETS[target]
+    return f"{_TARGETS[kind]} except {name}" if name else _TARGETS[kind]

@@ -267,6 +267,7 @@ def _slower(fault: Fault, factor: float) -> Fault:
         after_ns=round(fault.after_ns * factor),
         from_ns=None if fault.from_ns is None else round(fault.from_ns * factor),
         within_ns=round(fault.within_ns * factor),
+        wait_ns=round(fault.wait_ns * factor),
         linger_ns=round(fault.linger_ns * factor),
         duration_ns=fault.duration_ns if fault.duration_ns < 0 else round(fault.duration_ns * factor),
         params=params,

@@ -74,14 +74,14 @@ def resolve(
         return some(leaders, 1)
     if target == "leader":
         return [leader] if leader is not None else some(_who_could_lead(views), 1)
-    if target == "others":
+    kind, _, name = target.partition(":")
+    if kind == "others":
         spared = it if it is not None else leader
         if spared is None and views:
             spared = choice(draw, _who_could_lead(views)).id
-        return [view.id for view in views if view.id != spared]
+        return [view.id for view in views if view.id != spared and view.name not in name.split(",")]
     if target == "it":
         return [it] if it is not None else []
-    kind, _, name = target.partition(":")
     if kind == "role":
         return some([view for view in views if plays(view, name)], 1)
     if kind == "agent":

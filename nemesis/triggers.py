@@ -5,13 +5,14 @@ Grammar (words separated by blanks; parts in brackets may be left out)::
     trigger = [which] [who] what ["slot" NUMBER] ["in a life"]
     which   = "first" | "1st" | "2nd" | "3rd" | "4th" …          default: first
     who     = "any" | "agent" NAME | a role                      default: any
-    what    = a kind of event, see WATCHABLE; or said:NAME, see SAID
+    what    = a kind of event, see WATCHABLE; said:NAME; fault:NAME; or a site, see sites.py
 
     first leader                     the first time anybody becomes leader
     2nd acceptor promised            the second promise given by acceptors, all of them counted together
     agent r1 applied slot 5          r1 applies slot 5
     3rd agent r0 appended            r0 has appended for the third time and has not synced yet
     3rd agent r0 appended in a life  the same, counted from r0's latest start
+    2nd agent n1 file:sync wal/*     a site may contain blanks, so nothing follows it
 
 A replica plays every role. ``which`` counts the events that fit the rest of the sentence, from the start of the run, or
 per incarnation with "in a life". Each trigger fires once.
@@ -28,6 +29,7 @@ from collections.abc import Mapping
 
 import msgspec
 
+from nemesis.sites import PREFIXES, site_problem
 from nemesis.suggest import did_you_mean
 
 ROLES = ("replica", "proposer", "acceptor", "learner")
@@ -82,6 +84,8 @@ time they never happen; the record says so for each fault that waited for one.""
 
 SAID = "said:"
 """``said:NAME``: a node of a black-box system printed a line that matches ``log_events[NAME]``."""
+FAULT = "fault:"
+"""``fault:NAME``: a fault with that ``name`` has begun. The event belongs to the node that the fault hit."""
 FAILOVER, SERVED = "failover", "served"
 """Events that the scheduler derives: the leader has changed; a write has succeeded (only as ``until``)."""
 NOT_BUILT_IN = frozenset({"created", "renamed", "sent"})
@@ -109,9 +113,24 @@ class Trigger(msgspec.Struct, frozen=True):
     """Events are counted per incarnation of each node."""
 
 
+def split_site(text: str) -> tuple[str, str]:
+    """The words of a trigger before its site, and the site; that is empty if the trigger names none."""
+    words = text.split()
+    start = next((place for place, word in enumerate(words) if word.startswith(PREFIXES)), len(words))
+    return " ".join(words[:start]), " ".join(words[start:])
+
+
+def event_of(text: str | None) -> str:
+    """The kind of event that a valid trigger waits for; empty without a trigger."""
+    return parse_trigger(text).kind if text else ""
+
+
 def parse_trigger(text: str) -> Trigger:
     """Read a trigger; raises TriggerError."""
-    words = text.split()
+    head, site = split_site(text)
+    if site and (problem := site_problem(site)):
+        raise TriggerError(f"trigger {text!r}: {problem}")
+    words = [*head.split(), site] if site else head.split()
     slot: int | None = None
     in_a_life = words[-3:] == _IN_A_LIFE
     if in_a_life:
@@ -124,9 +143,10 @@ def parse_trigger(text: str) -> Trigger:
     if not words:
         raise TriggerError(f"trigger {text!r}: names no event; allowed: {', '.join(WATCHABLE)}")
     kind = words.pop()
-    if kind not in (*WATCHABLE, FAILOVER, SERVED) and not kind.startswith(SAID):
+    if kind not in (*WATCHABLE, FAILOVER, SERVED) and not kind.startswith((SAID, FAULT, *PREFIXES)):
         raise TriggerError(
             f"trigger {text!r}: unknown event {kind!r}{did_you_mean(kind, WATCHABLE)}; allowed: {', '.join(WATCHABLE)}"
+            f", or a word that begins with {', '.join((SAID, FAULT, *PREFIXES))}"
         )
     nth = 1
     if words and words[0] == "first":

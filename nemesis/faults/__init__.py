@@ -85,6 +85,7 @@ TARGETS: dict[str, str] = {
     "leader": "the leader at the start of the fault (a random node if there is none)",
     "leaders": "all leaders, in a system that has several",
     "others": "all nodes except the leader (with a trigger: except the node that fired it)",
+    "others:NAME": "the same, without these nodes: others:n2,n3",
     "it": "the node that fired the trigger",
     "role:proposer": "one random node with that role (also acceptor, learner, replica, or one of a system's `roles`)",
     "agent:NAME": "that node, or several: agent:r0,r2",

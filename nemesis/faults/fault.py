@@ -40,9 +40,13 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     within_ns: int = 0
     """Skip the fault if its trigger has not fired this long after `from_ns`. 0: no limit."""
     scenario: str = ""
-    """The generated scenario that it belongs to. If such a fault has no effect, the run can still pass."""
+    """The generated episode that it belongs to. If such a fault has no effect, the run can still pass."""
     process: str = ""
     """Hit only this one of the system's `processes` on each target. For `kill`, `pause`, `terminate` and `upgrade`."""
+    name: str = ""
+    """A word by which other faults can wait for this one to begin, with the event `fault:NAME`. Faults may share a name."""
+    wait_ns: int = 0
+    """Its trigger ignores events for this long after `from_ns`."""
 
 
 class ParameterSpec(msgspec.Struct, frozen=True):

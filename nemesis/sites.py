@@ -1,0 +1,157 @@
+"""Sites: the moments inside a program at which a fault can strike. Each is written as the event of a trigger::
+
+    file:rename snapshots/*.tmp       a file operation below the node's folder has completed
+    log:starting snapshot up to *     the node has printed a line that contains this text
+    line:txn.go:55                    a thread is about to execute this source line
+    function:wal.Repair               a thread has entered this function
+
+``*`` stands for any text. The search learns file and log sites by masking the numbers and ids in what it observes, so one
+site covers all occurrences of the same step.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable
+from functools import lru_cache
+from typing import NamedTuple, Protocol, runtime_checkable
+
+from nemesis.suggest import did_you_mean
+
+FILE, LOG, LINE, FUNCTION = "file:", "log:", "line:", "function:"
+CODE = (LINE, FUNCTION)
+PREFIXES = (FILE, LOG, *CODE)
+OPERATIONS = ("create", "write", "sync", "truncate", "rename", "remove")
+RENAMED_TO = " -> "
+MOST_SIGHTINGS = 2000
+"""Limit on distinct (node, site) pairs between two surveys, in case a program prints text that masking cannot group."""
+LONGEST_TEMPLATE = 100
+SCANNED_CHARACTERS = 1000
+"""Only this much of a log line is used to learn its template."""
+
+_MESSAGE = re.compile(r'"(?:msg|message|@message)": ?"((?:[^"\\]|\\.)+)"|\b(?:msg|message)="((?:[^"\\]|\\.)+)"')
+_WORD = re.compile(r"[^\W_]+")
+_UNPRINTABLE = re.compile(r"\x1b\[[\d;]*m|[\x00-\x1f\x7f-\x9f\ufffd]")
+_WILDCARDS = re.compile(r"\*(?:[\W_]*\*)+")
+_RANDOM_NAME = re.compile(r"(?<=tmp)[^/.]{6,}")
+
+
+class Sighting(NamedTuple):
+    node: int
+    site: str
+    first_ns: int
+    times: int
+
+
+@runtime_checkable
+class SiteHost(Protocol):
+    """A backend that observes file and log sites."""
+
+    def sites_seen(self) -> list[Sighting]:
+        """What the nodes have reached since the previous call. The first call starts the survey."""
+
+
+def site_problem(site: str) -> str:
+    """Why the text after one of ``PREFIXES`` names no site; empty if it does."""
+    prefix, _, rest = site.partition(":")
+    if not rest.strip("* "):
+        return f"{prefix}: must be followed by what to wait for"
+    operation = rest.partition(" ")[0]
+    if site.startswith(FILE) and operation not in OPERATIONS:
+        allowed = ", ".join(OPERATIONS)
+        return f"unknown file operation {operation!r}{did_you_mean(operation, OPERATIONS)}; allowed: {allowed}"
+    return ""
+
+
+def _masked(text: str) -> str:
+    masked = _WORD.sub(lambda word: word[0] if word[0].isalpha() else "*", _UNPRINTABLE.sub("*", text))
+    return _WILDCARDS.sub("*", masked)
+
+
+def log_site(line: str) -> str:
+    """The template of a log line; empty for a line without words, or one that continues a stack trace."""
+    if line.startswith(("\t", "    ")):
+        return ""
+    text = " ".join(line[:SCANNED_CHARACTERS].split())
+    if structured := _MESSAGE.search(text):
+        text = structured[1] or structured[2]
+    elif (payload := text.find("{")) > 0 and re.search(r"[^\W\d]{3}", text[:payload]):
+        text = text[:payload]
+    template = _masked(text)[:LONGEST_TEMPLATE].strip("* ")
+    return LOG + template if re.search(r"[^\W\d]{3}", template) else ""
+
+
+@lru_cache(maxsize=4096)
+def file_site(operation: str, paths: tuple[str, ...]) -> str:
+    """``paths``: the file, or the old and the new name of a renamed one."""
+    patterns = ("/".join(map(_masked, _RANDOM_NAME.sub("*", path).split("/"))) for path in paths)
+    return " ".join(f"{FILE}{operation} {RENAMED_TO.join(patterns)}".split())
+
+
+def matches(pattern: str, text: str) -> bool:
+    """Whether the whole text fits a pattern in which ``*`` stands for anything. It takes linear time."""
+    first, *rest = pattern.split("*")
+    if not rest or not text.startswith(first):
+        return text == pattern
+    position = len(first)
+    for piece in rest[:-1]:
+        if (position := text.find(piece, position)) < 0:
+            return False
+        position += len(piece)
+    return text.endswith(rest[-1]) and len(text) - len(rest[-1]) >= position
+
+
+class SiteWatcher:
+    """Sees the log lines and file operations of nodes. It counts their sites, and says which watched ones they match."""
+
+    def __init__(self, now_ns: Callable[[], int]) -> None:
+        self._now_ns = now_ns
+        self._seen: dict[tuple[int, str], list[int]] | None = None
+        self._watched: frozenset[str] = frozenset()
+        self._logs: list[tuple[str, str]] = []
+        self._files: list[tuple[str, str, str]] = []
+
+    @property
+    def idle(self) -> bool:
+        return self._seen is None and not self._logs and not self._files
+
+    def watch(self, kinds: Iterable[str]) -> None:
+        if (watched := frozenset(kinds)) == self._watched:
+            return
+        self._watched = watched
+        self._logs = [(site, f"*{site.removeprefix(LOG)}*") for site in sorted(watched) if site.startswith(LOG)]
+        files = ((site, *site.removeprefix(FILE).partition(" ")) for site in sorted(watched) if site.startswith(FILE))
+        self._files = [(site, operation, pattern or "*") for site, operation, _, pattern in files]
+
+    def log_lines(self, node: int, lines: bytes) -> list[str]:
+        """Returns the watched sites that these lines match, in order."""
+        reached: list[str] = []
+        for line in () if self.idle else lines.decode(errors="replace").split("\n"):
+            if self._seen is not None:
+                self._count(node, log_site(line))
+            if self._logs:
+                text = " ".join(line.split())
+                reached += (site for site, pattern in self._logs if matches(pattern, text))
+        return reached
+
+    def file_operation(self, node: int, operation: str, *paths: str) -> list[str]:
+        """Returns the watched sites that it matches. A rename matches by its old name, its new name or both."""
+        if self._seen is not None:
+            self._count(node, file_site(operation, paths))
+        return [
+            site
+            for site, wanted, pattern in self._files
+            if wanted == operation and any(matches(pattern, text) for text in (RENAMED_TO.join(paths), *paths))
+        ]
+
+    def _count(self, node: int, site: str) -> None:
+        assert self._seen is not None
+        if (entry := self._seen.get((node, site))) is not None:
+            entry[1] += 1
+        elif site and len(self._seen) < MOST_SIGHTINGS:
+            self._seen[node, site] = [self._now_ns(), 1]
+
+    def sites_seen(self) -> list[Sighting]:
+        """See ``SiteHost``."""
+        seen, self._seen = self._seen or {}, {}
+        return [Sighting(node, site, first_ns, times) for (node, site), (first_ns, times) in seen.items()]
