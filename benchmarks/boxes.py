@@ -28,13 +28,13 @@ from benchmarks.peers.etcd import ANSWER_S, KEY_FIELD, PUT, VALUE_FIELD
 from benchmarks.peers.grpc_calls import CallFailed, Connection, bytes_field
 from harness.backends.boxes.cluster import BoxedCluster
 from harness.backends.boxes.machine import why_no_boxes
+from harness.ipc.seq_queue import SeqQueue
 from harness.systems.etcd import CLIENTS, Etcd
 from harness.systems.system import Cluster, Node
 from nemesis.links import CLIENTS as CLIENTS_END
 from nemesis.plan import Cluster as PlannedCluster
 from nemesis.plan import Plan
 from nemesis.port import LinkRule
-from paxos_impl.process.mailbox import SeqQueue
 
 RATE = 1000
 """Puts a second, sent by the clock, while our processor time is measured."""

@@ -15,7 +15,7 @@ from benchmarks.measure import Report, Table, busy_share
 from benchmarks.peers import PeerFailed
 from harness.paxos.runners import in_real_time
 from harness.record.rows import FaultEvent, Operation, RecordedRun
-from harness.runs.run import run_real
+from harness.runs.run import record_run
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Plan, Workload
 
@@ -33,7 +33,7 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
     timeout_ns = round(plan.timing.election_timeout_ns * plan.timing.scale)
     busy = busy_share(0.5)
     with tempfile.TemporaryDirectory(prefix="paxos-benchmark-", ignore_cleanup_errors=True) as store:
-        ran = run_real(plan, Path(store))
+        ran = record_run(plan, Path(store))
         if ran.errors or ran.interrupted:
             raise PeerFailed(f"failover: {'; '.join(ran.errors) or 'interrupted'}")
         record = RecordedRun(ran.directory)

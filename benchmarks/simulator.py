@@ -22,8 +22,9 @@ from benchmarks.measure import Report, Table, busy_share
 from benchmarks.peers import PeerFailed
 from harness.paxos.backends.lockstep.world import run_in_lockstep
 from harness.paxos.backends.simulated.world import SimulatedRun, SimulatedWorld
-from harness.search.campaign import run_campaign, seeds
+from harness.search.campaign import run_campaign
 from harness.search.pool import local_executor
+from harness.search.tasks import seeds
 from nemesis.plan import SECOND, Plan, Workload
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame

@@ -25,7 +25,8 @@ from benchmarks.measure import Report, Table, busy_share
 from benchmarks.peers import PeerFailed
 from harness.paxos.runners import in_real_time
 from harness.record.rows import RecordedRun
-from harness.runs.run import Status, run_real
+from harness.runs.progress import Status
+from harness.runs.run import record_run
 from nemesis.plan import SECOND, Cluster, Deployment, Plan, Workload
 from paxos_impl.log import EMPTY_CHECKPOINT, checkpoint_name, frame_in_pieces
 from paxos_impl.sessions import StateImage
@@ -192,7 +193,7 @@ def names(plan: Plan) -> list[str]:
 @contextmanager
 def _recorded(plan: Plan, peaks: Peaks, prepare: Callable[[Path], None] | None = None) -> Iterator[RecordedRun]:
     with tempfile.TemporaryDirectory(prefix="paxos-benchmark-", ignore_cleanup_errors=True) as store:
-        ran = run_real(plan, Path(store), prepare=prepare, progress=peaks.look)
+        ran = record_run(plan, Path(store), prepare=prepare, progress=peaks.look)
         if ran.errors or ran.interrupted:
             raise PeerFailed(f"sizes: {'; '.join(ran.errors) or 'interrupted'}")
         yield RecordedRun(ran.directory)

@@ -20,8 +20,7 @@ import click
 
 from harness.commands.control_characters import escaped_output
 from harness.commands.plain_signs import write_plain_signs
-from harness.errors import HarnessFault, UserError
-from harness.errors import is_users_mistake as is_users_mistake
+from harness.errors import HarnessFault, UserError, is_users_mistake
 
 EXIT_USAGE, EXIT_BROKE, EXIT_INTERRUPTED = 2, 70, 130
 EXIT_READER_GONE = 141

@@ -26,9 +26,10 @@ from msgspec.structs import replace
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.evidence import BEGUN_AGAIN, landed
 from nemesis.faults import KINDS, Fault, fault_params
+from nemesis.faults.steps import Active
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
 from nemesis.port import World
-from nemesis.scheduler import BEGIN, END, Active, Record
+from nemesis.scheduler import BEGIN, END, Record
 from nemesis.triggers import FORESEEN, parse_trigger
 
 LOOK_AGAIN_NS = 100 * MILLISECOND
@@ -180,6 +181,3 @@ class AdaptiveScheduler(ChainedScheduler):
 def surer(fault: Fault, heartbeat_ns: int) -> Fault:
     """A fault of the same kind and length that can hardly miss. Only link faults can miss."""
     return KINDS[fault.kind].steps.surer(fault, fault_params(fault), heartbeat_ns)
-
-
-PatientConductor = AdaptiveScheduler  # its released name

@@ -6,7 +6,6 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from nemesis.faults import KINDS
-from nemesis.faults.messages import NOBODY_TALKS as NOBODY_TALKS
 from nemesis.faults.steps import Steps
 
 NOT_LANDED = ("unsupported", "error", "nobody", "not_begun")

@@ -35,8 +35,6 @@ __all__ = ["CLIENTS", "Link", "Tally", "fewer_than_heartbeats", "holes", "partit
 UNTOUCHED = (0,)
 LOST: tuple[int, ...] = ()
 _ON_MESSAGES = {kind.name: kind.on_messages for kind in KINDS.values() if kind.on_messages is not None}
-STAGES = tuple(sorted(_ON_MESSAGES, key=lambda name: _ON_MESSAGES[name].stage))
-"""Kinds of link fault, in the order in which they act on one link."""
 EFFECTS = tuple(dict.fromkeys(one.shows for one in _ON_MESSAGES.values()))
 """Counts in the evidence of a link fault that show an effect. If all are zero, the fault touched no message."""
 

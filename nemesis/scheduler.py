@@ -24,8 +24,7 @@ from typing import Literal
 
 from nemesis.draws import Draw, stream
 from nemesis.faults import KINDS, Fault, fault_params, ignores_target, steps_of
-from nemesis.faults.steps import Active as Active
-from nemesis.faults.steps import Nodes
+from nemesis.faults.steps import Active, Nodes
 from nemesis.plan import Plan, fault_key
 from nemesis.port import EndsTheRun, Evidence, NotSupported, World
 from nemesis.targets import VOTING_ROLES, resolve
@@ -35,8 +34,6 @@ Edge = Literal["begin", "end", "note"]
 Record = Callable[[Edge, int, str, tuple[str, ...], Evidence], None]
 """(edge, index of the fault, kind, names of the targets, evidence)"""
 
-STAYS_BROKEN = frozenset({"kill", "power", "pause", "partition"})
-"""Kinds that always disable their targets; see ``Steps.disables``."""
 
 BEGIN, END = 1, 0  # at equal times what ends makes room for what begins
 
@@ -223,6 +220,3 @@ class Scheduler:
         text = f"{what}: {type(error).__name__}: {error}"
         self.errors.append(text)
         return text
-
-
-Conductor = Scheduler  # its released name

@@ -112,9 +112,6 @@ class Context:
         """Delete the entries of slots up to ``floor``."""
         self.discarded.extend(map(by_slot.pop, [slot for slot in by_slot if slot <= floor]))
 
-    def next_deadline_ns(self) -> int | None:
-        return min(self.timers.values()) if self.timers else None
-
 
 def slots_above(slots: Collection[int], floor: int) -> list[int]:
     """The entries in slot order. Only these few are sorted, not the whole log."""
@@ -193,9 +190,6 @@ class LocalRoles:
         return True
 
 
-Household = LocalRoles
-"""An alias for the name that earlier releases used."""
-
 Handler = Callable[[int, Any], None]
 
 
@@ -221,11 +215,6 @@ class Agent:
         self.handlers: dict[type, Handler] = {}
         self.incarnations: dict[int, int] = {}
         self.local = LocalRoles()
-
-    @property
-    def household(self) -> LocalRoles:
-        """The released name of ``local``, for planted bugs that use it."""
-        return self.local
 
     # -- events -------------------------------------------------------------------------------------------------------
 

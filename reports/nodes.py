@@ -11,7 +11,6 @@ from reports.wording import joined
 MOMENTS_AT_MOST = 80
 LINES_AT_MOST = 12
 """Of a moment."""
-LONGEST_LOG = 4 << 20
 
 
 @dataclass(frozen=True)

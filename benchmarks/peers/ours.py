@@ -8,7 +8,7 @@ from pathlib import Path
 from benchmarks.measure import KEYS, VALUE_BYTES, WARM_UP_S, Load, Outcome, Place, outcome
 from benchmarks.peers import PeerFailed
 from harness.record.rows import Operation, RecordedRun
-from harness.runs.run import run_real
+from harness.runs.run import record_run
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Deployment, Disk, Limits, Plan, Timing, Workload
 
 TIMING = Timing(
@@ -50,7 +50,7 @@ class Ours:
         )
 
     def measure(self, load: Load, directory: Path) -> Outcome:
-        ran = run_real(self.plan(load.place, load.outstanding, load.seconds), directory)
+        ran = record_run(self.plan(load.place, load.outstanding, load.seconds), directory)
         if ran.errors or ran.interrupted:
             raise PeerFailed(
                 f"our cluster: {'; '.join(ran.errors) or 'interrupted'}; its logs: {ran.directory / 'logs'}"

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 
 from harness.backends.registry import find_backend
 from harness.record.rows import RowWriter
 from harness.runs.black_box import BlackBoxProcedure
 from harness.runs.progress import Progress
-from harness.runs.run import Run
+from harness.runs.run import Run, RunOutcome, record_run
 from nemesis.plan import Plan
 
 
@@ -32,3 +33,15 @@ class SystemRun(Run):
         super().carry_out()
         if self.refusal is not None:
             raise self.refusal
+
+
+def run_real(
+    plan: Plan,
+    store: Path,
+    *,
+    progress: Progress | None = None,
+    drawn: bool = False,
+    prepare: Callable[[Path], None] | None = None,
+) -> RunOutcome:
+    """``record_run`` on the system's default backend, which runs in real time."""
+    return record_run(plan, store, progress=progress, adaptive=drawn, prepare=prepare)

@@ -52,6 +52,8 @@ MODULES = {
     "harness.checkers.told": "harness.paxos.oracles.acceptor_memory",
     "harness.cli_reference": "harness.documents.commands",
     "harness.cluster_setup": "harness.paxos.system",
+    "harness.commands.system_plan": "harness._compat.system_plan",
+    "harness.search.shrink_by_trying": "harness._compat.shrink_by_trying",
     "harness.doctor": "harness.commands.machine",
     "harness.judgement": "harness.runs.checking",
     "harness.kill_matrix_page": "harness.paxos.mutation.page",
@@ -95,48 +97,92 @@ SPLIT = {"harness.record": "harness.record.rows", "harness.paxos.oracles": "harn
 """Package that replaced a module -> the submodule that now holds that module's names."""
 
 NAMES = {
-    "harness.checkers.registry": _now_in("harness.paxos.checkers.registry", "MODULES CHECKERS SIMULATED"),
-    "harness.histories.edn": {"events": "harness.histories.jepsen_edn:client_events"},
-    "harness.histories.events": {name: f"harness.histories.pairing:{name}" for name in ("collect", "of_one_client")},
-    "harness.search.shrink_by_trying": {"FEW": "harness.search.tactics:FEW_FAULTS"}
-    | _now_in("harness.search.blackbox_tactics", "AFTERWARDS_NS GAP_NS WARM_UP_NS earlier")
-    | _now_in("harness.search.recorded_runner", "DATA KINDS NO_DATA NO_RECOVERY"),
-    "harness.search.shrink": _now_in(
-        "harness.paxos.shrinking",
-        "CANDIDATE_S CANDIDATE_TIMES LEAVE_OUT_REPLAYS MANY_FAULTS PATIENT_REPLAYS "
-        "SEARCHED_FAULTS SEARCH_REPLAYS SEEDS TRIGGER_COUNT_MAX TRIGGER_KINDS",
+    "harness.backends.boxes.backend": {"ServedWorld": "BoxesBackend"},
+    "harness.backends.boxes.cluster": {"BoxedWorld": "BoxedCluster"},
+    "harness.backends.boxes.node": {"SCRATCH_PLACES": "harness.backends.boxes.private_files:PRIVATE"}
+    | _now_in("harness.systems.incarnation", "PROXIES"),
+    "harness.backends.boxes.supervisor": {"SCRATCH": "harness.backends.boxes.private_files:SCRATCH_OPTIONS"}
+    | _now_in("harness.backends.boxes.orders", "FDS_MAX")
+    | _now_in("harness.ipc.children", "EXIT_CRASHED"),
+    "harness.backends.maelstrom.backend": {"MaelstromWorld": "MaelstromBackend"},
+    "harness.backends.real_time": {
+        "ProcessWorld": "RealTimeBackend",
+        "WorldError": "harness.backends.contract:BackendError",
+    },
+    "harness.checkers.linearizability.search": _now_in(
+        "harness.checkers.linearizability.configurations", "Extras Path"
     ),
-    "harness.search.campaign": _now_in("harness.paxos.runners", "first_difference must_be_steady notes_of"),
+    "harness.checkers.registry": {"judge_case": "check_case"}
+    | _now_in("harness.paxos.checkers.registry", "CHECKERS MODULES SIMULATED"),
+    "harness.checkers.transactions.levels": _now_in("harness._compat.retired", "ONLY_DIRTY"),
+    "harness.checkers.transactions.witness": _now_in("harness._compat.retired", "ROUNDS has_legal_order"),
+    "harness.clients.black_box": {"ForeignClients": "BlackBoxClients"},
+    "harness.commands.matrix": _now_in("harness.commands.matrix_output", "FEW PLAIN_EVERY_S SLIPS"),
+    "harness.commands.options": _now_in("harness._compat.retired", "deployment_for note_changes")
+    | _now_in("harness.search.time_limit", "LOAD_S loading"),
+    "harness.commands.run": _now_in("harness.commands.progress", "PLAIN_EVERY_S")
+    | _now_in("harness.paxos.planning", "LARGE_STATE_BYTES SEEDS_TRIED"),
+    "harness.commands.simulate": _now_in("harness.api.running", "REPORTS_AT_MOST")
+    | _now_in("harness.commands.campaign_output", "SITUATIONS_AT_MOST")
+    | _now_in("harness.commands.progress", "PLAIN_EVERY_S"),
+    "harness.histories.edn": {"events": "harness.histories.jepsen_edn:client_events"}
+    | _now_in("harness._compat.retired", "MOST_SHAPES"),
+    "harness.histories.events": _now_in("harness._compat.retired", "checked_type")
+    | _now_in("harness.histories.pairing", "collect of_one_client"),
+    "harness.histories.records": _now_in("harness.histories.outcomes", "MISSING NO NOTHING YES"),
+    "harness.paxos.backends.real.cluster": {"WorldError": "harness.backends.contract:BackendError"},
+    "harness.paxos.backends.real.orders": _now_in("harness.backends.link_proxy", "SWITCHBOARD_ADDRESS"),
+    "harness.paxos.backends.real.switchboard": _now_in("harness.backends.link_proxy", "ANSWER_S Line"),
+    "harness.paxos.backends.simulated.seen_messages": {"Hearsay": "SeenMessages"},
+    "harness.paxos.oracles.acceptor_memory": {"Told": "AcceptorMemory"},
+    "harness.paxos.oracles.counted_promises": {"Heard": "CountedPromises"},
+    "harness.paxos.oracles.counted_votes": {"Counted": "CountedVotes"},
+    "harness.record.rows": _now_in("nemesis.evidence", "NOT_LANDED landed"),
+    "harness.runs.black_box": _now_in("harness._compat.runs", "SystemRun"),
+    "harness.runs.checking": {"judge_run": "check_run"},
+    "harness.runs.run": _now_in("harness._compat.runs", "run_real")
+    | _now_in("harness.backends.real_time", "STEP_S STOPPED_NS")
+    | _now_in("harness.backends.registry", "BOXED")
+    | _now_in("harness.paxos.backends.real.cluster", "CLIENTS_PER_PROCESS CLIENT_PROCESSES_MAX client_processes")
+    | _now_in("harness.runs.progress", "REPORTED_NS"),
+    "harness.search.campaign": _now_in("harness.paxos.runners", "first_difference must_be_steady notes_of")
+    | _now_in("harness.search.pool", "LocalExecutor")
+    | _now_in("harness.search.tally", "DIGEST_BYTES")
+    | _now_in("harness.search.tasks", "LITTLE_MEMORY run_task seeds"),
     "harness.search.replay": _now_in(
         "harness.paxos.runners", "REAL_ELECTION_NS free in_real_time in_worker lockstep simulated"
     ),
-    "harness.commands.run": _now_in("harness.paxos.planning", "LARGE_STATE_BYTES SEEDS_TRIED"),
-    "harness.commands.options": _now_in("harness.search.time_limit", "LOAD_S loading"),
-    "harness.commands.simulate": _now_in("harness.api.running", "REPORTS_AT_MOST")
-    | _now_in("harness.commands.campaign_output", "SITUATIONS_AT_MOST"),
-    "harness.backends.boxes.node": {
-        "PROXIES": "harness.systems.incarnation:PROXIES",
-        "SCRATCH_PLACES": "harness.backends.boxes.private_files:PRIVATE",
-    },
-    "harness.backends.boxes.supervisor": {
-        "FDS_MAX": "harness.backends.boxes.orders:FDS_MAX",
-        "SCRATCH": "harness.backends.boxes.private_files:SCRATCH_OPTIONS",
-    },
-    "nemesis.faults.fault": {"Kind": "nemesis.faults.kind:Kind"},
-    "harness.runs.run": {
-        "BOXED": "harness.backends.registry:BOXED",
-        "CLIENTS_PER_PROCESS": "harness.paxos.backends.real.cluster:CLIENTS_PER_PROCESS",
-        "CLIENT_PROCESSES_MAX": "harness.paxos.backends.real.cluster:CLIENT_PROCESSES_MAX",
-        "client_processes": "harness.paxos.backends.real.cluster:client_processes",
-        "REPORTED_NS": "harness.runs.progress:REPORTED_NS",
-        "STEP_S": "harness.backends.real_time:STEP_S",
-        "STOPPED_NS": "harness.backends.real_time:STOPPED_NS",
-    },
-    "harness.runs.black_box": {"SystemRun": "harness._compat.runs:SystemRun"},
+    "harness.search.shrink": _now_in(
+        "harness.paxos.shrinking",
+        "CANDIDATE_S CANDIDATE_TIMES LEAVE_OUT_REPLAYS MANY_FAULTS PATIENT_REPLAYS SEARCHED_FAULTS SEARCH_REPLAYS "
+        "SEEDS TRIGGER_COUNT_MAX TRIGGER_KINDS",
+    )
+    | _now_in("harness.search.runner", "Begun HANG_S Move")
+    | _now_in("harness.search.tactics", "SHORT_NS"),
+    "harness._compat.shrink_by_trying": {"FEW": "harness.search.tactics:FEW_FAULTS"}
+    | _now_in("harness.search.blackbox_tactics", "AFTERWARDS_NS GAP_NS WARM_UP_NS earlier")
+    | _now_in("harness.search.recorded_runner", "DATA KINDS NO_DATA NO_RECOVERY")
+    | _now_in("msgspec.structs", "replace"),
+    "harness.systems.postgresql": _now_in("harness._compat.retired", "NOT_ROOT"),
+    "nemesis.adaptive_scheduler": {"PatientConductor": "AdaptiveScheduler"},
+    "nemesis.evidence": _now_in("nemesis.faults.messages", "NOBODY_TALKS"),
+    "nemesis.faults.fault": _now_in("nemesis.faults.kind", "Kind"),
+    "nemesis.links": _now_in("harness._compat.retired", "STAGES"),
+    "nemesis.scheduler": {"Conductor": "Scheduler"} | _now_in("harness._compat.retired", "STAYS_BROKEN"),
+    "paxos_impl.agent": {"Household": "LocalRoles"},
+    "paxos_impl.process.host": _now_in("harness.ipc.children", "die_with_parent"),
+    "paxos_impl.process.mailbox": _now_in("harness.ipc.frames", "HEAD decode_control targets_of")
+    | _now_in("harness.ipc.seq_queue", "KERNEL_BYTES MAX_FRAME_BYTES MAX_PACKET_BYTES PIECE SOCKET_BUFFER_BYTES"),
+    "reports.nodes": _now_in("harness._compat.retired", "LONGEST_LOG"),
 }
 """Current module -> old name -> ``module:name``, or just ``name`` if it is in the same module."""
 
 MEMBERS = {
-    "paxos_impl.agent": {"Agent.household": "local"},
+    "harness.checkers.roster": {"Roster.learner_majority": "harness._compat.retired:learner_majority"},
+    "nemesis.faults.messages": {"Tally.evidence": "harness._compat.retired:evidence"},
+    "paxos_impl.agent": {
+        "Agent.household": "local",
+        "Context.next_deadline_ns": "harness._compat.retired:next_deadline_ns",
+    },
 }
 """Current module -> ``Class.old_member`` -> the new member, or ``module:function`` for a method that only old callers use."""

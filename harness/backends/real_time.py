@@ -22,10 +22,9 @@ from harness.backends.contract import WatchedEvent as WatchedEvent
 from harness.backends.link_proxy import Line
 from harness.errors import HarnessFault
 from nemesis.faults import Parameter, steps_as
-from nemesis.faults.members import MemberChange
 from nemesis.faults.steps import Slowdown
 from nemesis.plan import MILLISECOND, SECOND
-from nemesis.port import AgentView, Evidence, LinkRule, NotSupported
+from nemesis.port import AgentView, Evidence, LinkRule, MemberChange, NotSupported
 from nemesis.processes import ProcessFaults, Victim
 
 Step = Callable[[str, Callable[[], Evidence]], None]
@@ -299,7 +298,3 @@ class RealTimeBackend(Generic[AnyMember]):
     def _down(self) -> list[int]:
         self.listen()
         return [member.id for member in self._members if not member.alive and self._may_restart(member)]
-
-
-ProcessWorld = RealTimeBackend  # its released name
-WorldError = BackendError  # its released name

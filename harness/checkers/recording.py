@@ -15,7 +15,8 @@ from harness.checkers.case import Call, Case
 from harness.checkers.linearizability.history import freeze, show_value
 from harness.record.log_lines import LogLine
 from harness.record.results import Violation
-from harness.record.rows import FaultEvent, client_name, joint_evidence, landed
+from harness.record.rows import FaultEvent, client_name, joint_evidence
+from nemesis.evidence import landed
 
 LONGEST_TEXT = 300
 """Characters of a log line or an operation that a violation quotes."""

@@ -30,7 +30,6 @@ from harness.checkers.case import Case
 from harness.checkers.recorded import (
     availability,
 )
-from harness.moved import keep_old_names
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import RecordedRun
 from harness.systems.resolve import profile_of
@@ -84,9 +83,3 @@ def guarded(name: str, about: str, check: Callable[[Case], Result], case: Case) 
     except Exception as error:
         summary = f"the checker raised {type(error).__name__}: {error}"
         return CheckResult(name, Verdict.ERROR, summary, (), {"traceback": traceback.format_exc()}, about)
-
-
-keep_old_names(__name__)
-
-
-judge_case = check_case  # its released name

@@ -29,10 +29,6 @@ class Roster(msgspec.Struct, frozen=True):
     def learner_names(self) -> tuple[str, ...]:
         return tuple(self.names[one] for one in sorted(self.learners))
 
-    @property
-    def learner_majority(self) -> int:
-        return len(self.learners) // 2 + 1
-
 
 def roster_of(cluster: Cluster) -> Roster:
     names = tuple(name for name, _ in members(cluster))

@@ -437,6 +437,3 @@ def close(connection: Any) -> None:
     if callable(method):
         with suppress(Exception):
             awaited(method())
-
-
-ForeignClients = BlackBoxClients  # its released name

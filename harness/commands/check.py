@@ -208,7 +208,7 @@ def _check_file(path: Path, as_json: bool, options: dict[str, Any], name: str = 
 
 
 def _print(result: CheckResult) -> None:
-    from harness.commands.run import MARKS
+    from harness.commands.progress import MARKS
 
     mark, colour = MARKS[result.verdict]
     click.secho(one_line(f"{mark} {result.verdict}  {result.summary}"), fg=colour, bold=True)

@@ -20,7 +20,7 @@ from harness.maelstrom.topology import TOPOLOGIES
 
 if TYPE_CHECKING:
     from harness.record.results import Results
-    from harness.runs.run import Status
+    from harness.runs.progress import Status
     from nemesis.plan import Plan
 
 WORKLOADS = (

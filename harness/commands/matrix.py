@@ -8,9 +8,6 @@ from typing import TYPE_CHECKING, Any
 import click
 import msgspec
 
-from harness.commands.matrix_output import FEW as FEW  # released here, like the next two
-from harness.commands.matrix_output import PLAIN_EVERY_S as PLAIN_EVERY_S
-from harness.commands.matrix_output import SLIPS as SLIPS
 from harness.commands.matrix_output import (
     Watch,
     power_document,

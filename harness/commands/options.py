@@ -15,10 +15,8 @@ import click
 import msgspec
 from click.core import ParameterSource
 
-from harness.moved import keep_old_names
-
 if TYPE_CHECKING:
-    from nemesis.plan import Plan
+    pass
 
 JOBS_MAX = 1024
 Function = TypeVar("Function", bound=Callable[..., Any])
@@ -224,17 +222,6 @@ def reads_option(function: Function) -> Function:
     )(function)
 
 
-def deployment_for(reads: str | None, deployment: str | None) -> str | None:
-    """The deployment that was asked for, or the one that such reads need."""
-    if reads in (None, "log"):
-        return deployment
-    if deployment == "classic":
-        raise click.UsageError(
-            f"--reads {reads} needs --deployment collapsed, because a separate proposer has no state to read"
-        )
-    return "collapsed"
-
-
 def jobs_option(default: int | None, default_text: str = "", note: str = "") -> Callable[[Function], Function]:
     return click.option(
         "--jobs",
@@ -280,14 +267,6 @@ def plant_of(mutant: str | None) -> Any:
     return planning.plant_of(mutant)
 
 
-def note_changes(plan: Plan) -> None:
-    """Print a note if a file of planted bugs has changed since the plan was made."""
-    from harness.api.listener import Listener
-    from harness.paxos.planning import with_planted_bug
-
-    with_planted_bug(plan, None, Listener().note)
-
-
 def emit(data: Any) -> None:
     """One JSON object on standard output: UTF-8, however the terminal is set."""
     line = msgspec.json.encode(data) + b"\n"
@@ -295,6 +274,3 @@ def emit(data: Any) -> None:
         click.echo(line, nl=False)
     while _kept is not None and line:
         line = line[os.write(_kept, line) :]
-
-
-keep_old_names(__name__)

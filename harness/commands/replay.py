@@ -91,7 +91,7 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
 
 
 def _print(result: ReplayResult) -> None:
-    from harness.commands.run import LONGEST_SENTENCE
+    from harness.commands.progress import LONGEST_SENTENCE
     from reports.wording import shown
 
     for number, one in enumerate(result.tries, 1):

@@ -26,11 +26,7 @@ from harness.commands.options import (
     strategy_option,
     system_option,
 )
-from harness.commands.progress import LONGEST_SENTENCE as LONGEST_SENTENCE
-from harness.commands.progress import MARKS as MARKS
-from harness.commands.progress import PLAIN_EVERY_S as PLAIN_EVERY_S
-from harness.commands.progress import Terminal
-from harness.moved import keep_old_names
+from harness.commands.progress import LONGEST_SENTENCE, MARKS, Terminal
 
 if TYPE_CHECKING:
     from harness.record.results import Results
@@ -196,6 +192,3 @@ def print_verdict(results: Results, directory: Path, warnings: list[str]) -> Non
     if (directory / "report.html").exists():
         click.echo(f"report     {directory / 'report.html'}")
     click.echo(f"reproduce  {results.reproduce}")
-
-
-keep_old_names(__name__)

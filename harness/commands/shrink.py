@@ -17,9 +17,8 @@ from harness.commands.options import (
     json_option,
     mutant_option,
 )
-from harness.commands.progress import Terminal, counted
+from harness.commands.progress import LONGEST_SENTENCE, Terminal, counted
 from harness.commands.replay import other_system_option
-from harness.commands.run import LONGEST_SENTENCE
 
 if TYPE_CHECKING:
     from harness.search.shrink import ShrinkResult

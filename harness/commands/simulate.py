@@ -22,11 +22,9 @@ from harness.commands.options import (
     strategy_option,
     system_option,
 )
-from harness.commands.progress import PLAIN_EVERY_S as PLAIN_EVERY_S
 from harness.commands.progress import Terminal
 from harness.commands.run import faults_option, mix_option, plan_option, workload_option
 from harness.errors import UserError
-from harness.moved import keep_old_names
 
 
 @click.command()
@@ -104,6 +102,3 @@ def _confirm_in_lockstep(given: dict[str, Any], count: int) -> int:
     make = simulated_tasks(normalized({name: given[name] for name in given.keys() & Options.__annotations__.keys()}))
     first = given.get("seed", 0)
     return len(confirm_in_lockstep(map(make, range(first, first + count))))
-
-
-keep_old_names(__name__)

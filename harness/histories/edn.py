@@ -16,11 +16,8 @@ from typing import Any, BinaryIO
 
 from harness.checkers.linearizability.history import Truth, freeze
 from harness.histories.events import FormatError
-from harness.moved import keep_old_names
 
 PIECE = 1 << 20
-MOST_SHAPES = 8
-"""Not used any more; a name of the first release."""
 _TOKEN = re.compile(r'#\{|#_|[{}\[\]()]|"(?:[^"\\]|\\.)*"?|;[^\n]*|\\.[^\s,{}\[\]()";]*|[^\s,{}\[\]()";\\]+', re.DOTALL)
 _CLOSERS = {"{": "}", "[": "]", "(": ")", "#{": "}"}
 _NESTED = frozenset("{[(") | {"#{", "#_"}
@@ -302,6 +299,3 @@ def _open_string(token: str) -> bool:
     if token[0] != '"':
         return False
     return len(token) < 2 or token[-1] != '"' or (len(token) - 1 - len(token[:-1].rstrip("\\"))) % 2 == 1
-
-
-keep_old_names(__name__)

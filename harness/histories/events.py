@@ -11,7 +11,6 @@ from unicodedata import normalize
 import msgspec
 
 from harness.checkers.linearizability.history import UNKNOWN, freeze
-from harness.moved import keep_old_names
 
 Fails = Literal["did-not-happen", "differed", "unknown"]
 """What a failed compare-and-set means: it did not run, it ran and found another value, or it may have taken effect."""
@@ -145,14 +144,5 @@ def is_transaction(value: Any) -> bool:
     )
 
 
-def checked_type(type_: str, path: Path | str, line: int) -> str:
-    if type_ not in TYPES:
-        raise FormatError(path, line, f"unknown type {type_!r}; expected one of {', '.join(TYPES)}")
-    return type_
-
-
 def frozen(value: Any) -> Any:
     return value if value is None or type(value) in (int, str) else freeze(value)
-
-
-keep_old_names(__name__)

@@ -6,11 +6,12 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from harness.checkers.linearizability.check import Engine, Result, check, find_mistake
+from harness.checkers.linearizability.check import Engine, check, find_mistake
 from harness.checkers.linearizability.choice import settle
 from harness.checkers.linearizability.history import History, show
 from harness.checkers.linearizability.models import CasRegister, Model, MultiRegister, Register
 from harness.checkers.linearizability.outcome import to_check_result
+from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.search import DEFAULT_CONFIGURATIONS, DEFAULT_STEPS
 from harness.checkers.linearizability.shrink import condensed
 from harness.histories import faults

@@ -9,10 +9,6 @@ from harness.checkers.linearizability.history import NEVER, UNKNOWN
 from harness.histories.certainty import WRITES, Success, expect_certain
 from harness.histories.events import NEMESIS, NO_CLIENTS, Event, FormatError, frozen, is_transaction
 from harness.histories.fields import EVENT_TYPES, Fields, note_unused, plain, told_fields
-from harness.histories.outcomes import MISSING as MISSING
-from harness.histories.outcomes import NO as NO
-from harness.histories.outcomes import NOTHING as NOTHING
-from harness.histories.outcomes import YES as YES
 from harness.histories.outcomes import Outcome, is_flag, present
 from harness.histories.pairing import Block
 from harness.histories.replies import NO_ANSWER, Replies, Reply

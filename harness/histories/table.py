@@ -18,6 +18,7 @@ import msgspec
 from harness.histories import edn, records
 from harness.histories.events import FormatError, tidy
 from harness.histories.fields import ROLES, without_unit
+from harness.histories.outcomes import NOTHING
 from harness.histories.pairing import Block
 from harness.histories.task import Task
 from harness.histories.times import UNITS
@@ -103,7 +104,7 @@ def _rows(file: BinaryIO, task: Task) -> Iterator[records.Row]:
         if cells is None:
             return
         line = at + reader.line_num
-        if all(cell.strip().lower() in records.NOTHING for cell in cells):
+        if all(cell.strip().lower() in NOTHING for cell in cells):
             continue
         if all(_RULE.match(cell) for cell in cells):
             continue
@@ -127,13 +128,13 @@ def _unit(cell: str) -> str:
 
 def _are_units(cells: list[str]) -> bool:
     """Whether a row tells the units of the columns: ``,,,ms,ms``"""
-    return all(_unit(cell) in UNITS or _unit(cell) in records.NOTHING for cell in cells)
+    return all(_unit(cell) in UNITS or _unit(cell) in NOTHING for cell in cells)
 
 
 def cell_value(cell: str) -> Any:
     """What a cell holds: a number, a list, nothing, or else its text. Raises ValueError for a number that was rounded."""
     text = tidy(cell)
-    if text.lower() in records.NOTHING:
+    if text.lower() in NOTHING:
         return None
     if _INTEGER.match(text):
         return int(text)

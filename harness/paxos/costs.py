@@ -23,6 +23,9 @@ import numpy as np
 
 from harness.backends.linux import must_be_linux
 from harness.errors import HarnessFault
+from harness.ipc.children import die_with_parent
+from harness.ipc.frames import encode_frames
+from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.backends.real.agent_process import run_agent
 from harness.record.rows import AgentEvent, read_rows
 from nemesis.plan import Cluster, Costs, Limits, Plan
@@ -35,8 +38,8 @@ from paxos_impl.messages import (
     Reply,
     Request,
 )
-from paxos_impl.process.host import EXIT_CRASHED, die_with_parent
-from paxos_impl.process.mailbox import SeqQueue, decode_frame, encode_frames, is_order
+from paxos_impl.process.host import EXIT_CRASHED
+from paxos_impl.process.mailbox import decode_frame, is_order
 from paxos_impl.process.panel import PANEL_BYTES
 
 CLIENT = FIRST_CLIENT_ADDRESS << 32 | 1

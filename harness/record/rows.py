@@ -34,8 +34,6 @@ from typing import Any, Literal, TypeVar
 import msgspec
 
 from nemesis.evidence import BEGUN_AGAIN
-from nemesis.evidence import NOT_LANDED as NOT_LANDED
-from nemesis.evidence import landed as landed
 
 MALFORMED_SERIAL = (1 << 32) - 1
 """Of the client id under which requests are sent that must be refused."""

@@ -13,7 +13,6 @@ import msgspec
 from harness.backends.contract import BackendError, BlackBoxBackend
 from harness.backends.output import FIRST_BYTES
 from harness.backends.set_up import SetUp
-from harness.moved import keep_old_names
 from harness.record.rows import NOT_TESTED
 from harness.runs.digests import note_digests
 from harness.runs.run import Run
@@ -194,6 +193,3 @@ class BlackBoxProcedure:
             self._run.note("flood", tuple(floods), {"first_bytes": FIRST_BYTES})
         if not self._run.interrupted:
             self._backend.stop_agents()
-
-
-keep_old_names(__name__)

@@ -132,6 +132,3 @@ def index_store(store: Path) -> list[str]:
     except Exception as error:
         return [f"{store / 'index.html'} could not be written: {type(error).__name__}: {error}"]
     return []
-
-
-judge_run = check_run  # its released name

@@ -27,12 +27,9 @@ from harness.backends.linux import must_be_linux
 from harness.backends.memory import memory_directory
 from harness.backends.registry import BackendEntry, find_backend
 from harness.errors import HarnessFault, UserError
-from harness.moved import keep_old_names
 from harness.record.rows import FaultEvent, RowWriter
 from harness.record.store import environment, link_latest, new_run_directory, write_environment, write_plan
-from harness.runs.progress import Progress as Progress
-from harness.runs.progress import ServedDuringFaults
-from harness.runs.progress import Status as Status
+from harness.runs.progress import Progress, ServedDuringFaults, Status
 from harness.runs.scheduling import must_be_possible, scheduler_for
 from harness.runs.watchdog import Aborted, Watchdog
 from harness.systems.resolve import profile_of
@@ -151,18 +148,6 @@ def record_run(
     if run.refusal is not None:
         raise run.refusal
     return RunOutcome(directory, run.interrupted, tuple(run.errors), run.watchdog.interrupted_s)
-
-
-def run_real(
-    plan: Plan,
-    store: Path,
-    *,
-    progress: Progress | None = None,
-    drawn: bool = False,
-    prepare: Callable[[Path], None] | None = None,
-) -> RunOutcome:
-    """``record_run`` on the system's default backend, which runs in real time."""
-    return record_run(plan, store, progress=progress, adaptive=drawn, prepare=prepare)
 
 
 def with_time_to_settle(plan: Plan) -> Plan:
@@ -467,6 +452,3 @@ class Run:
             self.record("note", -1, kind, names, evidence)
         except OSError as error:
             self.errors.append(f"the record of faults cannot be written: {error}; free some disk space in the store")
-
-
-keep_old_names(__name__)

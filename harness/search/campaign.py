@@ -21,29 +21,14 @@ from typing import NamedTuple
 import msgspec
 
 from harness.errors import HarnessFault, UserError
-from harness.moved import keep_old_names
 from harness.record.results import Verdict
 from harness.search.backend_choice import search_backend
 from harness.search.campaign_store import CampaignStore, discard
 from harness.search.interrupt import held_back
-from harness.search.pool import WORKER_BYTES as WORKER_BYTES
-from harness.search.pool import LocalExecutor as LocalExecutor
-from harness.search.pool import Pool
-from harness.search.pool import local_executor as local_executor
-from harness.search.runner import HANG_S as HANG_S
-from harness.search.runner import Runner, runner_for
-from harness.search.tally import DIGEST_BYTES as DIGEST_BYTES
-from harness.search.tally import CampaignResult as CampaignResult
-from harness.search.tally import CampaignState as CampaignState
-from harness.search.tally import FailureCluster as FailureCluster
-from harness.search.tasks import LITTLE_MEMORY as LITTLE_MEMORY
-from harness.search.tasks import RunRow as RunRow
-from harness.search.tasks import Task as Task
-from harness.search.tasks import code_hash as code_hash
-from harness.search.tasks import run_alone as run_alone
-from harness.search.tasks import run_batch as run_batch
-from harness.search.tasks import run_task as run_task
-from harness.search.tasks import seeds as seeds
+from harness.search.pool import WORKER_BYTES, Pool, local_executor
+from harness.search.runner import HANG_S, Runner, runner_for
+from harness.search.tally import CampaignResult, CampaignState, FailureCluster
+from harness.search.tasks import RunRow, Task, code_hash, run_alone, run_batch
 from nemesis.plan import Plan
 
 BATCH = 2
@@ -289,6 +274,3 @@ class _Campaign:
         if self._runner.in_memory:
             raise HarnessFault(f"{mismatch}: {self._runner.explain_mismatch(task.make_plan())}")
         self._mismatches.append((task, mismatch))
-
-
-keep_old_names(__name__)

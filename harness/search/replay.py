@@ -15,7 +15,6 @@ import msgspec
 
 from harness.backends.registry import find_backend
 from harness.errors import HarnessFault, UserError
-from harness.moved import keep_old_names
 from harness.record.results import Verdict, Violation, read_results
 from harness.record.store import load_plan_or_run, read_environment
 from harness.search import runner as runners
@@ -183,6 +182,3 @@ def recorded(run: Path) -> tuple[str | None, str | None]:
         results = read_results(run)
         rule = next((one.rule for check in results.checks for one in check.violations), "")
     return rule, digest
-
-
-keep_old_names(__name__)

@@ -26,18 +26,11 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import HarnessFault, UserError
-from harness.moved import keep_old_names
 from harness.record.results import Verdict
 from harness.search.backend_choice import search_backend
 from harness.search.pool import Pool, WorkerDied, local_executor
-from harness.search.runner import HANG_S as HANG_S
-from harness.search.runner import Attempt as Attempt
-from harness.search.runner import Begun as Begun
-from harness.search.runner import Move as Move
-from harness.search.runner import Moves, Runner, Tactics, runner_for
-from harness.search.tactics import FEW_FAULTS as FEW_FAULTS
-from harness.search.tactics import SHORT_NS as SHORT_NS
-from harness.search.tactics import without_one_fault
+from harness.search.runner import Attempt, Moves, Runner, Tactics, runner_for
+from harness.search.tactics import FEW_FAULTS, without_one_fault
 from nemesis.describe import describe
 from nemesis.draws import Draw, stream
 from nemesis.plan import Plan, PlanError, encode_plan, validate
@@ -385,6 +378,3 @@ def shrink(
 ) -> ShrinkResult:
     """The smallest plan found that fails as ``plan`` does."""
     return Shrinker(plan, budget, progress, as_recorded=as_recorded).shrink()
-
-
-keep_old_names(__name__)

@@ -22,8 +22,6 @@ sync "$1/.."; shift 2; exec postgres "$@" """
 POSTGRES = find_program("postgres", "/usr/lib/postgresql/*/bin", "/usr/pgsql-*/bin")
 FOLDER = str(Path(POSTGRES).resolve().parent) if "/" in POSTGRES else ""
 """Of PostgreSQL's programs, which distributions keep off the PATH."""
-NOT_ROOT = ("unshare", "--user", "--map-user=1000", "--map-group=1000")
-"""For system files that were written before ``refuses_root``."""
 
 
 class PostgreSQL(System):

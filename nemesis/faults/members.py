@@ -9,8 +9,7 @@ from nemesis.draws import Draw, sample
 from nemesis.faults.fault import Parameter, ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.steps import Active, Nodes, Steps
-from nemesis.port import AgentView, Evidence
-from nemesis.port import MemberChange as MemberChange
+from nemesis.port import AgentView, Evidence, MemberChange
 
 
 class ChangeMembers(Steps):

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from pkgutil import resolve_name
 from typing import Any, ClassVar
 
 from msgspec.structs import replace
@@ -59,11 +58,6 @@ class Tally:
         """Messages that this fault changed in any way."""
         self.effects: Counter[str] = Counter()
         """Effect (``dropped``, ``delayed``, …) -> messages."""
-
-    def evidence(self, kind: str) -> dict[str, Any]:
-        """A released name for ``nemesis.links.evidence_of``."""
-        evidence: Evidence = resolve_name("nemesis.links:evidence_of")(kind, self)
-        return evidence
 
 
 class OnMessages:

@@ -23,7 +23,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Protocol
 
-from harness.ipc.children import die_with_parent as die_with_parent
+from harness.ipc.frames import decode_control
 from paxos_impl.agent import Agent, Config, ProtocolViolation
 from paxos_impl.learner import Learner
 from paxos_impl.log import StorageFault
@@ -42,15 +42,7 @@ from paxos_impl.messages import (
 from paxos_impl.node import Node
 from paxos_impl.parts import CORRECT, Parts
 from paxos_impl.process.files import RealFiles
-from paxos_impl.process.mailbox import (
-    UNREADABLE,
-    Mailbox,
-    decode_control,
-    decode_frame,
-    decode_readable,
-    is_from_client,
-    is_order,
-)
+from paxos_impl.process.mailbox import UNREADABLE, Mailbox, decode_frame, decode_readable, is_from_client, is_order
 from paxos_impl.process.panel import WATCH_BITS, Panel, Word
 from paxos_impl.replica import Replica
 

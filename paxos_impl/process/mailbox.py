@@ -17,19 +17,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from harness.ipc.frames import CONTROL_ADDRESS as CONTROL_ADDRESS
-from harness.ipc.frames import COUNTS, TARGETS_AT
-from harness.ipc.frames import HEAD as HEAD
-from harness.ipc.frames import decode_control as decode_control
-from harness.ipc.frames import encode_frames as encode_frames
-from harness.ipc.frames import targets_of as targets_of
-from harness.ipc.seq_queue import KERNEL_BYTES as KERNEL_BYTES
-from harness.ipc.seq_queue import LONGEST_BYTES as LONGEST_BYTES
-from harness.ipc.seq_queue import MAX_FRAME_BYTES as MAX_FRAME_BYTES
-from harness.ipc.seq_queue import MAX_PACKET_BYTES as MAX_PACKET_BYTES
-from harness.ipc.seq_queue import PIECE as PIECE
-from harness.ipc.seq_queue import SOCKET_BUFFER_BYTES as SOCKET_BUFFER_BYTES
-from harness.ipc.seq_queue import SeqQueue as SeqQueue
+from harness.ipc.frames import CONTROL_ADDRESS, COUNTS, TARGETS_AT, encode_frames
+from harness.ipc.seq_queue import LONGEST_BYTES, SeqQueue
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, AnyMessage, Request
 
 WAITING_BYTES_MAX = 64 << 20

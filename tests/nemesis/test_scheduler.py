@@ -9,11 +9,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from nemesis.faults import KINDS, Fault, Parameter
-from nemesis.faults.members import MemberChange
 from nemesis.hypothesis_plans import plans
 from nemesis.links import Links
 from nemesis.plan import MILLISECOND, Cluster, Plan, members
-from nemesis.port import AgentView, Evidence, LinkRule, NotSupported
+from nemesis.port import AgentView, Evidence, LinkRule, MemberChange, NotSupported
 from nemesis.scheduler import Scheduler
 from nemesis.triggers import WATCHABLE
 

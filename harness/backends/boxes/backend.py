@@ -10,9 +10,8 @@ from typing import Any, Self
 import msgspec
 
 from harness.backends.boxes.cluster import BoxedCluster, unsupported
-from harness.backends.contract import BlackBoxBackend
+from harness.backends.contract import BlackBoxBackend, Note, WatchedEvent
 from harness.backends.leaders import Leaders
-from harness.backends.real_time import Note, WatchedEvent
 from harness.backends.set_up import listening
 from harness.backends.with_load import Helper, WithLoad, reports_of
 from harness.clients.processes import ask_nodes, carry_load, replace_node
@@ -117,9 +116,6 @@ class BoxesBackend(WithLoad, BoxedCluster):
         """What its program did to its folder; None where the disk is not ours."""
         disk = next(member.disk for member in self._members if member.name == name)
         return None if disk is None else disk.counts()
-
-
-ServedWorld = BoxesBackend  # its released name
 
 
 _: type[BlackBoxBackend] = BoxesBackend  # mypy checks the contract

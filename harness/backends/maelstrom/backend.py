@@ -19,12 +19,12 @@ from typing import Any, Self
 
 import psutil
 
-from harness.backends.contract import BackendError, BlackBoxBackend
+from harness.backends.contract import BackendError, BlackBoxBackend, Note, WatchedEvent
 from harness.backends.link_proxy import Line
 from harness.backends.maelstrom.host import Setup, init_body
 from harness.backends.maelstrom.program import said_last
 from harness.backends.maelstrom.silence import Stillness, why_silent
-from harness.backends.real_time import Member, Note, RealTimeBackend, WatchedEvent
+from harness.backends.real_time import Member, RealTimeBackend
 from harness.backends.same_code import python
 from harness.backends.with_load import Helper, WithLoad
 from harness.ipc.children import wait_or_kill
@@ -305,9 +305,6 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
     def disk_counts(self, name: str) -> dict[str, int] | None:
         """Its disk is not ours."""
         return None
-
-
-MaelstromWorld = MaelstromBackend  # its released name
 
 
 _: type[BlackBoxBackend] = MaelstromBackend  # mypy checks the contract

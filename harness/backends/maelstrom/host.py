@@ -57,7 +57,7 @@ from harness.systems.maelstrom import ENVELOPE
 from harness.systems.resolve import system_used
 from harness.systems.system import Cluster
 from nemesis.draws import Draw, stream
-from nemesis.evidence import NOBODY_TALKS
+from nemesis.faults.messages import NOBODY_TALKS
 from nemesis.links import UNTOUCHED
 from nemesis.plan import decode_plan
 

@@ -37,9 +37,8 @@ from harness.systems.resolve import system_of
 from harness.systems.system import replaces_nodes
 from nemesis.faults import DISK_COUNTERS, KINDS, Parameter, beyond_disks, steps_as
 from nemesis.faults.disks import DiskCondition, DiskSteps
-from nemesis.faults.members import MemberChange
 from nemesis.plan import MILLISECOND, SECOND, Plan, Virtual, encode_plan, members
-from nemesis.port import AgentView, Evidence, LinkRule, NotSupported
+from nemesis.port import AgentView, Evidence, LinkRule, MemberChange, NotSupported
 
 GRID_NS = 50 * MILLISECOND
 REPLACE_S = 10.0

@@ -27,7 +27,7 @@ from harness.checkers.linearizability.models import (
     Text,
 )
 from harness.checkers.linearizability.projection import lost_append, projections, without_unread
-from harness.checkers.linearizability.result import Result as Result
+from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.search import DEFAULT_CONFIGURATIONS, DEFAULT_STEPS, SearchResult, search
 from harness.checkers.linearizability.zones import Zones, check_columns
 from harness.checkers.transactions.check import check_level

@@ -6,10 +6,10 @@ from typing import Any
 
 import msgspec
 
-from harness.checkers.linearizability.check import Result
 from harness.checkers.linearizability.explain import assumed
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, show_value
 from harness.checkers.linearizability.models import Model
+from harness.checkers.linearizability.result import Result
 from harness.record.results import CheckResult, Verdict, Violation
 
 NAME = "linearizability"

@@ -17,9 +17,7 @@ from typing import Any
 import msgspec
 
 from harness.checkers.linearizability.backtracking import Alternatives
-from harness.checkers.linearizability.configurations import Configs as Configs
-from harness.checkers.linearizability.configurations import Extras as Extras
-from harness.checkers.linearizability.configurations import Path as Path
+from harness.checkers.linearizability.configurations import Configs
 from harness.checkers.linearizability.frontier import Exhausted, Frontier, Structure
 from harness.checkers.linearizability.history import Op
 from harness.checkers.linearizability.sequential import Illegal, Model

@@ -17,10 +17,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from harness.checkers.linearizability.check import Engine, Result, check
+from harness.checkers.linearizability.check import Engine, check
 from harness.checkers.linearizability.explain import MOST_OPERATIONS
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, show
 from harness.checkers.linearizability.models import CasRegister, Model
+from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.windows import from_write, pending
 
 MOST_LISTED = 20

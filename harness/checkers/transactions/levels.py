@@ -48,7 +48,6 @@ BREAKS = {"internal": Level.SNAPSHOT_ISOLATION, "lost-update": Level.SNAPSHOT_IS
 
 READ_UNCOMMITTED = "read-uncommitted"
 """The weakest level. It is checked separately, and only on request."""
-ONLY_DIRTY = ("G1a", "G1b", "future-read")
 
 
 class Judgement(msgspec.Struct):

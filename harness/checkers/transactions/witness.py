@@ -25,15 +25,8 @@ from harness.checkers.transactions.dependencies import Dependencies
 from harness.checkers.transactions.graph import KIND_BITS, KIND_MASK, ON, RW
 from harness.checkers.transactions.observed import Oddity
 
-ROUNDS = 30
-"""Unused; a released name."""
 MOST_CASES = 6
 """How many of the failed choices an explanation lists."""
-
-
-def has_legal_order(found: Dependencies, kinds: int) -> bool:
-    """Whether a serial order was found that respects these kinds of edges."""
-    return not found.unsuitable and order_writes(found, kinds) is True
 
 
 def order_writes(

@@ -36,8 +36,7 @@ from harness.checkers.roster import client_of
 from harness.paxos.checkers.crashes import excused, failed_disks, killed_by_others, lost_majority, without_memory
 from harness.paxos.checkers.durability import final_positions
 from harness.record.results import CheckResult, Verdict, Violation
-from harness.record.rows import TIMED_OUT as TIMED_OUT
-from harness.record.rows import Operation, client_name
+from harness.record.rows import TIMED_OUT, Operation, client_name
 from paxos_impl.client import OUTDATED
 
 NAME = "liveness"

@@ -8,9 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from harness.paxos.system import agent_specs, agents_playing
-from nemesis.faults.members import MemberChange
 from nemesis.plan import Plan
-from nemesis.port import Evidence
+from nemesis.port import Evidence, MemberChange
 from paxos_impl.messages import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, ChangeMembers, MembersReply
 from paxos_impl.operator import Operator, Wish
 

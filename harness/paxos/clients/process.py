@@ -18,17 +18,19 @@ from typing import Any
 
 import msgspec
 
+from harness.ipc.frames import decode_control
+from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.clients.open_loop import OpenLoop
 from harness.paxos.clients.operator import Operators
 from harness.paxos.system import make_client_config, make_parts
 from harness.paxos.workload import MixedWorkload
 from harness.record.rows import Operation, RowWriter
 from nemesis.draws import stream
-from nemesis.faults.members import MemberChange
 from nemesis.plan import Plan, Workload
+from nemesis.port import MemberChange
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, MembersReply
 from paxos_impl.process.host import EXIT_RECORD, EXIT_STOPPED, say
-from paxos_impl.process.mailbox import Mailbox, SeqQueue, decode_control, decode_frame, is_order
+from paxos_impl.process.mailbox import Mailbox, decode_frame, is_order
 
 FRAMES_AT_ONCE = 64
 REPORT_NS = 100_000_000

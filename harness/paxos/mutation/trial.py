@@ -23,8 +23,8 @@ from harness.errors import HarnessFault
 from harness.paxos.mutation.aim import strategy_for
 from harness.paxos.mutation.override_calls import MethodCalls, counting, total
 from harness.record.results import Violation
-from harness.search.campaign import LITTLE_MEMORY, code_hash
 from harness.search.pool import WorkerDied, call_apart
+from harness.search.tasks import LITTLE_MEMORY, code_hash
 from harness.search.time_limit import Hang, time_limit
 from nemesis.plan import Plan
 from nemesis.strategies import generate

@@ -201,7 +201,3 @@ NOTHING_TOLD: tuple[Ballot, list[int]] = (NO_BALLOT, [])
 
 def _vote_at(ballot: Ballot | None) -> str:
     return "no vote" if ballot is None else f"a vote at {show(ballot)}"
-
-
-Told = AcceptorMemory
-"""Its released name."""

@@ -86,7 +86,3 @@ class CountedPromises:
                     (agent, source),
                     ballot=ballot,
                 )
-
-
-Heard = CountedPromises
-"""Its released name."""

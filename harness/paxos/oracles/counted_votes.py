@@ -89,7 +89,3 @@ class CountedVotes:
             (value,),
             ballot=ballot,
         )
-
-
-Counted = CountedVotes
-"""Its released name."""

@@ -8,7 +8,7 @@ import pytest
 from harness.backends.boxes.machine import abilities
 from harness.record.results import Results, Verdict
 from harness.runs.checking import check_run
-from harness.runs.run import run_real
+from harness.runs.run import record_run
 from harness.systems.find import named
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Cluster, Plan, Timing, Workload
@@ -31,7 +31,7 @@ def run(store: Path, system: str) -> Results:
         system=named(system),
         faults=(Fault("power", "all", at_ns=2 * SECOND),),
     )
-    outcome = run_real(plan, store)
+    outcome = record_run(plan, store)
     return check_run(outcome.directory, errors=outcome.errors)
 
 

@@ -18,7 +18,8 @@ from harness.errors import UserError
 from harness.record.results import Results, Verdict
 from harness.record.rows import FaultEvent, RecordedRun
 from harness.runs.checking import check_run
-from harness.runs.run import RunOutcome, ServedDuringFaults, Status, run_real, with_time_to_settle
+from harness.runs.progress import Status
+from harness.runs.run import RunOutcome, ServedDuringFaults, record_run, with_time_to_settle
 from nemesis.faults import Fault
 from nemesis.plan import Cluster, Disk, Plan, PlanError, Timing, Workload, encode_plan, load_plan
 
@@ -51,7 +52,7 @@ def plan_of(*faults: Fault, seconds: float = 1.5, **fields: Any) -> Plan:
 
 def run(plan: Plan, store: Path) -> tuple[RunOutcome, Results]:
     before = psutil.Process().children(recursive=True)
-    outcome = run_real(plan, store)
+    outcome = record_run(plan, store)
     assert psutil.Process().children(recursive=True) == before
     return outcome, check_run(outcome.directory)
 
@@ -222,7 +223,7 @@ def test_faults_begin_at_the_very_moment_an_agent_does_something(tmp_path: Path)
 def test_a_drawn_fault_that_met_nothing_begins_again_and_the_plan_tells_what_was_run(tmp_path: Path) -> None:
     harmless = Fault("drop", target="all", at_ns=500 * MS, duration_ns=300 * MS, params={"probability": 0.0})
     late = Fault("kill", target="it", trigger="99th leader", duration_ns=300 * MS)
-    outcome = run_real(plan_of(harmless, late), tmp_path, drawn=True)
+    outcome = record_run(plan_of(harmless, late), tmp_path, adaptive=True)
     results = check_run(outcome.directory)
     assert results.verdict is Verdict.PASS, told(results)
     assert all(fault.landed for fault in results.faults)
@@ -262,7 +263,7 @@ def test_clients_were_served_during_a_fault_only_if_their_count_grew_while_it_wa
 def test_several_client_processes_share_the_load_and_what_is_too_much_is_shed(tmp_path: Path) -> None:
     plan = plan_of(workload=Workload(clients=100, rate=0.0), seconds=0.5, final_power_cut=False)
     statuses: list[Status] = []
-    outcome = run_real(plan, tmp_path, progress=statuses.append)
+    outcome = record_run(plan, tmp_path, progress=statuses.append)
     assert sorted(path.name for path in (outcome.directory / "history").iterdir()) == ["client0.rows", "client1.rows"]
     results = check_run(outcome.directory)
     assert results.verdict is Verdict.PASS, told(results)
@@ -272,14 +273,14 @@ def test_several_client_processes_share_the_load_and_what_is_too_much_is_shed(tm
 
 def test_a_plan_that_cannot_be_run_is_refused_before_anything_starts(tmp_path: Path) -> None:
     with pytest.raises(PlanError, match=r"faults\[0\]"):
-        run_real(plan_of(Fault("earthquake", at_ns=1)), tmp_path)
+        record_run(plan_of(Fault("earthquake", at_ns=1)), tmp_path)
     assert list(tmp_path.iterdir()) == []
 
 
 def test_a_store_that_cannot_be_written_is_the_users_mistake(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("not a directory")
     with pytest.raises(UserError, match="--store"):
-        run_real(plan_of(), tmp_path / "file")
+        record_run(plan_of(), tmp_path / "file")
 
 
 # -- a harness that is interrupted, killed, or has no room left ---------------------------------------------------------
@@ -292,10 +293,11 @@ class HarnessProcess:
         directory.mkdir()
         (directory / "plan.json").write_bytes(encode_plan(plan))
         code = (
-            "import sys; from pathlib import Path; from harness.runs.run import run_real; from nemesis.plan import load_plan\n"
+            "import sys; from pathlib import Path; from harness.runs.run import record_run\n"
+            "from nemesis.plan import load_plan\n"
             f"{before}\n"
             "place = Path(sys.argv[1])\n"
-            "outcome = run_real(load_plan(place / 'plan.json'), place / 'store')\n"
+            "outcome = record_run(load_plan(place / 'plan.json'), place / 'store')\n"
             "print(outcome.interrupted, *outcome.errors, sep='|')"
         )
         self.store = directory / "store"
@@ -413,7 +415,7 @@ def test_the_time_in_which_the_harness_is_stopped_does_not_count(tmp_path: Path)
             helpers.append(subprocess.Popen(["sh", "-c", script]))
 
     fault = Fault("kill", "agent:r1", at_ns=900 * MS, duration_ns=PAST_A_FAILOVER_NS)
-    outcome = run_real(plan_of(fault, seconds=2.5), tmp_path, progress=stop_once)
+    outcome = record_run(plan_of(fault, seconds=2.5), tmp_path, progress=stop_once)
     helpers[0].wait()
     results = check_run(outcome.directory)
     assert results.verdict is Verdict.PASS, told(results)
@@ -427,7 +429,7 @@ def test_a_killed_launcher_is_named_and_no_rule_is_called_broken(tmp_path: Path)
             if status.operations.get("ok"):
                 launcher.kill()
 
-    outcome = run_real(plan_of(), tmp_path, progress=kill_once)
+    outcome = record_run(plan_of(), tmp_path, progress=kill_once)
     results = check_run(outcome.directory, errors=outcome.errors)
     assert results.verdict is Verdict.ERROR, told(results)
     assert "the launcher is gone: it was killed by signal 9, not by the harness" in results.sentence

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from harness.record.results import Results, Verdict
 from harness.record.rows import RecordedRun
 from harness.runs.checking import check_run
-from harness.runs.run import run_real
+from harness.runs.run import record_run
 from nemesis.faults import Fault
 from nemesis.plan import Cluster, Disk, Limits, Plan, Plant, Timing, Workload
 
@@ -61,7 +61,7 @@ def test_a_storm_of_kills_under_full_load_wedges_nothing_and_loses_nothing(round
         workload=Workload(clients=16, rate=0.0, keys=100, mix={"read": 0.3, "write": 0.5, "cas": 0.2}),
         limits=Limits(snapshot_every=100, keep_slots=20),
     )
-    outcome = run_real(plan, tmp_path)
+    outcome = record_run(plan, tmp_path)
     assert outcome.errors == ()
     events = RecordedRun(outcome.directory).faults()
     dead = [seen for event in events if event.edge == "begin" and event.fault >= 0 for seen in event.evidence.values()]
@@ -184,7 +184,7 @@ def test_a_planted_bug_is_found_and_the_correct_code_is_not_blamed(mutant: str, 
     assert callable(plans)
     tried = []
     for plan in plans():
-        found = check_run(run_real(replace(plan, mutant=Plant(mutant)), tmp_path).directory)
+        found = check_run(record_run(replace(plan, mutant=Plant(mutant)), tmp_path).directory)
         tried.append(told(found))
         if found.verdict is Verdict.FAIL:
             break
@@ -193,5 +193,5 @@ def test_a_planted_bug_is_found_and_the_correct_code_is_not_blamed(mutant: str, 
     assert found.exit_code == 1
     violation = next(violation for check in found.checks for violation in check.violations)
     assert violation.agents
-    clean = check_run(run_real(plan, tmp_path).directory)
+    clean = check_run(record_run(plan, tmp_path).directory)
     assert clean.verdict is not Verdict.FAIL, told(clean)

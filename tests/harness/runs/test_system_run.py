@@ -9,7 +9,7 @@ from harness.backends.boxes.machine import why_no_boxes
 from harness.errors import UserError
 from harness.record.results import Results, Verdict
 from harness.runs.checking import check_run
-from harness.runs.run import run_real
+from harness.runs.run import record_run
 from harness.systems.find import named
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, Timing, Workload
@@ -67,7 +67,7 @@ def run(
     faults: tuple[Fault, ...] = (),
     nodes: int = 1,
     duration_ns: int = SECOND,
-    drawn: bool = False,
+    adaptive: bool = False,
     rate: int = 100,
 ) -> Results:
     """One second of a system whose nodes run that Python program."""
@@ -84,7 +84,7 @@ def run(
         system=named(str(path)),
         faults=faults,
     )
-    outcome = run_real(plan, tmp_path / "store", drawn=drawn)
+    outcome = record_run(plan, tmp_path / "store", adaptive=adaptive)
     return check_run(outcome.directory, errors=outcome.errors)
 
 
@@ -115,7 +115,7 @@ def test_the_store_of_the_example_survives_a_crash_and_a_power_cut(tmp_path: Pat
         system=system,
         faults=faults,
     )
-    outcome = run_real(plan, tmp_path)
+    outcome = record_run(plan, tmp_path)
     results = check_run(outcome.directory, errors=outcome.errors)
     assert results.verdict is Verdict.PASS, results.sentence
     assert all(fault.landed for fault in results.faults)
@@ -138,7 +138,7 @@ def test_no_more_faults_hit_a_program_that_has_not_come_back(tmp_path: Path) -> 
         Fault("kill", "all", at_ns=500 * MILLISECOND, duration_ns=100 * MILLISECOND),
         Fault("pause", "all", at_ns=58 * SECOND, duration_ns=SECOND),
     )
-    results = run(tmp_path, once + FINE, faults=faults, duration_ns=60 * SECOND, drawn=True)
+    results = run(tmp_path, once + FINE, faults=faults, duration_ns=60 * SECOND, adaptive=True)
     assert results.verdict is Verdict.FAIL
     rules = {violation.rule for check in results.checks for violation in check.violations}
     assert rules >= {"crash/cannot-restart", "recovery/node-ended"}

@@ -20,16 +20,9 @@ from harness.paxos.backends.simulated.network import SimulatedNetwork
 from harness.paxos.oracles.situations import SITUATIONS
 from harness.record.results import Verdict, read_results
 from harness.record.store import read_environment
-from harness.search.campaign import (
-    CampaignState,
-    RunRow,
-    Task,
-    code_hash,
-    first_difference,
-    run_batch,
-    run_campaign,
-    seeds,
-)
+from harness.search.campaign import first_difference, run_campaign
+from harness.search.tally import CampaignState
+from harness.search.tasks import RunRow, Task, code_hash, run_batch, seeds
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan, Plant, Workload, load_plan
 from nemesis.strategies.frame import Frame

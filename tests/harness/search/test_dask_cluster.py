@@ -16,8 +16,9 @@ import pytest
 from harness.cli import main
 from harness.errors import HarnessFault, UserError
 from harness.search import dask_cluster
-from harness.search.campaign import RunRow, Task, run_campaign
+from harness.search.campaign import run_campaign
 from harness.search.dask_cluster import DaskExecutor, cluster_threads
+from harness.search.tasks import RunRow, Task
 from nemesis.plan import MILLISECOND, Plan, Plant, Workload
 from paxos_impl.mutants.registry import files_of, find, hash_of
 

@@ -13,9 +13,10 @@ from harness.paxos.simulated_run import write_simulated_run
 from harness.record.results import Verdict
 from harness.record.store import write_environment, write_plan
 from harness.runs.checking import check_run
-from harness.runs.run import run_real
-from harness.search.campaign import Task, run_campaign
+from harness.runs.run import record_run
+from harness.search.campaign import run_campaign
 from harness.search.replay import ReplayResult, Try, as_recorded, in_real_time, recorded, replay, replay_plan
+from harness.search.tasks import Task
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Disk, Plan, Plant, Timing, Workload, encode_plan
 from nemesis.strategies import generate
@@ -152,7 +153,7 @@ def test_a_run_on_free_processes_is_compared_by_its_results(tmp_path: Path) -> N
     plan = msgspec.structs.replace(
         plan_of("P01"), timing=timing, duration_ns=1000 * MILLISECOND, settle_ns=20_000 * MILLISECOND, disk=Disk(kind="memory")
     )  # fmt: skip
-    directory = run_real(plan, tmp_path).directory
+    directory = record_run(plan, tmp_path).directory
     assert check_run(directory).verdict is Verdict.FAIL
     rule, digest = recorded(directory)
     assert rule

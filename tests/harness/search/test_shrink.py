@@ -12,7 +12,8 @@ import pytest
 from harness.errors import UserError
 from harness.paxos.backends.simulated.world import SimulatedRun, simulate
 from harness.paxos.shrinking import SimulatorTactics, _Observed, _telling
-from harness.search.shrink import Attempt, ShrinkResult, shrink
+from harness.search.runner import Attempt
+from harness.search.shrink import ShrinkResult, shrink
 from harness.search.shrunk import regression_test, write_shrunk
 from harness.search.time_limit import Hang
 from nemesis.faults import Fault

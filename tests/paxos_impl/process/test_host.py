@@ -13,6 +13,8 @@ from typing import Any
 import msgspec
 import pytest
 
+from harness.ipc.frames import CONTROL_ADDRESS, HEAD, encode_frames
+from harness.ipc.seq_queue import SeqQueue
 from paxos_impl.agent import Config
 from paxos_impl.messages import (
     FIRST_CLIENT_ADDRESS,
@@ -26,7 +28,7 @@ from paxos_impl.messages import (
     Request,
 )
 from paxos_impl.process.host import EXIT_STOPPED, Host
-from paxos_impl.process.mailbox import CONTROL_ADDRESS, HEAD, Mailbox, SeqQueue, decode_frame, encode_frames, is_order
+from paxos_impl.process.mailbox import Mailbox, decode_frame, is_order
 from paxos_impl.process.panel import PANEL_BYTES, Panel
 
 CLIENT = FIRST_CLIENT_ADDRESS << 32 | 1

@@ -15,22 +15,11 @@ from collections.abc import Iterator
 
 import pytest
 
+from harness.ipc.frames import CONTROL_ADDRESS, HEAD, decode_control, encode_frames, targets_of
+from harness.ipc.seq_queue import LONGEST_BYTES, MAX_FRAME_BYTES, PIECE, SeqQueue
 from paxos_impl.messages import Accept, AnyMessage, Command, Heartbeat, Prepare
 from paxos_impl.process import mailbox as mailboxes
-from paxos_impl.process.mailbox import (
-    CONTROL_ADDRESS,
-    HEAD,
-    LONGEST_BYTES,
-    MAX_FRAME_BYTES,
-    PIECE,
-    Mailbox,
-    SeqQueue,
-    decode_control,
-    decode_frame,
-    encode_frames,
-    is_order,
-    targets_of,
-)
+from paxos_impl.process.mailbox import Mailbox, decode_frame, is_order
 
 
 @pytest.fixture

@@ -19,6 +19,7 @@ from typing import Any
 from harness.backends.linux import must_be_linux
 from harness.backends.memory import memory_directory
 from harness.errors import HarnessFault, UserError
+from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.backends.lockstep.agent import run_in_child
 from harness.paxos.backends.lockstep.talk import Answer, Effect, FileChange, Order, Traced, decode_answer, encode
 from harness.paxos.backends.rot import NOTHING
@@ -33,7 +34,6 @@ from paxos_impl.agent import Config, ProtocolViolation
 from paxos_impl.log import LogCorrupted, StorageFault
 from paxos_impl.messages import AnyMessage
 from paxos_impl.parts import CORRECT, Parts
-from paxos_impl.process.mailbox import SeqQueue
 
 
 class LockstepDisk(SimulatedDisk):

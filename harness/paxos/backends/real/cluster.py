@@ -21,9 +21,9 @@ from typing import Any, Self
 
 import psutil
 
-from harness.backends.contract import Backend, BackendError
+from harness.backends.contract import Backend, BackendError, Note, WatchedEvent
 from harness.backends.link_proxy import Line
-from harness.backends.real_time import NO_MEMORY, Member, Note, RealTimeBackend, Step, WatchedEvent
+from harness.backends.real_time import NO_MEMORY, Member, RealTimeBackend, Step
 from harness.paxos.backends.real.agent_process import client_log, log_path, panel_of
 from harness.paxos.backends.real.launcher import Launcher
 from harness.paxos.backends.real.orders import Exited, Failed, Setup, Started
@@ -32,9 +32,8 @@ from harness.paxos.system import agent_specs, agents_playing
 from nemesis.draws import stream
 from nemesis.faults import KINDS, Parameter, beyond_disks, steps_as
 from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
-from nemesis.faults.members import MemberChange
 from nemesis.plan import Plan, encode_plan
-from nemesis.port import Evidence, NotSupported
+from nemesis.port import Evidence, MemberChange, NotSupported
 from nemesis.processes import Victim
 from nemesis.triggers import FORESEEN
 from paxos_impl.marker import FIRST_MARKER
@@ -472,9 +471,6 @@ def _wait_readable(sources: tuple[Any, ...], timeout_s: float) -> None:
     for source in sources:
         poll.register(source, select.POLLIN)
     poll.poll(timeout_s * 1000)
-
-
-WorldError = BackendError  # its released name
 
 
 _: type[Backend] = RealWorld  # mypy checks the contract

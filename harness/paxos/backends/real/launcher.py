@@ -21,13 +21,14 @@ import sys
 from collections import deque
 from pathlib import Path
 
+from harness.backends.link_proxy import SWITCHBOARD_ADDRESS
 from harness.backends.same_code import python
 from harness.errors import HarnessFault
 from harness.ipc.children import Children, die_with_parent, print_to, wait_or_kill
+from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.backends.real import orders
 from harness.paxos.backends.real.orders import MESSAGE_BYTES_MAX, Exited, Failed, Notice, Setup, Spawn, Started
 from nemesis.plan import decode_plan
-from paxos_impl.process.mailbox import SeqQueue
 
 DEATH_S = 30.0
 """Longest wait for the launcher to be gone."""
@@ -164,7 +165,7 @@ class Launcher:
 
     def start_switchboard(self, timeout_s: float) -> tuple[Started, SeqQueue]:
         """The switchboard's pid and the harness's queue to it. Raises LauncherError."""
-        self.spawn("switchboard", orders.SWITCHBOARD_ADDRESS, 1)
+        self.spawn("switchboard", SWITCHBOARD_ADDRESS, 1)
         if not self._readable(timeout_s):
             raise LauncherError(f"the launcher did not start the switchboard within {timeout_s:g} s")
         data, fds = self._receive()

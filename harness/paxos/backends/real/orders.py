@@ -10,8 +10,6 @@ from typing import Literal
 
 import msgspec
 
-from harness.backends.link_proxy import SWITCHBOARD_ADDRESS as SWITCHBOARD_ADDRESS
-
 Role = Literal["switchboard", "agent", "client"]
 
 

@@ -20,12 +20,11 @@ import time
 from collections import deque
 from typing import Any
 
-from harness.backends.link_proxy import ANSWER_S as ANSWER_S
 from harness.backends.link_proxy import SWITCHBOARD_ADDRESS, LinkProxy, answer_frames
-from harness.backends.link_proxy import Line as Line
+from harness.ipc.frames import CONTROL_ADDRESS, HEAD, decode_control, targets_of
+from harness.ipc.seq_queue import SeqQueue
 from nemesis.links import CLIENTS, UNTOUCHED
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS
-from paxos_impl.process.mailbox import CONTROL_ADDRESS, HEAD, SeqQueue, decode_control, targets_of
 
 FRAMES_AT_ONCE = 64
 EVENTS_AT_ONCE = 16

@@ -6,9 +6,8 @@ from typing import Any, Unpack
 
 from harness.paxos.backends.simulated.cluster import Options, SimulatedCluster
 from harness.paxos.clients.operator import Operators
-from nemesis.faults.members import MemberChange
 from nemesis.plan import Plan
-from nemesis.port import Evidence
+from nemesis.port import Evidence, MemberChange
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, MembersReply
 
 

@@ -319,7 +319,3 @@ class SeenMessages:
         if self._is_of_this_life(sender):
             self._tell("heard_cut", process, message.ballot, message.floor)
             self._report_what_is_wanted()
-
-
-Hearsay = SeenMessages
-"""Its released name."""

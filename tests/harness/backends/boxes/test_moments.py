@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from harness.backends import output
-from harness.backends.real_time import WatchedEvent
+from harness.backends.contract import WatchedEvent
 from harness.systems.system import Cluster, Node
 from tests.harness.backends.boxes.conftest import Echo, Running
 

@@ -13,10 +13,10 @@ import pytest
 from harness.backends.boxes.network import CLIENTS_ADDRESS
 from harness.backends.boxes.switch import Switch
 from harness.backends.link_proxy import Line
+from harness.ipc.seq_queue import SeqQueue
 from nemesis.faults import Fault, fault_params
 from nemesis.links import CLIENTS
 from nemesis.port import Evidence, LinkRule
-from paxos_impl.process.mailbox import SeqQueue
 
 WAIT_S = 30.0
 NODES = {"10.77.0.1": 0, "10.77.0.2": 1}

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from harness.checkers.linearizability import search
-from harness.checkers.linearizability.check import Result, check, find_mistake, relaxed
+from harness.checkers.linearizability.check import check, find_mistake, relaxed
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, freeze, show, show_value
 from harness.checkers.linearizability.models import (
     AppendList,
@@ -22,6 +22,7 @@ from harness.checkers.linearizability.models import (
     Text,
 )
 from harness.checkers.linearizability.outcome import to_check_result
+from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.shrink import condensed, shrink
 from harness.record.results import Verdict
 

@@ -15,7 +15,7 @@ from harness.errors import UserError
 from harness.paxos.backends.lockstep.world import run_in_lockstep
 from harness.paxos.backends.real.launcher import Launcher
 from harness.paxos.backends.real.orders import Setup
-from harness.runs.run import run_real
+from harness.runs.run import record_run
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan, encode_plan
 from paxos_impl.process.panel import PANEL_BYTES
@@ -61,7 +61,7 @@ def test_whoever_kills_the_launcher_is_told_of_it(tmp_path: Path) -> None:
     os.close(panels)
 
 
-@pytest.mark.parametrize("run", [lambda path: run_real(Plan(), path), lambda path: run_in_lockstep(Plan())])
+@pytest.mark.parametrize("run", [lambda path: record_run(Plan(), path), lambda path: run_in_lockstep(Plan())])
 def test_on_other_systems_linux_is_named_before_anything_is_made(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, run: Callable[[Path], object]
 ) -> None:
@@ -76,8 +76,8 @@ def test_a_system_that_leaves_orphans_is_refused(tmp_path: Path) -> None:
     refuse = "import ctypes; ctypes.CDLL = lambda *_, **__: object()"
     (tmp_path / "sitecustomize.py").write_text(refuse)
     script = (
-        "import os; from pathlib import Path; from harness.runs.run import run_real; from nemesis.plan import Plan\n"
-        "print(run_real(Plan(), Path('store')).errors[0])"
+        "import os; from pathlib import Path; from harness.runs.run import record_run; from nemesis.plan import Plan\n"
+        "print(record_run(Plan(), Path('store')).errors[0])"
     )
     environment = os.environ | {"PYTHONPATH": f"{tmp_path}{os.pathsep}{ROOT}"}
     ran = subprocess.run(

@@ -13,11 +13,14 @@ from unittest.mock import ANY
 import msgspec
 import pytest
 
-from harness.paxos.backends.real.switchboard import QUEUE_FRAMES_MAX, Line, Switchboard
+from harness.backends.link_proxy import Line
+from harness.ipc.frames import CONTROL_ADDRESS, decode_control
+from harness.ipc.seq_queue import SeqQueue
+from harness.paxos.backends.real.switchboard import QUEUE_FRAMES_MAX, Switchboard
 from nemesis.faults import KINDS, Parameter
 from nemesis.port import LinkRule
 from paxos_impl.messages import Command, Prepare, Reply, Request
-from paxos_impl.process.mailbox import CONTROL_ADDRESS, Mailbox, SeqQueue, decode_control, decode_frame
+from paxos_impl.process.mailbox import Mailbox, decode_frame
 
 WAIT_S = 30.0
 CLIENT = 1000

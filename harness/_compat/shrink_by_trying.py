@@ -8,9 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import msgspec
-from msgspec.structs import replace as replace
 
-from harness.moved import keep_old_names
 from harness.record.results import Results, read_results
 from harness.search.backend_choice import named_backend
 from harness.search.blackbox_tactics import TRIES, BlackBoxTactics
@@ -80,6 +78,3 @@ class TryingShrinker:
 def kinds_of(results: Results) -> frozenset[str]:
     """The kinds of failure that a run shows."""
     return kinds_of_rules(one.rule for check in results.checks for one in check.violations)
-
-
-keep_old_names(__name__)

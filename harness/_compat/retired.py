@@ -1,0 +1,70 @@
+"""Released constants, functions and methods that the harness itself no longer uses."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from harness.api.listener import Listener
+from harness.checkers.roster import Roster
+from harness.checkers.transactions.dependencies import Dependencies
+from harness.checkers.transactions.witness import order_writes
+from harness.histories.events import TYPES, FormatError
+from harness.paxos.planning import with_planted_bug
+from nemesis.faults.messages import Tally
+from nemesis.links import _ON_MESSAGES, evidence_of
+from nemesis.plan import Plan
+from nemesis.port import Evidence
+from paxos_impl.agent import Context
+
+ONLY_DIRTY = ("G1a", "G1b", "future-read")
+ROUNDS = 30
+MOST_SHAPES = 8
+NOT_ROOT = ("unshare", "--user", "--map-user=1000", "--map-group=1000")
+"""For system files that were written before ``refuses_root``."""
+STAGES = tuple(sorted(_ON_MESSAGES, key=lambda name: _ON_MESSAGES[name].stage))
+"""Kinds of link fault, in the order in which they act on one link."""
+STAYS_BROKEN = frozenset({"kill", "power", "pause", "partition"})
+"""Kinds that always disable their targets; see ``Steps.disables``."""
+LONGEST_LOG = 4 << 20
+
+
+def has_legal_order(found: Dependencies, kinds: int) -> bool:
+    """Whether a serial order was found that respects these kinds of edges."""
+    return not found.unsuitable and order_writes(found, kinds) is True
+
+
+def deployment_for(reads: str | None, deployment: str | None) -> str | None:
+    """The deployment that was asked for, or the one that such reads need."""
+    if reads in (None, "log"):
+        return deployment
+    if deployment == "classic":
+        raise click.UsageError(
+            f"--reads {reads} needs --deployment collapsed, because a separate proposer has no state to read"
+        )
+    return "collapsed"
+
+
+def note_changes(plan: Plan) -> None:
+    """Print a note if a file of planted bugs has changed since the plan was made."""
+    with_planted_bug(plan, None, Listener().note)
+
+
+def checked_type(type_: str, path: Path | str, line: int) -> str:
+    if type_ not in TYPES:
+        raise FormatError(path, line, f"unknown type {type_!r}; expected one of {', '.join(TYPES)}")
+    return type_
+
+
+@property  # type: ignore[misc]
+def learner_majority(self: Roster) -> int:
+    return len(self.learners) // 2 + 1
+
+
+def next_deadline_ns(self: Context) -> int | None:
+    return min(self.timers.values()) if self.timers else None
+
+
+def evidence(self: Tally, kind: str) -> Evidence:
+    return evidence_of(kind, self)
