@@ -31,7 +31,7 @@ from harness.checkers.linearizability.models import CasRegister
 from harness.checkers.linearizability.witness import check_witness
 from harness.checkers.linearizability.zones import CAS, READ, WRITE, Columns, check_columns
 from harness.histories.export import write_edn, write_native
-from harness.histories.files import read_history
+from harness.histories.reader import read_history
 from harness.paxos.checkers.agreement import disagreements
 from harness.paxos.oracles.all_oracles import OnlineOracles
 from harness.record.rows import Command, Operation, RowWriter, read_rows

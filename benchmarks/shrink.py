@@ -15,7 +15,7 @@ import msgspec
 from benchmarks.measure import Report, Table
 from benchmarks.peers import PeerFailed
 from harness.paxos.backends.simulated.world import SimulatedWorld
-from harness.paxos.mutation.matrix import plan_of
+from harness.paxos.mutation.trial import plan_of
 from harness.search.shrink import shrink
 from nemesis.plan import Plan, Plant
 from paxos_impl.mutants.registry import Mutant, all_mutants

@@ -24,13 +24,9 @@ from collections.abc import Sequence
 
 from nemesis.draws import Draw
 from nemesis.faults import KINDS, Parameter
-from nemesis.faults.messages import CLIENTS, Link, OnMessages, Tally, touched
-from nemesis.faults.partition import holes, partition
-from nemesis.faults.throttle import fewer_than_heartbeats
+from nemesis.faults.messages import CLIENTS as CLIENTS
+from nemesis.faults.messages import Link, OnMessages, Tally
 from nemesis.port import AgentView, Evidence, LinkRule
-
-__all__ = ["CLIENTS", "Link", "Tally", "fewer_than_heartbeats", "holes", "partition", "touched"]
-"""Names that have moved to ``faults/``, and can still be imported from here."""
 
 UNTOUCHED = (0,)
 LOST: tuple[int, ...] = ()

@@ -38,10 +38,8 @@ from paxos_impl.messages import (
     page_of_values,
 )
 from paxos_impl.sessions import StateMachine
-from paxos_impl.snapshot_transfer import FETCH_TRIES, PAGES_ON_THE_WAY
+from paxos_impl.snapshot_transfer import FETCH_TRIES
 from paxos_impl.tally import QuorumTest, Tally
-
-__all__ = ["FETCH_TRIES", "PAGES_ON_THE_WAY", "SCAN_SLOTS", "Learner"]
 
 SCAN_SLOTS = 256
 """How many slots after the first missing one are compared with this node's votes in one step."""

@@ -15,7 +15,8 @@ from paxos_impl.learner import Learner
 from paxos_impl.log import Log
 from paxos_impl.marker import Marker
 from paxos_impl.members import Members
-from paxos_impl.proposer import PromiseBook, Proposer
+from paxos_impl.promises import PromiseBook
+from paxos_impl.proposer import Proposer
 from paxos_impl.replica import Replica
 from paxos_impl.sessions import StateMachine
 from paxos_impl.tally import Tally

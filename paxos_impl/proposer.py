@@ -27,7 +27,7 @@ import msgspec
 from paxos_impl.acceptor import promise_pages_at_once
 from paxos_impl.agent import Context
 from paxos_impl.election import LEADING, PREPARING
-from paxos_impl.learner_watch import GONE_TIMEOUTS, LearnerWatch
+from paxos_impl.learner_watch import LearnerWatch
 from paxos_impl.log import EMPTY_CHECKPOINT, AnyRecord, Checkpoint, RoundRecord
 from paxos_impl.members import Membership
 from paxos_impl.messages import (
@@ -61,8 +61,6 @@ PATIENCE_TIMEOUTS = 2
 """How long a leader waits for values that others have compacted, in election timeouts without any progress. This is enough
 to ask every peer.
 """
-
-__all__ = ["BEHIND_ALL", "GONE_TIMEOUTS", "PromiseBook", "Proposal", "Proposer"]
 
 
 class Proposal:

@@ -97,6 +97,10 @@ SPLIT = {"harness.record": "harness.record.rows", "harness.paxos.oracles": "harn
 """Package that replaced a module -> the submodule that now holds that module's names."""
 
 NAMES = {
+    "harness._compat.shrink_by_trying": {"FEW": "harness.search.tactics:FEW_FAULTS"}
+    | _now_in("harness.search.blackbox_tactics", "AFTERWARDS_NS GAP_NS WARM_UP_NS earlier")
+    | _now_in("harness.search.recorded_runner", "DATA KINDS NO_DATA NO_RECOVERY")
+    | _now_in("msgspec.structs", "replace"),
     "harness.backends.boxes.backend": {"ServedWorld": "BoxesBackend"},
     "harness.backends.boxes.cluster": {"BoxedWorld": "BoxedCluster"},
     "harness.backends.boxes.node": {"SCRATCH_PLACES": "harness.backends.boxes.private_files:PRIVATE"}
@@ -129,11 +133,24 @@ NAMES = {
     | _now_in("harness._compat.retired", "MOST_SHAPES"),
     "harness.histories.events": _now_in("harness._compat.retired", "checked_type")
     | _now_in("harness.histories.pairing", "collect of_one_client"),
+    "harness.histories.files": _now_in("harness.histories.keys", "LOOK_AT begin values_bear_keys")
+    | _now_in("harness.histories.reader", "FORMATS read_history sniff")
+    | _now_in("harness.histories.source", "GZIP"),
+    "harness.histories.meaning": _now_in(
+        "harness.checkers.linearizability.choice", "ANY guess_model init_of make_model strange_transaction"
+    ),
     "harness.histories.records": _now_in("harness.histories.outcomes", "MISSING NO NOTHING YES"),
     "harness.paxos.backends.real.cluster": {"WorldError": "harness.backends.contract:BackendError"},
     "harness.paxos.backends.real.orders": _now_in("harness.backends.link_proxy", "SWITCHBOARD_ADDRESS"),
     "harness.paxos.backends.real.switchboard": _now_in("harness.backends.link_proxy", "ANSWER_S Line"),
     "harness.paxos.backends.simulated.seen_messages": {"Hearsay": "SeenMessages"},
+    "harness.paxos.checkers.durability": _now_in("harness.paxos.checkers.positions", "position_after"),
+    "harness.paxos.mutation.matrix": _now_in("harness.paxos.mutation.state", "bare read_trials")
+    | _now_in("harness.paxos.mutation.summary", "MatrixRow versions")
+    | _now_in(
+        "harness.paxos.mutation.trial",
+        "HANG_S SEEDS_APART client_view common_deployments first_violation joined plan_of short_code",
+    ),
     "harness.paxos.oracles.acceptor_memory": {"Told": "AcceptorMemory"},
     "harness.paxos.oracles.counted_promises": {"Heard": "CountedPromises"},
     "harness.paxos.oracles.counted_votes": {"Counted": "CountedVotes"},
@@ -159,17 +176,17 @@ NAMES = {
     )
     | _now_in("harness.search.runner", "Begun HANG_S Move")
     | _now_in("harness.search.tactics", "SHORT_NS"),
-    "harness._compat.shrink_by_trying": {"FEW": "harness.search.tactics:FEW_FAULTS"}
-    | _now_in("harness.search.blackbox_tactics", "AFTERWARDS_NS GAP_NS WARM_UP_NS earlier")
-    | _now_in("harness.search.recorded_runner", "DATA KINDS NO_DATA NO_RECOVERY")
-    | _now_in("msgspec.structs", "replace"),
     "harness.systems.postgresql": _now_in("harness._compat.retired", "NOT_ROOT"),
     "nemesis.adaptive_scheduler": {"PatientConductor": "AdaptiveScheduler"},
     "nemesis.evidence": _now_in("nemesis.faults.messages", "NOBODY_TALKS"),
     "nemesis.faults.fault": _now_in("nemesis.faults.kind", "Kind"),
-    "nemesis.links": _now_in("harness._compat.retired", "STAGES"),
+    "nemesis.links": _now_in("harness._compat.retired", "STAGES")
+    | _now_in("nemesis.faults.messages", "touched")
+    | _now_in("nemesis.faults.partition", "holes partition")
+    | _now_in("nemesis.faults.throttle", "fewer_than_heartbeats"),
     "nemesis.scheduler": {"Conductor": "Scheduler"} | _now_in("harness._compat.retired", "STAYS_BROKEN"),
     "paxos_impl.agent": {"Household": "LocalRoles"},
+    "paxos_impl.learner": _now_in("paxos_impl.snapshot_transfer", "PAGES_ON_THE_WAY"),
     "paxos_impl.process.host": _now_in("harness.ipc.children", "die_with_parent"),
     "paxos_impl.process.mailbox": _now_in("harness.ipc.frames", "HEAD decode_control targets_of")
     | _now_in("harness.ipc.seq_queue", "KERNEL_BYTES MAX_FRAME_BYTES MAX_PACKET_BYTES PIECE SOCKET_BUFFER_BYTES"),

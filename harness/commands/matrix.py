@@ -32,7 +32,7 @@ from harness.search.time_limit import loading
 
 if TYPE_CHECKING:
     from harness.paxos.mutation.confirmation import Confirmation
-    from harness.paxos.mutation.matrix import MatrixResult
+    from harness.paxos.mutation.summary import MatrixResult
 
 RECORDED = Path("docs/kill-matrix.json")
 DOCUMENT = Path("docs/reference/kill-matrix.md")
@@ -215,6 +215,8 @@ def _measure(options: Options, names: list[str] | None, watch: Watch | None) -> 
     """Run the trials that the state file does not hold yet."""
     from harness.paxos.mutation import matrix
     from harness.paxos.mutation.power import PORTFOLIO, RIVALS
+    from harness.paxos.mutation.summary import versions
+    from harness.paxos.mutation.trial import short_code
     from harness.search.pool import local_executor
 
     state = options.state
@@ -235,7 +237,7 @@ def _measure(options: Options, names: list[str] | None, watch: Watch | None) -> 
         on_round=None if watch is None else watch.begin,
         make_executor=local_executor,
     )
-    others = [one for one in matrix.versions(result.trials) if one != matrix.short_code()]
+    others = [one for one in versions(result.trials) if one != short_code()]
     if others:
         click.echo(
             f"warning: some trials in {state} were run with an older version of the code; delete that file to "

@@ -13,8 +13,10 @@ import msgspec
 
 if TYPE_CHECKING:
     from harness.paxos.mutation.gate import GateResult
-    from harness.paxos.mutation.matrix import MatrixResult, MatrixRow, Round, Trial
+    from harness.paxos.mutation.matrix import Round
     from harness.paxos.mutation.power import PowerResult
+    from harness.paxos.mutation.summary import MatrixResult, MatrixRow
+    from harness.paxos.mutation.trial import Trial
 
 PLAIN_EVERY_S = 10.0
 FEW = 100
@@ -166,7 +168,7 @@ def slips_in(trials: Sequence[Trial]) -> list[Trial]:
 def command_for(kill: Trial) -> str:
     """The command that runs the killing schedule and keeps it."""
     from harness.paxos.mutation.aim import strategy_for
-    from harness.paxos.mutation.matrix import common_deployments
+    from harness.paxos.mutation.trial import common_deployments
     from paxos_impl.mutants.registry import find
 
     mutants = find(kill.mutant)
@@ -187,7 +189,7 @@ def fate(row: MatrixRow) -> str:
 
 def sentence_of(result: MatrixResult) -> str:
     """One sentence."""
-    from harness.paxos.mutation.matrix import is_equivalent
+    from harness.paxos.mutation.trial import is_equivalent
     from paxos_impl.mutants.registry import find
 
     killed: dict[str, bool] = {}

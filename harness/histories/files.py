@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from harness.checkers.linearizability.check import Engine, check, find_mistake
-from harness.checkers.linearizability.choice import settle
+from harness.checkers.linearizability.choice import ANY, guess_model, init_of, make_model, settle, strange_transaction
 from harness.checkers.linearizability.history import History, show
 from harness.checkers.linearizability.models import CasRegister, Model, MultiRegister, Register
 from harness.checkers.linearizability.outcome import to_check_result
@@ -16,38 +16,16 @@ from harness.checkers.linearizability.search import DEFAULT_CONFIGURATIONS, DEFA
 from harness.checkers.linearizability.shrink import condensed
 from harness.histories import faults
 from harness.histories.events import Fails, Nothing
-from harness.histories.keys import LOOK_AT, begin, values_bear_keys
 from harness.histories.limits import refusing_excess
 from harness.histories.long_registers import Broken, judge_registers
-from harness.histories.meaning import (
-    ANY,
-    guess_model,
-    init_of,
-    loose_read,
-    make_model,
-    numbers_as_texts,
-    other_readings,
-    strange_transaction,
-)
+from harness.histories.meaning import loose_read, numbers_as_texts, other_readings
 from harness.histories.order import Order
-from harness.histories.reader import FORMATS, Format, Given, Stream, read_history, sniff
-from harness.histories.source import GZIP, HEAD, Stored
+from harness.histories.reader import Format, Given, Stream
+from harness.histories.source import HEAD, Stored
 from harness.record.results import CheckResult, Verdict
 
 LOOK_INTO = HEAD
 _WITHOUT_INITIAL_VALUE = ("owned-lock", "log", "watch", "unique-ids", "echo", "leader")
-__all__ = [
-    "FORMATS",
-    "GZIP",
-    "LOOK_AT",
-    "LOOK_INTO",
-    "Format",
-    "begin",
-    "check_file",
-    "read_history",
-    "sniff",
-    "values_bear_keys",
-]
 
 
 def check_file(

@@ -8,22 +8,11 @@ from typing import Any
 import msgspec
 
 from harness.checkers.linearizability.check import check
-from harness.checkers.linearizability.choice import ANY, COUNTS, guess_model, init_of, make_model, strange_transaction
+from harness.checkers.linearizability.choice import COUNTS
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, freeze, show_value
 from harness.checkers.linearizability.models import Counter, Model, MultiRegister
 from harness.checkers.linearizability.result import Result
 from harness.histories import edn
-
-__all__ = [
-    "ANY",
-    "COUNTS",
-    "guess_model",
-    "init_of",
-    "make_model",
-    "other_readings",
-    "parse_init",
-    "strange_transaction",
-]
 
 
 def parse_init(text: str | None) -> Any:

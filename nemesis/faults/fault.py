@@ -6,7 +6,6 @@ from typing import Literal
 
 import msgspec
 
-from harness.moved import keep_old_names
 from nemesis.port import Parameter as Parameter
 
 Device = Literal["process", "link", "disk", "clock", "members", "memory", "clients", "lifecycle", "simulation"]
@@ -58,6 +57,3 @@ class ParameterSpec(msgspec.Struct, frozen=True):
     choices: tuple[str, ...] = ()
     """Allowed texts. Empty: any text."""
     about: str = ""
-
-
-keep_old_names(__name__)

@@ -12,7 +12,7 @@ import msgspec
 
 from nemesis.draws import Draw, between, choice, sample, stream
 from nemesis.faults import KINDS, Fault, Parameter
-from nemesis.links import fewer_than_heartbeats
+from nemesis.faults.throttle import fewer_than_heartbeats
 from nemesis.plan import MILLISECOND, SECOND, Plan, Timing
 from nemesis.strategies.frame import Frame, cluster_of, spread, stepped
 from nemesis.strategies.moves import random_params

@@ -20,8 +20,8 @@ from paxos_impl.messages import (
     client_address,
 )
 from paxos_impl.mutants.registry import mutant
-from paxos_impl.promises import ToldBefore
-from paxos_impl.proposer import PromiseBook, Proposal, Proposer
+from paxos_impl.promises import PromiseBook, ToldBefore
+from paxos_impl.proposer import Proposal, Proposer
 
 
 @mutant(

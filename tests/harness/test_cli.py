@@ -20,7 +20,7 @@ import pytest
 
 from harness.cli import COMMANDS, LazyGroup, main, torture
 from harness.errors import HarnessFault
-from harness.paxos.mutation.matrix import summarise
+from harness.paxos.mutation.summary import summarise
 from harness.paxos.simulated_run import write_simulated_run
 from harness.runs.run import RunOutcome
 from nemesis.faults import Fault

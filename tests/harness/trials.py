@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from harness.paxos.mutation.matrix import MatrixRow, Trial
+from harness.paxos.mutation.summary import MatrixRow
+from harness.paxos.mutation.trial import Trial
 from paxos_impl.mutants.registry import find, hash_of
 
 

@@ -11,7 +11,9 @@ import pytest
 
 from nemesis.draws import stream
 from nemesis.faults import KINDS, Fault, Parameter, fault_params
-from nemesis.links import CLIENTS, LOST, UNTOUCHED, Links, holes, link_rules, partition, touched
+from nemesis.faults.messages import touched
+from nemesis.faults.partition import holes, partition
+from nemesis.links import CLIENTS, LOST, UNTOUCHED, Links, link_rules
 from nemesis.plan import MILLISECOND, SECOND, Cluster, members
 from nemesis.port import AgentView, LinkRule
 

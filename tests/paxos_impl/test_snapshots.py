@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from paxos_impl.learner import PAGES_ON_THE_WAY
 from paxos_impl.messages import CatchUp, Command, FetchPage, Heartbeat, Learn, SnapshotPage
+from paxos_impl.snapshot_transfer import PAGES_ON_THE_WAY
 
 RETRANSMIT_NS = 40_000_000
 PAGE = 8

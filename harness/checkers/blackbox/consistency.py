@@ -11,7 +11,6 @@ from harness.checkers.linearizability.recorded import history_of
 from harness.checkers.recorded.linearizable import judge_history
 from harness.record.results import CheckResult, Verdict
 
-__all__ = ["ABOUT", "NAME", "check"]
 LATE_COUNTER = "stale-counter"
 
 

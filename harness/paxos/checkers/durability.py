@@ -18,11 +18,9 @@ from typing import Any
 from harness.checkers.case import Call, Case, conclude
 from harness.paxos.checkers.crashes import excused, failed_disks, lost_majority
 from harness.paxos.checkers.last_members import electorate_of
-from harness.paxos.checkers.positions import final_positions, position_after
+from harness.paxos.checkers.positions import final_positions
 from harness.record.results import CheckResult, Violation
 from nemesis.plan import changes_members
-
-__all__ = ["ABOUT", "NAME", "check", "final_positions", "position_after"]
 
 NAME = "durability"
 ABOUT = "Every acknowledged write is in the agreed log and in a majority's state after the final power cut."

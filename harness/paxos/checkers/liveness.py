@@ -34,7 +34,7 @@ from harness.checkers.case import Call, Case, conclude
 from harness.checkers.model import KNOWN
 from harness.checkers.roster import client_of
 from harness.paxos.checkers.crashes import excused, failed_disks, killed_by_others, lost_majority, without_memory
-from harness.paxos.checkers.durability import final_positions
+from harness.paxos.checkers.positions import final_positions
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.rows import TIMED_OUT, Operation, client_name
 from paxos_impl.client import OUTDATED

@@ -18,8 +18,7 @@ from pathlib import Path
 import msgspec
 
 from harness.errors import UserError
-from harness.paxos.mutation.matrix import Trial, first_violation, is_equivalent
-from harness.paxos.mutation.trial import plan_for
+from harness.paxos.mutation.trial import Trial, first_violation, is_equivalent, plan_for
 from harness.paxos.runners import free, lockstep, simulated
 from harness.record.state_file import append
 from harness.search.replay import Try

@@ -8,8 +8,9 @@ from collections import defaultdict
 from collections.abc import Sequence
 from statistics import fmean, median
 
-from harness.paxos.mutation.matrix import MatrixRow, is_equivalent
 from harness.paxos.mutation.record import Recorded
+from harness.paxos.mutation.summary import MatrixRow
+from harness.paxos.mutation.trial import is_equivalent
 from paxos_impl.mutants.registry import Mutant, all_mutants, find
 from paxos_impl.mutants.waiting import PAIRS, WAITING
 

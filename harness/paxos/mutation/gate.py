@@ -13,8 +13,11 @@ from pathlib import Path
 
 import msgspec
 
-from harness.paxos.mutation.matrix import MatrixRow, Progress, Task, is_equivalent, run_tasks
+from harness.paxos.mutation.matrix import run_tasks
 from harness.paxos.mutation.record import Recorded
+from harness.paxos.mutation.state import Progress
+from harness.paxos.mutation.summary import MatrixRow
+from harness.paxos.mutation.trial import Task, is_equivalent
 from paxos_impl.mutants.registry import all_mutants, find
 from paxos_impl.mutants.waiting import PAIRS
 

@@ -20,60 +20,12 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import UserError
-from harness.paxos.mutation.state import Progress, Search, bare, read_trials
-from harness.paxos.mutation.summary import MatrixResult, MatrixRow, summarise, versions
-from harness.paxos.mutation.trial import (
-    HANG_S,
-    SEEDS_APART,
-    Task,
-    Trial,
-    client_view,
-    common_deployments,
-    first_violation,
-    is_equivalent,
-    joined,
-    plan_of,
-    run_trial,
-    run_trial_apart,
-    short_code,
-)
+from harness.paxos.mutation.state import Progress, Search
+from harness.paxos.mutation.summary import MatrixResult, summarise
+from harness.paxos.mutation.trial import Task, Trial, is_equivalent, run_trial, run_trial_apart
 from harness.search.pool import Pool, WorkerDied, local_executor
 from paxos_impl.mutants.registry import MutantError, all_mutants, find
 from paxos_impl.mutants.waiting import PAIRS
-
-__all__ = [
-    "BUDGET",
-    "DEEPER",
-    "FIRST_ROUND",
-    "HANG_S",
-    "PORTFOLIO_BASES",
-    "SEEDS_APART",
-    "SINGLE_BASES",
-    "MatrixResult",
-    "MatrixRow",
-    "OnRound",
-    "Progress",
-    "Round",
-    "Task",
-    "Trial",
-    "bare",
-    "client_view",
-    "common_deployments",
-    "first_violation",
-    "is_equivalent",
-    "joined",
-    "plan_of",
-    "read_trials",
-    "round_levels",
-    "run_matrix",
-    "run_tasks",
-    "run_trial",
-    "run_trial_apart",
-    "short_code",
-    "summarise",
-    "tasks_for",
-    "versions",
-]
 
 PORTFOLIO_BASES = 20
 SINGLE_BASES = 5

@@ -8,8 +8,10 @@ from collections.abc import Sequence
 from pathlib import Path
 from statistics import fmean
 
-from harness.paxos.mutation.matrix import MatrixRow, bare, is_equivalent
 from harness.paxos.mutation.override_calls import sentence
+from harness.paxos.mutation.state import bare
+from harness.paxos.mutation.summary import MatrixRow
+from harness.paxos.mutation.trial import is_equivalent
 from paxos_impl.mutants.registry import Mutant, MutantError, find
 from paxos_impl.mutants.waiting import PAIRS, WAITING
 from reports.kill_matrix import BugRow, HarmlessRow, KillMatrix, StrategyRow, write_kill_matrix_page

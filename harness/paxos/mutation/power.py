@@ -20,7 +20,7 @@ from statistics import fmean
 
 import msgspec
 
-from harness.paxos.mutation.matrix import Trial, is_equivalent
+from harness.paxos.mutation.trial import Trial, is_equivalent
 from paxos_impl.mutants.registry import all_mutants, find
 from paxos_impl.mutants.waiting import PAIRS
 

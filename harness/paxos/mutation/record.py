@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 
 from harness.errors import UserError
-from harness.paxos.mutation.matrix import MatrixResult, MatrixRow
+from harness.paxos.mutation.summary import MatrixResult, MatrixRow
 
 
 class Recorded(msgspec.Struct, frozen=True):

@@ -8,7 +8,8 @@ from typing import Any
 
 import pytest
 
-from harness.histories.files import check_file, read_history
+from harness.histories.files import check_file
+from harness.histories.reader import read_history
 from harness.record.results import Verdict
 
 Report = list[dict[str, Any]]

@@ -10,11 +10,13 @@ from typing import Any
 
 import pytest
 
+from harness.checkers.linearizability.choice import ANY, guess_model, make_model
 from harness.checkers.linearizability.history import UNKNOWN, Op, show
 from harness.histories import edn, export, jepsen_edn, native
 from harness.histories.events import FormatError
-from harness.histories.files import check_file, read_history, sniff
-from harness.histories.meaning import ANY, guess_model, make_model, parse_init
+from harness.histories.files import check_file
+from harness.histories.meaning import parse_init
+from harness.histories.reader import read_history, sniff
 from harness.record.results import Verdict
 from harness.record.rows import Operation
 

@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 
 from harness.histories.events import FormatError
-from harness.histories.files import check_file, read_history
+from harness.histories.files import check_file
+from harness.histories.reader import read_history
 from harness.record.results import Verdict
 
 NOTATIONS = {

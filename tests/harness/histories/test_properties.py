@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from harness.checkers.linearizability.history import History
 from harness.histories.events import FormatError
-from harness.histories.files import read_history
+from harness.histories.reader import read_history
 
 quick = settings(
     derandomize=True, max_examples=15, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]

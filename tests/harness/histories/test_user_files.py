@@ -14,7 +14,8 @@ import pytest
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.models import Register
 from harness.histories.events import FormatError
-from harness.histories.files import check_file, read_history
+from harness.histories.files import check_file
+from harness.histories.reader import read_history
 from harness.histories.times import to_ns
 from harness.record.results import Verdict
 

@@ -18,7 +18,7 @@ from harness.paxos.mutation.confirmation import (
     read_confirmations,
     table,
 )
-from harness.paxos.mutation.matrix import Task, Trial, run_trial
+from harness.paxos.mutation.trial import Task, Trial, run_trial
 from harness.search.replay import Try, simulated
 from harness.search.shrink import shrink
 from nemesis.plan import SECOND, Plan

@@ -7,8 +7,9 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from harness.paxos.mutation.document import document, origin
-from harness.paxos.mutation.matrix import Task, run_trial, short_code, summarise
 from harness.paxos.mutation.record import Recorded, read_recorded, write_recorded
+from harness.paxos.mutation.summary import summarise
+from harness.paxos.mutation.trial import Task, run_trial, short_code
 from tests.harness.trials import row, trial
 
 

@@ -6,8 +6,8 @@ import pytest
 
 from harness.paxos.mutation import matrix
 from harness.paxos.mutation.gate import gate
-from harness.paxos.mutation.matrix import Task, Trial
 from harness.paxos.mutation.record import Recorded
+from harness.paxos.mutation.trial import Task, Trial
 from tests.harness.trials import row, trial
 
 

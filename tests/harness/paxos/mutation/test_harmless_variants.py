@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.paxos.mutation.matrix import Task, run_trial
+from harness.paxos.mutation.trial import Task, run_trial
 from paxos_impl.mutants.registry import find
 
 FOLDER = Path(__file__).parents[3] / "blind_bugs"

@@ -11,19 +11,11 @@ import pytest
 from harness.errors import UserError
 from harness.paxos.mutation import matrix
 from harness.paxos.mutation.gate import gate
-from harness.paxos.mutation.matrix import (
-    Round,
-    Task,
-    Trial,
-    read_trials,
-    round_levels,
-    run_matrix,
-    run_tasks,
-    run_trial,
-    run_trial_apart,
-    summarise,
-)
+from harness.paxos.mutation.matrix import Round, round_levels, run_matrix, run_tasks
 from harness.paxos.mutation.record import Recorded
+from harness.paxos.mutation.state import bare, read_trials
+from harness.paxos.mutation.summary import summarise
+from harness.paxos.mutation.trial import Task, Trial, plan_of, run_trial, run_trial_apart, short_code
 from harness.record.results import Violation
 from harness.record.state_file import append
 from harness.search.pool import local_executor
@@ -48,7 +40,7 @@ def test_equivalent_mutants_survive(name: str) -> None:
 
 
 def test_a_mutant_that_lives_in_one_deployment_is_run_there() -> None:
-    plans = [matrix.plan_of("calm", seed, ("classic",)) for seed in range(10)]
+    plans = [plan_of("calm", seed, ("classic",)) for seed in range(10)]
     assert {plan.cluster.deployment for plan in plans} == {"classic"}
 
 
@@ -132,8 +124,8 @@ class Own:
         monkeypatch.setattr(matrix, "run_trial", self._run)
 
     def _run(self, task: Task) -> Trial:
-        self.ran.append(f"{matrix.bare(task.mutant)} {task.base}")
-        return trial(task.mutant, task.base, killed=matrix.bare(task.mutant) == "ONE")
+        self.ran.append(f"{bare(task.mutant)} {task.base}")
+        return trial(task.mutant, task.base, killed=bare(task.mutant) == "ONE")
 
     def measure(self, *ids: str, **options: Any) -> tuple[matrix.MatrixResult, list[str]]:
         self.ran = []
@@ -325,7 +317,7 @@ def test_what_survived_with_other_code_begins_anew(tmp_path: Path, monkeypatch: 
         append(state, matrix.msgspec.structs.replace(run_trial(Task("A02", "portfolio", 0, 20)), code=code))
         schedules.ran = []
         result = run_matrix(["A02"], budget=30, bases=1, state=state)
-        assert schedules.ran == list(range(30)) and result.trials[0].code == matrix.short_code()
+        assert schedules.ran == list(range(30)) and result.trials[0].code == short_code()
         schedules.ran = []
         assert run_matrix(["A02"], budget=40, bases=1, state=state).trials[0].schedules == 40
         assert schedules.ran == list(range(30, 40))

@@ -8,8 +8,9 @@ import msgspec
 import pytest
 
 from harness.paxos.backends.simulated.world import SimulatedWorld
-from harness.paxos.mutation.matrix import Task, common_deployments, plan_of, run_matrix, run_trial
+from harness.paxos.mutation.matrix import run_matrix
 from harness.paxos.mutation.override_calls import MethodCalls, counting, sentence, total
+from harness.paxos.mutation.trial import Task, common_deployments, plan_of, run_trial
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan
 from paxos_impl.mutants.registry import all_mutants, find, plant

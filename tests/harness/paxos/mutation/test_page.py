@@ -6,10 +6,10 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.paxos.mutation.matrix import MatrixRow
 from harness.paxos.mutation.override_calls import MethodCalls
 from harness.paxos.mutation.page import kill_matrix, write_page
 from harness.paxos.mutation.record import read_recorded
+from harness.paxos.mutation.summary import MatrixRow
 
 DOCS = Path(__file__).parents[4] / "docs"
 ROW = MatrixRow("A02", "portfolio", 4, 4, 2.0, 2.0, 3.0, 900.0, 1200.0, {"vote/forgotten": 4}, 1, 2)

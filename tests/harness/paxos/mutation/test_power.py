@@ -5,8 +5,8 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from harness.paxos.mutation.matrix import Trial
 from harness.paxos.mutation.power import compare, compare_all, exit_code, table
+from harness.paxos.mutation.trial import Trial
 
 
 def trial(mutant: str, strategy: str, base: int, events: int, killed: bool = True) -> Trial:

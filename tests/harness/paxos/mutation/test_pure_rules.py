@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from harness.paxos.backends.simulated.world import SimulatedWorld
-from harness.paxos.mutation.matrix import common_deployments, plan_of
 from harness.paxos.mutation.override_calls import counting
 from harness.paxos.mutation.pure_rules import OF_MAPPINGS, pure_rule
+from harness.paxos.mutation.trial import common_deployments, plan_of
 from paxos_impl.acceptor import Acceptor
 from paxos_impl.mutants.registry import all_mutants, find, plant
 from paxos_impl.parts import CORRECT

@@ -8,8 +8,9 @@ import msgspec
 import pytest
 
 from harness.errors import UserError
-from harness.paxos.mutation.matrix import Trial, summarise
 from harness.paxos.mutation.record import read_recorded, write_recorded
+from harness.paxos.mutation.summary import summarise
+from harness.paxos.mutation.trial import Trial
 from tests.harness.trials import trial
 
 
