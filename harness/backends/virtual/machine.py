@@ -60,6 +60,8 @@ class Machine:
         self.refused: dict[str, int] = {}
         """Name of a refused call -> the number of calls that the node had made when it last tried it."""
         self.calls = 0
+        self.processor_s = 0.0
+        """The real processor time of its processes that have ended."""
 
         self.hindered = False
         """Whether any fault may keep a runnable thread from running."""

@@ -30,7 +30,7 @@ from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.messages import FOLDERS, Ended, Program, Setup
 from harness.backends.virtual.network import Address, Network
 from harness.backends.virtual.scheduler import Scheduler
-from harness.backends.virtual.supervisor import Supervisor
+from harness.backends.virtual.supervisor import Supervisor, processor_s
 from harness.backends.virtual.tracee import Process
 from harness.ipc.seq_queue import SeqQueue
 from nemesis.draws import stream
@@ -275,12 +275,12 @@ class Simulation:
                 self.supervisor.kill(machine.processes[-1])
         for node, machine in enumerate(self.nodes):
             self.disk(node).copy_to(Path(data, machine.name))
-        used = [resource.getrusage(who) for who in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN)]
         return {
             "digest": digest,
             "calls": calls,
             "refused_calls": sorted({call for machine in (*self.nodes, self.clients) for call in machine.refused}),
-            "processor_s": round(sum(one.ru_utime + one.ru_stime for one in used), 3),
-            "tracer_megabytes": used[0].ru_maxrss >> 10,
+            "processor_s": round(processor_s(resource.RUSAGE_SELF) + processor_s(resource.RUSAGE_CHILDREN), 3),
+            "nodes_processor_s": round(sum(machine.processor_s for machine in self.nodes), 3),
+            "tracer_megabytes": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss >> 10,
             "programs": list(self.supervisor.executed),
         }

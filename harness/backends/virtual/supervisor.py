@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
+import resource
 import signal
 import traceback
 from collections.abc import Callable, Iterator
@@ -44,6 +45,10 @@ EXAMINED_PER_S = 4000
 KILLED = "was killed from outside the simulation, perhaps for lack of memory"
 CANNOT_RUN = 127
 _NO_ADDRESS_RANDOMIZATION, _PIDFD_THREAD = 0x40000, os.O_EXCL
+
+
+def processor_s(who: int) -> float:
+    return sum(resource.getrusage(who)[:2])
 
 
 class Supervisor:
@@ -126,7 +131,7 @@ class Supervisor:
 
     def reap(self, process: Process) -> None:
         """The process is dying: wait until it is gone, and tell those whom it concerns."""
-        machine, status = process.machine, 0
+        machine, status, before_s = process.machine, 0, processor_s(resource.RUSAGE_CHILDREN)
         threads, process.threads = process.threads, []
         for tid in [thread.tid for thread in threads if thread.tid != process.pid] + [process.pid]:
             while os.WIFSTOPPED(status := os.waitpid(tid, ALL_CHILDREN)[1]):
@@ -143,6 +148,7 @@ class Supervisor:
         with suppress(ChildProcessError):
             while os.waitpid(-1, os.WNOHANG)[0]:  # zombies that it left to us, as the first process of the namespace
                 pass
+        machine.processor_s += processor_s(resource.RUSAGE_CHILDREN) - before_s
         code = os.waitstatus_to_exitcode(status)
         self.log.rows.append(call_log.ROW.pack(self.scheduler.now, machine.number, process.pid, call_log.EXIT, code))
         self._tell_relatives(process, code)

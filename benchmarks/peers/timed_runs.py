@@ -1,0 +1,36 @@
+"""Runs a fixed plan in virtual time on whichever release is first on PYTHONPATH.
+
+Arguments: the system and a store. For each seed on standard input it prints one line of JSON.
+"""
+
+import json
+import sys
+import time
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from harness.runs.execute import execute
+from harness.runs.system_plan import Asked, base_plan
+from nemesis.faults import Fault
+from nemesis.plan import SECOND
+
+FAULTS = (
+    Fault("partition", "agent:n3", at_ns=1 * SECOND, duration_ns=3 * SECOND // 2, params={"shape": "isolate"}),
+    Fault("kill", "agent:n2", at_ns=4 * SECOND, duration_ns=SECOND),
+    Fault("power", "agent:n1", at_ns=7 * SECOND, duration_ns=SECOND),
+)
+
+
+def serve(system: str, store: Path) -> None:
+    plan = base_plan(Asked(system, rate=50.0))
+    plan = replace(plan, duration_ns=10 * SECOND, faults=FAULTS, workload=replace(plan.workload, pinned=True))
+    for seed in map(int, sys.stdin):
+        began_s = time.process_time()
+        results = execute(replace(plan, seed=seed), store, backend="virtual", report=False).results
+        facts = {"verdict": results.verdict, "sentence": results.sentence, "harness_s": time.process_time() - began_s}
+        print(json.dumps(facts | dict(results.environment) | {"counts": results.counts["by_type"]}), flush=True)
+
+
+if __name__ == "__main__":
+    serve(sys.argv[1], Path(sys.argv[2]))

@@ -1,0 +1,86 @@
+"""The processor time of a run in virtual time, against release 0bcf380.
+
+``SYSTEMS`` in the environment names other systems to measure, separated by commas.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from benchmarks.children import ROOT, Children
+from benchmarks.measure import Report, Table
+from benchmarks.peers import PeerFailed
+from harness.backends.virtual.support import why_not
+
+RELEASE = "0bcf380"
+PEERS = Path(__file__).with_name("peers")
+SMALL_SERVER = str(PEERS / "primary_backup.py")
+SEEDS = int(os.environ.get("SEEDS", "4"))
+COLUMNS = ("system", f"{RELEASE}, s per run", "now, s per run", "times as fast", "servers' share", "operations")
+NOTE = (
+    "A fixed plan with one processor: 10 s at 50 operations a second, a partition, a kill and two power cuts. The time is that "
+    "of all processes, with start-up and checking, after one run to warm up. Both releases take turns."
+)
+
+
+def report(quick: bool, say: Callable[[str], None]) -> Report:
+    if missing := why_not():
+        raise PeerFailed(missing)
+    rows, notes = [], [NOTE]
+    with tempfile.TemporaryDirectory() as temporary:
+        scratch = Path(temporary)
+        archive = _output(["git", "archive", RELEASE, "harness", "nemesis", "paxos_impl", "reports"])
+        subprocess.run(["tar", "-xC", scratch], input=archive, check=True)
+        for system in os.environ.get("SYSTEMS", SMALL_SERVER if quick else f"{SMALL_SERVER},etcd").split(","):
+            if (needed := {SMALL_SERVER: "go", "etcd": "etcd"}.get(system)) and not shutil.which(needed):
+                notes.append(f"{Path(system).stem} was not measured: {needed} is not installed.")
+                continue
+            if system == SMALL_SERVER:
+                _output(["go", "build", "-o", str(scratch), str(PEERS / "primary_backup.go")])
+            say(Path(system).stem)
+            rows.append(_compare(system, scratch, 1 if quick else SEEDS))
+    return Report((Table("processor time of a run", COLUMNS, tuple(rows), tuple(notes)),))
+
+
+def _output(command: list[str]) -> bytes:
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
+    if done.returncode:
+        raise PeerFailed(f"{' '.join(command)}: {done.stderr.decode(errors='replace').strip()}")
+    return done.stdout
+
+
+def _compare(system: str, scratch: Path, seeds: int) -> tuple[str, ...]:
+    log, path = scratch / "errors.log", f"{scratch}:{os.environ['PATH']}"
+    command = [sys.executable, "-P", str(PEERS / "timed_runs.py"), system, str(scratch / "store")]
+    with Children() as children:
+        pipes: dict[str, Any] = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+        both = [
+            children.start(command, log, env=os.environ | {"PATH": path, "PYTHONPATH": str(tree)}, **pipes)
+            for tree in (scratch, ROOT)
+        ]
+        runs = [[_run(one, seed, log) for one in both] for seed in range(seeds + 1)][1:]
+    before, now = zip(*runs, strict=True)
+    before_s, now_s = (sum(run["harness_s"] + run["processor_s"] for run in some) for some in (before, now))
+    share = sum(run["nodes_processor_s"] for run in now) / now_s
+    operations = " and ".join(f"{sum(run['counts']['ok'] for run in some) // seeds}" for some in (before, now))
+    figures = f"{before_s / seeds:.2f}", f"{now_s / seeds:.2f}", f"{before_s / now_s:.2f}", f"{share:.0%}"
+    return Path(system).stem, *figures, operations
+
+
+def _run(process: subprocess.Popen[str], seed: int, log: Path) -> dict[str, Any]:
+    assert process.stdout is not None
+    print(seed, file=process.stdin, flush=True)
+    if not (line := process.stdout.readline()):
+        raise PeerFailed(log.read_text()[-2000:])
+    run: dict[str, Any] = json.loads(line)
+    if run["verdict"] == "ERROR":
+        raise PeerFailed(run["sentence"])
+    return run
