@@ -54,6 +54,7 @@ MODULES = {
     "harness.cluster_setup": "harness.paxos.system",
     "harness.commands.system_plan": "harness._compat.system_plan",
     "harness.search.shrink_by_trying": "harness._compat.shrink_by_trying",
+    "harness.pytest_plugin": "harness._compat.pytest_plugin",
     "harness.doctor": "harness.commands.machine",
     "harness.judgement": "harness.runs.checking",
     "harness.kill_matrix_page": "harness.paxos.mutation.page",
@@ -97,6 +98,7 @@ SPLIT = {"harness.record": "harness.record.rows", "harness.paxos.oracles": "harn
 """Package that replaced a module -> the submodule that now holds that module's names."""
 
 NAMES = {
+    "harness._compat.pytest_plugin": _now_in("harness.pytest_fixture", "FAULTS_SHOWN QUIET SENTENCES Torture failure"),
     "harness._compat.shrink_by_trying": {"FEW": "harness.search.tactics:FEW_FAULTS"}
     | _now_in("harness.search.blackbox_tactics", "AFTERWARDS_NS GAP_NS WARM_UP_NS earlier")
     | _now_in("harness.search.recorded_runner", "DATA KINDS NO_DATA NO_RECOVERY")

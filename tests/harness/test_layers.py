@@ -17,7 +17,7 @@ from harness.backends.boxes.machine import why_no_boxes
 
 ROOT = Path(harness.__file__).parents[1]
 LAYERS = (
-    {"harness.__main__", "harness.pytest_plugin", "harness._compat"},
+    {"harness.__main__", "harness.pytest_fixture", "harness._compat"},
     {"harness.documents"},
     {"harness.cli"},
     {"harness.commands"},

@@ -9,7 +9,7 @@ import pytest
 
 from harness.api import running
 from harness.paxos.simulated_run import write_simulated_run
-from harness.pytest_plugin import QUIET
+from harness.pytest_fixture import QUIET
 from harness.runs.result import RunResult
 from nemesis.plan import MILLISECOND, Plan, Plant
 
@@ -107,3 +107,43 @@ def test_a_simulated_failure_is_reported_and_replayed_first_next_time(pytester: 
     pytester.makepyfile('def test_it(torture):\n    torture.simulate(runs=2, jobs=1, mutant="P01", strategy="calm")\n')
     pytester.runpytest_subprocess().stdout.fnmatch_lines(["2 of 2 runs broke a rule; see *report.html", "rule     *"])
     pytester.runpytest_subprocess().stdout.fnmatch_lines(["the plan that failed last time * fails again"])
+
+
+def write_own_packages(pytester: pytest.Pytester, *packages: str) -> None:
+    for package in packages:
+        (pytester.mkpydir(package) / "gate.py").write_text("OWNER = 'project'")
+
+
+def test_project_with_its_own_harness_and_reports_packages_still_works(pytester: pytest.Pytester) -> None:
+    write_own_packages(pytester, "harness", "reports")
+    pytester.makepyfile("""
+        import harness.gate, reports.gate
+
+        def test_own_packages():
+            assert harness.gate.OWNER == reports.gate.OWNER == "project"
+
+        def test_fixture(torture):
+            pass
+    """)
+    ended = pytester.runpytest_subprocess()
+    ended.assert_outcomes(passed=1, errors=1)
+    ended.stdout.fnmatch_lines(["*needs its own `harness` package*"])
+
+
+@pytest.mark.slow
+def test_fixture_works_beside_a_projects_own_reports_package(pytester: pytest.Pytester) -> None:
+    write_own_packages(pytester, "reports")
+    pytester.makepyfile("""
+        import reports
+
+        def test_fixture(torture):
+            assert torture.simulate(runs=1, seed=1, jobs=1).report.is_file()
+            from reports import gate
+            assert gate.OWNER == "project"
+    """)
+    pytester.runpytest_subprocess().assert_outcomes(passed=1)
+
+
+def test_plugin_loads_under_its_released_name(pytester: pytest.Pytester) -> None:
+    pytester.makepyfile("def test_fixture(torture): assert callable(torture)")
+    pytester.runpytest_subprocess("-p", "no:torture", "-p", "harness.pytest_plugin").assert_outcomes(passed=1)

@@ -1,4 +1,4 @@
-"""The pytest plugin, installed with the package. It is a thin layer over ``harness.run`` and ``harness.simulate``.
+"""The pytest fixture ``torture``: a thin layer over ``harness.run`` and ``harness.simulate``.
 
     def test_my_store_keeps_what_it_acknowledged(torture):
         torture("my_store.py", faults="kill,partition,power", duration="20s")
@@ -6,7 +6,6 @@
 * Only PASS passes. An inconclusive run is a failure that says so.
 * A failing plan is remembered in pytest's cache, and the test starts with it next time, until it has passed ``QUIET`` times
   in a row. In real time, one pass proves little.
-* The harness is not imported until a test uses the fixture.
 """
 
 from __future__ import annotations
@@ -14,8 +13,13 @@ from __future__ import annotations
 import hashlib
 import os
 import shlex
+import sys
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from importlib import import_module
+from importlib.util import find_spec
 from pathlib import Path
+from types import ModuleType
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 import pytest
@@ -38,25 +42,27 @@ SENTENCES = {
 }
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
-    group = parser.getgroup("torture")
-    group.addoption(
-        "--torture-duration", metavar="TIME", help="Duration of every run, such as 5m; overrides the tests."
-    )
-    group.addoption("--torture-seed", type=int, help="First seed of every test; overrides the tests.")
-    group.addoption(
-        "--torture-for",
-        metavar="TIME",
-        help="Real time for every torture.simulate(), such as 10m; overrides the tests.",
-    )
+@contextmanager
+def _own_reports_package() -> Iterator[None]:
+    """Let ``reports`` mean the harness's package for a while, if the project has a package or folder of that name."""
+    ours = Path(__file__).resolve().parents[1] / "reports" / "__init__.py"
+    found = find_spec("reports")
+    if found and found.origin and Path(found.origin).resolve() == ours:
+        yield
+        return
 
+    def unload() -> dict[str, ModuleType]:
+        return {name: sys.modules.pop(name) for name in list(sys.modules) if name.partition(".")[0] == "reports"}
 
-def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line(
-        "markers",
-        "torture(seeds=1, seed=None, duration=None): for tests with the fixture `torture`: the number of plans, the "
-        "first seed, and the duration of each run.",
-    )
+    theirs = unload()
+    sys.path.insert(0, str(ours.parents[1]))
+    try:
+        import_module("reports")
+        sys.path.pop(0)
+        yield
+    finally:
+        unload()
+        sys.modules.update(theirs)
 
 
 class Torture:
@@ -72,6 +78,7 @@ class Torture:
         self._cache: pytest.Cache | None = getattr(request.config, "cache", None)
         """None with ``-p no:cacheprovider``."""
 
+    @_own_reports_package()
     def __call__(
         self,
         system: SystemLike = None,
@@ -98,6 +105,7 @@ class Torture:
             self._must_pass(key, result)
         return result.results
 
+    @_own_reports_package()
     def simulate(self, system: SystemLike = None, **options: Any) -> CampaignResult:
         """Run a campaign in virtual time. The arguments are those of ``harness.simulate``."""
         from harness.api.running import simulate
@@ -169,12 +177,6 @@ class Torture:
             self._cache.set(key, [str(result.directory / "plan.json"), 0])
         if result.verdict != "PASS":
             _fail(before + failure(result.results, result.directory))
-
-
-@pytest.fixture
-def torture(request: pytest.FixtureRequest) -> Iterator[Torture]:
-    """Tests a system under faults: `torture("my_store.py", duration="20s")`, or `torture.simulate(MyStore, runs=50)`."""
-    yield Torture(request)
 
 
 def _guarded(function: Callable[..., Result], **arguments: Any) -> Result:
