@@ -14,7 +14,7 @@ from collections.abc import Callable
 from itertools import pairwise
 from pathlib import Path
 
-from harness.backends.virtual import go_runtime, x86_64
+from harness.backends.virtual import x86_64
 from harness.backends.virtual.messages import BOOT_NS
 from harness.backends.virtual.seccomp import libc
 from harness.backends.virtual.tracee import FIRST_RESULT, Thread
@@ -24,7 +24,7 @@ WALL_CLOCKS = (0, 5, 8, 11)
 """CLOCK_REALTIME, and its coarse, alarm and TAI variants."""
 _EVERYTHING = mmap.PROT_READ | mmap.PROT_WRITE | mmap.PROT_EXEC
 _FIXED = 0x10
-_AT_ENTRY, _AT_RANDOM, _AT_SYSINFO_EHDR = 9, 25, 33
+_AT_RANDOM, _AT_SYSINFO_EHDR = 25, 33
 _DYNAMIC_SYMBOLS, _FUNCTION = 11, 2
 
 
@@ -97,7 +97,6 @@ class ClockPages:
         vector = dict(struct.iter_unpack("QQ", thread.proc_file("auxv")))
         thread.write(vector[_AT_SYSINFO_EHDR] + self._patch_offset, self._patch)
         thread.write(vector[_AT_RANDOM], thread.machine.entropy.randbytes(16))
-        go_runtime.patch(thread, vector[_AT_ENTRY])
         thread.load_registers()
         scratch = thread.registers[x86_64.STACK] - 512
         thread.write(scratch, self._path + b"\0")

@@ -1,9 +1,12 @@
-"""Makes busy loops in the Go runtime yield, at the same point in every replay.
+"""What the tracer knows about the Go runtime: its busy loops must yield, and its monitor thread may rest.
 
 With several processors, a Go thread may wait for another one without a system call: ``findRunnable`` retries while another
 processor has goroutines that it may not steal, ``bgsweep`` retries until another sweeper is done, and programs loop around
 ``Gosched`` or ``select``. These loops change memory, so stopping them after some real time would not replay. But each round
 takes a runtime lock. So ``runtime.lock2`` is patched to cost as much as reading the clock, which yields when a time slice ends.
+
+The monitor (``sysmon``) polls with short sleeps, and causes nearly half of a server's system calls. It only has work when a
+thread blocks outside the runtime or keeps running. So its sleeps last until that happens, as they may on a busy machine.
 """
 
 from __future__ import annotations
@@ -15,18 +18,25 @@ import struct
 from contextlib import suppress
 
 from harness.backends.virtual import x86_64
-from harness.backends.virtual.tracee import Thread
+from harness.backends.virtual.calls import HANDLERS
+from harness.backends.virtual.descriptors import Result
+from harness.backends.virtual.tracee import Thread, Waiting
+from harness.backends.virtual.waiting import takes_signal
 
+NAP_NS, SHORT_REST_NS, REST_NS = 70_000, 25_000_000, 100_000_000
+_MONITORS_FIRST_SLEEP_NS, _MILLISECOND, _RUNTIME_EVENTS = 20_000, 1_000_000, 128
+_NANOSLEEP, _EPOLL_PWAIT = x86_64.NUMBERS["nanosleep"], x86_64.NUMBERS["epoll_pwait"]
 _LOCK = b"\0runtime.lock2\0"
 _STACK_CHECK = re.compile(rb"\x3b[\x61\x66]\x10(\x0f\x86)(....)", re.DOTALL)
 """cmp rsp, [g + 16]; jbe morestack"""
 _PROLOGUE_BYTES, _PADDING_WITHIN = 32, 1 << 16
-_GO_1_16 = 0xFA
+_GO_1_16, _AT_ENTRY = 0xFA, 9
 _patches: dict[tuple[int, int, int], list[tuple[int, bytes]]] = {}
 
 
-def patch(thread: Thread, entry: int) -> None:
-    """Call it right after exec, with the address of the entry point. Only programs of Go 1.16 or newer are changed."""
+def prepare(thread: Thread) -> None:
+    """Call it right after exec. Only programs of Go 1.16 or newer are changed."""
+    thread.process.handlers, thread.process.monitor = HANDLERS, None
     with suppress(OSError), open(f"/proc/{thread.tid}/exe", "rb") as file:  # noqa: PTH123
         status = os.fstat(file.fileno())
         key = (status.st_dev, status.st_ino, status.st_mtime_ns)
@@ -35,7 +45,43 @@ def patch(thread: Thread, entry: int) -> None:
             with suppress(struct.error, ValueError), mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as image:
                 _patches[key] = _find_patches(image)
         for offset, code in _patches[key]:
-            thread.write(entry + offset, code)
+            thread.write(dict(struct.iter_unpack("QQ", thread.proc_file("auxv")))[_AT_ENTRY] + offset, code)
+            thread.process.handlers = _GO_HANDLERS
+
+
+def _sleep(thread: Thread, duration: int, *others: int) -> Result:
+    process = thread.process
+    if process.monitor is not thread:
+        duration_ns = thread.read_ns(duration)
+        if process.monitor is not None or duration_ns != _MONITORS_FIRST_SLEEP_NS:
+            if duration_ns >= _MILLISECOND:
+                thread.machine.scheduler.rouse_monitor(process)
+            return HANDLERS[_NANOSLEEP](thread, duration, *others)
+        process.monitor = thread
+    return _rest(thread)
+
+
+def _rest(thread: Thread) -> Waiting:
+    """The monitor must see a blocked thread twice before it takes its processor, or for 10 ms if others are idle."""
+    machine = thread.machine
+    thread.naps += 1
+    rest_ns = NAP_NS if thread.naps == 1 else REST_NS if machine.virtual.processors == 1 else SHORT_REST_NS
+    if not (thread.signalled and takes_signal(thread)):
+        machine.scheduler.block(thread, machine.monotonic() + rest_ns)
+        yield
+    return 0
+
+
+def _poll(thread: Thread, fd: int, events: int, most: int, timeout_ms: int, mask: int, size: int) -> Result:
+    """The runtime rounds its timeout down, and would then wait again for a millisecond."""
+    if most & 0xFFFFFFFF != _RUNTIME_EVENTS:
+        thread.machine.scheduler.rouse_monitor(thread.process)
+    elif 1 < timeout_ms < 10**9:
+        timeout_ms += 1
+    return HANDLERS[_EPOLL_PWAIT](thread, fd, events, most, timeout_ms, mask, size)
+
+
+_GO_HANDLERS = HANDLERS | {_NANOSLEEP: _sleep, _EPOLL_PWAIT: _poll}
 
 
 def _find_patches(image: mmap.mmap) -> list[tuple[int, bytes]]:

@@ -13,12 +13,15 @@ from collections.abc import Callable
 from typing import Any
 
 from harness.backends.virtual.messages import BOOT_NS
-from harness.backends.virtual.tracee import Thread, Waiting
+from harness.backends.virtual.tracee import Process, Thread, Waiting
+from harness.backends.virtual.x86_64 import NUMBERS
 
 FOREVER_NS = 10**18
 """A deadline later than this is not worth a timer."""
 YIELD_NS, LONGEST_YIELD_NS = 2_000, 2_000_000
 STALE_TIMERS_MAX = 20_000
+_IDLE_CALLS = frozenset(NUMBERS[name] for name in ("futex", "epoll_pwait", "nanosleep"))
+"""The Go runtime's idle threads wait in these. Their handlers rouse its monitor if other code calls them."""
 
 
 class Scheduler:
@@ -92,6 +95,15 @@ class Scheduler:
         thread.waits = True
         thread.deadline, thread.deadline_is_wall = deadline, wall
         self.set_timer(thread)
+        if thread.number not in _IDLE_CALLS:
+            self.rouse_monitor(thread.process)
+
+    def rouse_monitor(self, process: Process) -> None:
+        """A thread is about to block while it may hold one of the Go runtime's processors."""
+        if (monitor := process.monitor) is not None:
+            monitor.naps = 0
+            if monitor.number == NUMBERS["nanosleep"]:
+                self.wake(monitor)
 
     def set_timer(self, thread: Thread) -> None:
         thread.turn += 1
@@ -114,6 +126,8 @@ class Scheduler:
     def delay(self, thread: Thread, duration_ns: int) -> Waiting:
         """Let time pass. Signals do not end this wait."""
         deadline = thread.machine.monotonic() + duration_ns
+        if duration_ns and thread is not thread.process.monitor:
+            self.rouse_monitor(thread.process)
         while thread.machine.monotonic() < deadline:
             self.block(thread, deadline)
             yield

@@ -14,7 +14,7 @@ from pathlib import Path
 from types import GeneratorType
 from typing import Any, NoReturn
 
-from harness.backends.virtual import call_log, seccomp, spinning, tracee, x86_64
+from harness.backends.virtual import call_log, go_runtime, seccomp, spinning, tracee, x86_64
 from harness.backends.virtual.call_log import NO_RESULT, CallLog
 from harness.backends.virtual.calls import FILTER, HANDLERS, refuse
 from harness.backends.virtual.calls.futexes import wake_all_shared
@@ -90,6 +90,7 @@ class Supervisor:
                 return None
             ptrace(CONT, pid, None, 0 if status >> 16 or os.WSTOPSIG(status) == signal.SIGCHLD else os.WSTOPSIG(status))
         process = Process(pid, machine, -1, None, program)
+        process.handlers = HANDLERS
         machine.processes.append(process)
         thread = self._adopt(pid, process)
         thread.load_registers()
@@ -218,6 +219,7 @@ class Supervisor:
         ptrace(tracee.SYSCALL, thread.tid, None, None)
         os.waitpid(thread.tid, ALL_CHILDREN)
         self.pages.install(thread, self._until_stop, self.instructions.traps_cpuid)
+        go_runtime.prepare(thread)
         self._release_vfork_parent(process)
         return True
 
@@ -247,7 +249,7 @@ class Supervisor:
         machine, scheduler, watchdog, listener = thread.machine, self.scheduler, self.watchdog, thread.process.listener
         words, events, log, clock = self.pages.words, scheduler.events, self.log.rows.append, machine.clock
         pack_row, pack_response, unpack, ioctl = call_log.ROW.pack, RESPONSE.pack_into, NOTIFICATION.unpack, fcntl.ioctl
-        response, received = self._response, self._received
+        response, received, process = self._response, self._received, thread.process
         result: Any = None
         seen = unseen = 0
         preempt_at = self._next_preemption(machine, seen)
@@ -292,7 +294,7 @@ class Supervisor:
                 seen, unseen = seen % CALLS_BEFORE_YIELD, 0
                 preempt_at = self._next_preemption(machine, seen)
             try:
-                result = HANDLERS.get(number, refuse)(thread, a, b, c, d, e, f)
+                result = process.handlers.get(number, refuse)(thread, a, b, c, d, e, f)
                 if type(result) is GeneratorType:
                     turn = thread.turn
                     result = yield from result

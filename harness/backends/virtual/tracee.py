@@ -88,6 +88,9 @@ class Process:
         """By SIGSTOP from another process of the node."""
         self.parent_death_signal = 0
         self.vfork_parent: Thread | None = None
+        self.handlers: dict[int, Callable[..., Any]] = {} if parent is None else parent.handlers
+        self.monitor: Thread | None = None
+        """The Go runtime's monitor thread."""
 
     def borrow(self, fd: int) -> int:
         """The same open file as a descriptor of ours; negative if there is none."""

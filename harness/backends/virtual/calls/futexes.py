@@ -39,6 +39,8 @@ def futex(thread: Thread, address: int, operation: int, value: int, timeout: int
     if kind in (WAIT, WAIT_BITSET):
         if thread.read_int(address) != signed(value):
             return -errno.EAGAIN
+        if kind or value & ANY_BIT:  # not how Go parks an idle thread
+            thread.machine.scheduler.rouse_monitor(thread.process)
         deadline = thread.read_ns(timeout) + (0 if kind else thread.machine.monotonic()) if timeout else None
         return _wait(thread, address, private, deadline, bool(kind and operation & REALTIME))
     if kind == WAKE_BITSET:
