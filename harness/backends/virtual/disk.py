@@ -8,17 +8,23 @@ from __future__ import annotations
 
 import errno
 import os
+import resource
 import shutil
 import stat
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from functools import reduce
+from operator import or_
 from pathlib import Path
+from typing import NamedTuple
 
-from harness.backends.boxes.disk.unsynced import END_OF_FILE
-from harness.backends.boxes.disk.volume import EXPIRE_NS, PAGE, Coverage, Inode, Volume, written_ranges
+from harness.backends.boxes.disk.unsynced import END_OF_FILE, SECTOR_BYTES
+from harness.backends.boxes.disk.volume import Coverage, Inode, Volume, written_ranges
 from harness.backends.virtual.descriptors import Description, Result
 from harness.backends.virtual.machine import Machine
+from harness.backends.virtual.mappings import Mappings
+from harness.backends.virtual.space import Space
 from harness.backends.virtual.tracee import Spans, Thread, Waiting
 from harness.backends.virtual.waiting import end_naps
 from nemesis.draws import stream
@@ -26,9 +32,17 @@ from nemesis.port import Evidence
 
 SYNC_TIMES_NS = (200_000, 1_000_000, 1_000_000, 5_000_000)
 """Each run has one of these. A sync takes between a half and twice as long."""
-MAPPED_BYTES_MAX = 64 << 20
-"""Of a larger file, writes through a shared mapping are taken to have reached the disk."""
 COUNTS = ("writes", "written_bytes", "syncs", "syncs_failed", "syncs_slowed")
+_SYNC_FLAGS = {os.RWF_DSYNC: os.O_DSYNC, os.RWF_SYNC: os.O_SYNC, os.RWF_APPEND: os.O_APPEND}
+
+
+class Sync(NamedTuple):
+    """A sync in progress."""
+
+    file: DiskFile | None
+    coverage: Coverage
+    began_ns: int
+    duration_ns: int
 
 
 class Disk:
@@ -49,8 +63,10 @@ class Disk:
         self._sync_ns = machine.scheduler.stream("disks").choice(SYNC_TIMES_NS)
         self._inodes = {self.files.stat().st_ino: self.volume.top}
         """The model's inodes by the numbers of the real ones."""
-        self._mapped: dict[Inode, tuple[int, dict[int, bytes]]] = {}
-        """Files with a writable shared mapping: when they were last synced, and their pages then."""
+        self._synced_nameless: dict[int, int] = {}
+        """The synced size of files that were created with O_TMPFILE, by their real numbers."""
+        self.mappings = Mappings(machine, self.volume, self.device)
+        self.space = Space(self.volume, 4 << 30, lambda: self._inodes.values())
 
     def inode(self, number: int) -> Inode | None:
         """None for a file that has no name, now or after a power cut."""
@@ -60,12 +76,21 @@ class Disk:
     def open_file(self, ours: int, status: os.stat_result) -> DiskFile:
         return DiskFile(self, ours, status.st_ino)
 
+    def open_inodes(self) -> set[Inode]:
+        files = self.machine.supervisor.open_files(self.machine)
+        return {inode for file in files if isinstance(file, DiskFile) and (inode := self.inode(file.number))}
+
+    def allow_execution(self) -> None:
+        """The kernel refuses to execute a file that somebody has open for writing, as the model has."""
+        self.mappings.forget_unmapped()
+        self.volume.close()
+
     # -- names
 
     def adopt(self, folder: Inode, name: bytes, path: bytes) -> None:
         """The program has just created a name. ``path`` leads to it in the node's view."""
         status = os.lstat(path)
-        if name in folder.entries or stat.S_ISSOCK(status.st_mode):
+        if name in folder.entries:
             return
         if (known := self.inode(status.st_ino)) is not None:
             self.volume.link(known, folder, name)
@@ -75,7 +100,9 @@ class Disk:
             inode.target = os.readlink(path)  # noqa: PTH115
         elif stat.S_ISREG(status.st_mode):
             os.link(self._own_path(path), self.volume.path(inode))
-            inode.size = status.st_size
+            inode.size = size = status.st_size
+            if (durable := self._synced_nameless.pop(status.st_ino, 0)) < size:
+                self.volume.note_write(inode, durable, size - durable, b"", durable)
 
     def _own_path(self, path: bytes) -> Path:
         """The same file, reached through the mount that holds the model's links too."""
@@ -106,27 +133,39 @@ class Disk:
         self, thread: Thread, file: DiskFile | None, data_only: bool = False, start: int = 0, end: int = END_OF_FILE
     ) -> Waiting:
         """Of one file, or of the whole disk. Returns 0 or an error."""
-        machine, began_ns = self.machine, self.machine.scheduler.now
         end_naps(thread.process)
+        sync = self.begin_sync(file, data_only, start, end)
+        yield from self.machine.scheduler.delay(thread, sync.duration_ns)
+        return self.end_sync(sync)
+
+    def begin_sync(self, file: DiskFile | None, data_only: bool, start: int, end: int) -> Sync:
         self.counts["syncs_slowed"] += bool(self.slow_sync_ns)
-        inode = None if file is None else self.inode(file.number)
-        coverage = Coverage([], 0, 0) if file and not inode else self.volume.begin_sync(inode, data_only, start, end)
-        yield from machine.scheduler.delay(
-            thread, int(self._sync_ns * (0.5 + 1.5 * machine.draw())) + self.slow_sync_ns
-        )
-        if self.volume.take_failure() or self.fail_next_sync:
+        if file is None:
+            self.mappings.collect_all()
+            coverage = self.volume.begin_sync(None)
+        elif (inode := self.inode(file.number)) is not None:
+            self.mappings.collect(inode, start, end)
+            coverage = self.volume.begin_sync(inode, data_only, start, end)
+        else:
+            self._synced_nameless[file.number] = os.fstat(file.ours).st_size if file.ours >= 0 else END_OF_FILE
+            coverage = Coverage([], 0, 0)
+        duration_ns = int(self._sync_ns * (0.5 + 1.5 * self.machine.draw())) + self.slow_sync_ns
+        return Sync(file, coverage, self.machine.scheduler.now, duration_ns)
+
+    def end_sync(self, sync: Sync) -> int:
+        machine, (file, coverage, began_ns, _) = self.machine, sync
+        failed = self.volume.take_failure() or self.fail_next_sync
+        if failed:
             self._fail(coverage.files)
-            if file is not None:
-                file.owes_error = False
-            return -errno.EIO
-        self.volume.end_sync(coverage)
-        for one in [one for one in self._mapped if file is None or one is inode]:
-            self._remember_pages(one)
+        else:
+            self.volume.end_sync(coverage)
         if file is not None and file.owes_error:
-            file.owes_error = False
+            file.owes_error, failed = False, True
+        if failed:
             return -errno.EIO
         self.counts["syncs"] += 1
-        machine.network.record_sync(began_ns, machine, "" if inode is None else inode.name.decode(errors="replace"))
+        name = coverage.files[0].name if file is not None and coverage.files else b""
+        machine.network.record_sync(began_ns, machine, name.decode(errors="replace"))
         machine.scheduler.report(machine.number, "synced")
         return 0
 
@@ -135,7 +174,8 @@ class Disk:
         self.fail_next_sync = False
         self.counts["syncs_failed"] += 1
         for inode in inodes:
-            self.volume.fail_sync(inode)
+            with self.mappings.changing(inode):
+                self.volume.fail_sync(inode)
         self.failed += inodes
         for file in self.machine.supervisor.open_files(self.machine):
             if isinstance(file, DiskFile) and self.inode(file.number) in inodes:
@@ -143,51 +183,22 @@ class Disk:
 
     def evict_closed_files(self) -> None:
         """Before a program can see one of ``failed`` again: if nobody has it open, it has the size that is on the disk."""
-        files = self.machine.supervisor.open_files(self.machine) if self.failed else ()
-        still_open = {self.inode(file.number) for file in files if isinstance(file, DiskFile)}
+        still_open = self.open_inodes() | self.mappings.copies.keys() if self.failed else set()
         for inode in (one for one in self.failed if one not in still_open and one.links):
             self.volume.evict(inode)
         self.failed = [inode for inode in self.failed if inode in still_open]
 
-    # -- shared mappings: the tracer does not see their writes, so it compares pages
+    # -- sizes
 
-    def map(self, inode: Inode) -> None:
-        if inode not in self._mapped:
-            self._remember_pages(inode)
-
-    def _remember_pages(self, inode: Inode) -> None:
-        self._mapped.pop(inode, None)
-        if (pages := self._pages(inode)) is not None:
-            self._mapped[inode] = (self.machine.scheduler.now, pages)
-
-    def _pages(self, inode: Inode) -> dict[int, bytes] | None:
-        if not (inode.links or inode.held):
-            return None
-        with self.volume.path(inode).open("rb", buffering=0) as file:
-            ranges = written_ranges(file.fileno(), inode.size)
-            if sum(end - start for start, end in ranges) > MAPPED_BYTES_MAX:
-                return None
-            return {at: os.pread(file.fileno(), PAGE, at) for start, end in ranges for at in range(start, end, PAGE)}
-
-    def _journal_mapped_writes(self) -> None:
-        """Turn each page that differs from its synced state into an unsynced write."""
-        full, self.volume.full = self.volume.full, False
-        for inode, (synced_ns, before) in self._mapped.items():
-            if self.machine.scheduler.now - synced_ns < EXPIRE_NS and (pages := self._pages(inode)):
-                journaled = {at for one in inode.unsynced for at in _pages_between(one.offset, one.offset + one.length)}
-                with self.volume.path(inode).open("r+b", buffering=0) as file:
-                    for at, page in pages.items():
-                        old = before.get(at, b"").ljust(len(page), b"\0")[: len(page)]
-                        if page != old and at not in journaled:
-                            os.pwrite(file.fileno(), old, at)
-                            self.volume.write(inode, at, page)
-        self.volume.full = full
-        self._mapped.clear()
+    def resize(self, inode: Inode, size: int, allowed: Callable[[], bool] = lambda: True) -> None:
+        self.volume.check_io()
+        with self.mappings.changing(inode, size):
+            self.volume.resize(inode, size, allowed)
 
     # -- the operations that disk faults name
 
     def set_full(self, on: int) -> None:
-        self.volume.full = bool(on)
+        self.volume.full, self.space.credit = bool(on), 0
 
     def sync_error(self, on: int) -> None:
         self.fail_next_sync = bool(on)
@@ -215,7 +226,8 @@ class Disk:
 
     def treat(self, change: Callable[[Volume], Evidence]) -> Evidence:
         """Change the model, and then make the folder show it."""
-        self._journal_mapped_writes()
+        self.mappings.clear()
+        self.space.credit = 0
         for place, _, names in os.walk(self.files):
             for path in (Path(place), *(Path(place, name) for name in names)):
                 if (inode := self._inodes.get((status := path.lstat()).st_ino)) is not None:
@@ -260,6 +272,8 @@ class DiskFile(Description):
         self.ours = ours
         self.number = number
         self.owes_error = False
+        self._size_limit = -1
+        """The process's RLIMIT_FSIZE at its first write."""
 
     def release(self) -> None:
         with suppress(OSError):
@@ -275,27 +289,54 @@ class DiskFile(Description):
 
     def write_at(self, thread: Thread, fd: int, data: bytes, offset: int | None, sync: int = 0) -> Result:
         """``sync``: O_SYNC or O_DSYNC for this call alone."""
-        disk, inode = self.disk, self.writable_inode(thread, fd)
-        if inode is None or not data:
+        flags = self.flags(thread, fd) | sync
+        if flags & os.O_ACCMODE == os.O_RDONLY or not data or (offset or 0) < 0:
             return None
-        disk.volume.check_io()
-        flags = self._flags | sync
-        at = inode.size if flags & os.O_APPEND else os.lseek(self.ours, 0, os.SEEK_CUR) if offset is None else offset
-        written = disk.volume.write(inode, at, data)
+        if flags & os.O_APPEND:
+            at = inode.size if (inode := self.disk.inode(self.number)) else os.fstat(self.ours).st_size
+        else:
+            at = os.lseek(self.ours, 0, os.SEEK_CUR) if offset is None else offset
+        if self._size_limit < 0:
+            self._size_limit = resource.prlimit(thread.tid, resource.RLIMIT_FSIZE)[0] & END_OF_FILE - 1
+        if at >= self._size_limit:
+            return None  # the kernel fails the call and sends SIGXFSZ
+        if flags & os.O_DIRECT:
+            check_alignment(at, len(data))
+        written = self.store(thread, self.ours, at, data[: self._size_limit - at])
         if offset is None:
             os.lseek(self.ours, at + written, os.SEEK_SET)
+        return self._and_sync(thread, at, written, flags & os.O_SYNC != os.O_SYNC) if flags & os.O_DSYNC else written
+
+    def store(self, thread: Thread, ours: int, at: int, data: bytes) -> int:
+        """Write as much as fits, through our descriptor ``ours``. Raises OSError."""
+        disk, inode = self.disk, self.disk.inode(self.number)
+        disk.volume.check_io()
+        data = data[: disk.space.take(inode, at, len(data))]
+        if inode is None:
+            return os.pwrite(ours, data, at)
+        if inode in disk.mappings.copies:
+            with disk.mappings.changing(inode, at, at + len(data)):
+                written = disk.volume.write(inode, at, data, ours)
+        else:
+            written = disk.volume.write(inode, at, data, ours)
         disk.counts["writes"] += 1
         disk.counts["written_bytes"] += written
         disk.machine.log_data(thread, data)
         disk.machine.scheduler.report(disk.machine.number, "appended")
-        return self._and_sync(thread, at, written, flags & os.O_SYNC != os.O_SYNC) if flags & os.O_DSYNC else written
+        return written
 
     def _and_sync(self, thread: Thread, at: int, written: int, data_only: bool) -> Waiting:
         return (yield from self.disk.sync(thread, self, data_only, at, at + written)) or written
 
 
-def _pages_between(start: int, end: int) -> range:
-    return range(start - start % PAGE, end, PAGE) if end > start else range(0)
+def sync_flags(flags: int) -> int:
+    """The flags of open(2) that mean the same as these of pwritev2(2)."""
+    return reduce(or_, (meaning for flag, meaning in _SYNC_FLAGS.items() if flags & flag), 0)
+
+
+def check_alignment(offset: int, length: int) -> None:
+    if (offset | length) % SECTOR_BYTES:
+        raise OSError(errno.EINVAL, "direct I/O must be aligned")
 
 
 def _walk(folder: Inode, path: Path) -> Iterator[tuple[Path, Inode]]:

@@ -84,6 +84,7 @@ class Process:
         self.futexes: dict[int, list[Thread]] = {}
         self.signal_files: list[Any] = []
         self.timers: dict[int, Any] = {}
+        self.aio_contexts: dict[int, Any] = {}
         self.stopped = False
         """By SIGSTOP from another process of the node."""
         self.parent_death_signal = 0

@@ -32,7 +32,7 @@ from harness.backends.boxes.disk.unsynced import END_OF_FILE, Change
 from nemesis.draws import Draw, below, choice
 from nemesis.port import Evidence
 
-OLD_BYTES_MAX = 64 << 20
+OLD_BYTES_MAX = 256 << 20
 """Old bytes that are remembered, over all files."""
 CHANGE_BYTES = 200
 """What remembering a change costs beside them."""
@@ -301,7 +301,8 @@ class Volume:
     def read(self, inode: Inode, offset: int, size: int) -> bytes:
         return os.pread(inode.fd if inode.fd >= 0 else self._open_bytes(inode), size, offset)
 
-    def write(self, inode: Inode, offset: int, data: memoryview | bytes) -> int:
+    def write(self, inode: Inode, offset: int, data: memoryview | bytes, through: int = -1) -> int:
+        """``through``: the program's own descriptor of the file, if it has one. inotify sees only writes through that."""
         fd = inode.fd if inode.fd >= 0 else self._open_bytes(inode)
         size = inode.size
         end = offset + len(data)
@@ -310,7 +311,12 @@ class Volume:
         if inode.reshaped < self._names_changed and (end > size or os.lseek(fd, offset, os.SEEK_HOLE) < end):
             inode.reshaped = self._names_changed
         old = os.pread(fd, min(end, size) - offset, offset) if offset < size else b""
-        written = os.pwrite(fd, data, offset)
+        written = os.pwrite(fd if through < 0 else through, data, offset)
+        self.note_write(inode, offset, written, old, size)
+        return written
+
+    def note_write(self, inode: Inode, offset: int, written: int, old: bytes, size: int) -> None:
+        """The bytes of the file have been changed already. ``old`` and ``size``: as before the change."""
         now = self.now_ns()
         last = inode.unsynced[-1] if inode.unsynced and offset == size else None
         if last and last.number > self._last_covered and last.is_append and now - last.time_ns < JOIN_NS:
@@ -322,18 +328,21 @@ class Volume:
             inode.size = offset + written
         inode.mtime_ns = inode.ctime_ns = now
         inode.changed = self._names_changed
-        return written
 
-    def resize(self, inode: Inode, size: int) -> None:
+    def resize(self, inode: Inode, size: int, allowed: Callable[[], bool] = lambda: True) -> None:
+        """``allowed`` is called when the old bytes have been saved, so it may ask the kernel to resize the file."""
+        fd, now = self._open_bytes(inode), self.now_ns()
+        data_end = max((end for _, end in written_ranges(fd, inode.size, size)), default=size)
+        old = os.pread(fd, data_end - size, size) if data_end - size <= OLD_BYTES_MAX else None
+        if not allowed():
+            return
         if size <= inode.size:
             inode.reserved = [(start, min(end, size)) for start, end in inode.reserved if start < size]
-        fd, now = self._open_bytes(inode), self.now_ns()
-        data_end = max((end for _, end in written_ranges(fd, inode.size)), default=0) if size < inode.size else 0
-        if data_end - size > OLD_BYTES_MAX:
+        if old is None:
             self._forget_changes(inode)
             self.written_back += 1
         else:
-            self._remember(inode, Change(size, 0, os.pread(fd, max(0, data_end - size), size), inode.size, now))
+            self._remember(inode, Change(size, 0, old, inode.size, now))
         os.ftruncate(fd, size)
         inode.size = size
         inode.mtime_ns = inode.ctime_ns = now
@@ -345,14 +354,24 @@ class Volume:
         if mode & ~(_KEEP_SIZE | _PUNCH_HOLE | _ZERO_RANGE):
             raise OSError(errno.EOPNOTSUPP, "this way to allocate is not supported")
         if mode & (_PUNCH_HOLE | _ZERO_RANGE):
-            for start in range(offset, min(end, inode.size), len(_ZEROS)):
-                self.write(inode, start, _ZEROS[: min(end, inode.size) - start])
+            for low, high in self.written(inode, offset, end):
+                for start in range(low, high, len(_ZEROS)):
+                    self.write(inode, start, _ZEROS[: high - start])
         elif end > inode.size and not _is_reserved(inode, max(offset, inode.size), end):
             self._need_room()
-        if not mode & _PUNCH_HOLE:
+        if mode & _PUNCH_HOLE:
+            inode.reserved = [left for part in inode.reserved for left in gaps([(offset, end)], *part)]
+        else:
             inode.reserved = _merged([*inode.reserved, (offset, end)])
         if end > inode.size and not mode & _KEEP_SIZE:
             self.resize(inode, end)
+
+    def written(self, inode: Inode, start: int = 0, end: int = END_OF_FILE) -> list[tuple[int, int]]:
+        """The ranges of the file that are not holes."""
+        if inode.fd >= 0 or not inode.size:
+            return written_ranges(inode.fd, min(end, inode.size), start)
+        with self.path(inode).open("rb", buffering=0) as file:  # a running program's file cannot be opened for writing
+            return written_ranges(file.fileno(), min(end, inode.size), start)
 
     def seek(self, inode: Inode, offset: int, whence: int) -> int:
         """SEEK_DATA and SEEK_HOLE."""
@@ -569,8 +588,11 @@ class Volume:
         self._expire()
         return sum(change.length for inode in self._unsynced for change in inode.unsynced), len(self._names)
 
-    def all_synced(self) -> None:
+    def commit_names(self) -> None:
         self._sync_names(self._names_changed)
+
+    def all_synced(self) -> None:
+        self.commit_names()
         for inode in list(self._unsynced):
             self._forget_changes(inode)
 
@@ -623,9 +645,16 @@ def _merged(ranges: list[tuple[int, int]]) -> list[tuple[int, int]]:
     return merged
 
 
-def written_ranges(fd: int, until: int) -> list[tuple[int, int]]:
+def gaps(ranges: list[tuple[int, int]], start: int, end: int) -> list[tuple[int, int]]:
+    """The parts from ``start`` to ``end`` that none of the ranges covers."""
+    edges = [start, *(edge for part in _merged(ranges) for edge in part), end]
+    parts = ((max(low, start), min(high, end)) for low, high in zip(edges[::2], edges[1::2], strict=True))
+    return [(low, high) for low, high in parts if low < high]
+
+
+def written_ranges(fd: int, until: int, since: int = 0) -> list[tuple[int, int]]:
     ranges = []
-    end = 0
+    end = since
     while end < until:
         try:
             start = os.lseek(fd, end, os.SEEK_DATA)

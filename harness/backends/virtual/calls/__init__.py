@@ -3,11 +3,23 @@
 from __future__ import annotations
 
 from harness.backends.virtual import seccomp
-from harness.backends.virtual.calls import files, futexes, host, io, names, polling, processes, signals, sockets, timers
+from harness.backends.virtual.calls import (
+    aio,
+    files,
+    futexes,
+    host,
+    io,
+    names,
+    polling,
+    processes,
+    signals,
+    sockets,
+    timers,
+)
 from harness.backends.virtual.calls.refusal import refuse
 from harness.backends.virtual.calls.table import ABSENT, CONDITIONS, HANDLERS, PASSED
 
-FAMILIES = (files, futexes, host, io, names, polling, processes, signals, sockets, timers)
+FAMILIES = (aio, files, futexes, host, io, names, polling, processes, signals, sockets, timers)
 FILTER = seccomp.build_filter(PASSED, ABSENT, CONDITIONS)
 
 __all__ = ["ABSENT", "FILTER", "HANDLERS", "PASSED", "refuse"]

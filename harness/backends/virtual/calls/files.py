@@ -8,12 +8,14 @@ import stat
 import struct
 from contextlib import suppress
 
+from harness.backends.boxes.disk.volume import PAGE
 from harness.backends.virtual import x86_64
-from harness.backends.virtual.calls.names import AT_CWD, PRIVATE, locate, reach
+from harness.backends.virtual.calls.names import AT_CWD, PRIVATE, locate, reach, truncate
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import UNSEEN, Result, describe
-from harness.backends.virtual.disk import DiskFile
+from harness.backends.virtual.disk import Disk, DiskFile
 from harness.backends.virtual.machine import Machine
+from harness.backends.virtual.mappings import Region, shared_regions
 from harness.backends.virtual.messages import BOOT_NS
 from harness.backends.virtual.seccomp import When
 from harness.backends.virtual.tracee import Thread, Waiting, signed
@@ -24,8 +26,11 @@ CHANGING = (*PRIVATE, b"/dev", b"/proc", b"/sys")
 DISK_DEVICE = os.makedev(8, 1)
 DISK_BLOCKS, EXT4 = 25 << 20, 0xEF53
 LONGEST_RUN_NS = 86_400 * 10**9
+BYTES_PER_INODE = 16_384
+_PUNCH_HOLE, _ZERO_RANGE = 2, 16
 _SYNCHRONOUSLY, _NO_FOLLOW, _NOW, _OMIT = 4, 0x100, 2**30 - 1, 2**30 - 2
 _TIME = struct.Struct("qi")
+_STAT_BLOCKS, _STATX_BLOCKS = 64, 48
 _STATX_SIZE, _STATX_LINKS, _STATX_INODE, _STATX_TIMES, _STATX_DEVICE = 152, 16, 32, 64, 136
 
 
@@ -52,9 +57,8 @@ def resize(thread: Thread, fd: int, size: int, *_: int) -> Result:
     file = describe(thread, signed(fd))
     if not isinstance(file, DiskFile) or size < 0 or (inode := file.writable_inode(thread, fd)) is None:
         return UNSEEN
-    file.disk.volume.check_io()
-    file.disk.volume.resize(inode, size)
-    return 0
+    file.disk.resize(inode, size)
+    return None  # the kernel only tells inotify
 
 
 @handles("truncate")
@@ -63,45 +67,57 @@ def resize_by_name(thread: Thread, address: int, size: int, *_: int) -> Result:
     inode = place and place.folder.entries.get(place.name)
     if not inode or disk is None or size < 0 or not stat.S_ISREG(inode.mode):
         return UNSEEN
-    disk.volume.check_io()
-    disk.volume.resize(inode, size)
-    return 0
+    return truncate(thread, disk, inode, size)
 
 
 @handles("fallocate")
 def allocate(thread: Thread, fd: int, mode: int, offset: int, length: int, *_: int) -> Result:
     file = describe(thread, signed(fd))
-    if (
-        not isinstance(file, DiskFile)
-        or offset < 0
-        or length <= 0
-        or (inode := file.writable_inode(thread, fd)) is None
-    ):
+    if not isinstance(file, DiskFile) or offset < 0 or length <= 0 or not file.flags(thread, fd) & os.O_ACCMODE:
         return UNSEEN
-    file.disk.volume.check_io()
-    file.disk.volume.allocate(inode, offset, length, signed(mode))
-    return 0
+    disk, inode = file.disk, file.disk.inode(file.number)
+    disk.volume.check_io()
+    if not mode & _PUNCH_HOLE and disk.space.take(inode, offset, length) < length:
+        raise disk.space.refusal()
+    if inode is not None:
+        with disk.mappings.changing(inode, offset, offset + length if mode & (_PUNCH_HOLE | _ZERO_RANGE) else 0):
+            disk.volume.allocate(inode, offset, length, signed(mode))
+    return None if inode is None or mode & _PUNCH_HOLE else 0
 
 
 @handles("mmap", when=When(3, (mmap.MAP_SHARED,), mmap.MAP_SHARED | mmap.MAP_ANONYMOUS))
 def map_shared(thread: Thread, address: int, size: int, protection: int, flags: int, fd: int, _: int) -> Result:
     file = describe(thread, signed(fd))
-    if protection & mmap.PROT_WRITE and isinstance(file, DiskFile) and (inode := file.writable_inode(thread, fd)):
-        file.disk.map(inode)
+    if isinstance(file, DiskFile) and (inode := file.writable_inode(thread, fd)):
+        if protection & mmap.PROT_WRITE:
+            file.disk.mappings.track(inode)
+        else:
+            file.disk.mappings.may_become_writable = True
+    return UNSEEN
+
+
+@handles("mprotect", "pkey_mprotect", when=When(2, mask=mmap.PROT_WRITE))
+def make_writable(thread: Thread, address: int, length: int, *_: int) -> Result:
+    if (disk := thread.machine.disk) is not None and disk.mappings.may_become_writable:
+        for region in shared_regions(thread, disk.device, address, length):
+            if inode := disk.inode(region.number):
+                disk.mappings.track(inode)
     return UNSEEN
 
 
 @handles("msync", when=When(2, mask=_SYNCHRONOUSLY))
-def sync_mapping(thread: Thread, address: int, *_: int) -> Result:
-    if (disk := thread.machine.disk) is None:
+def sync_mapping(thread: Thread, address: int, length: int, *_: int) -> Result:
+    if (disk := thread.machine.disk) is None or address % PAGE:
         return UNSEEN
-    with open(f"/proc/{thread.tid}/maps", "rb") as maps:  # noqa: PTH123
-        for line in maps:
-            span, _mode, _offset, device, number = line.split()[:5]
-            first, end = (int(part, 16) for part in span.split(b"-"))
-            if first <= address < end and os.makedev(*(int(part, 16) for part in device.split(b":"))) == disk.device:
-                return disk.sync(thread, DiskFile(disk, -1, int(number)), True)
-    return UNSEEN
+    regions = shared_regions(thread, disk.device, address, length)
+    return _sync_regions(thread, disk, regions) if regions else UNSEEN
+
+
+def _sync_regions(thread: Thread, disk: Disk, regions: list[Region]) -> Waiting:
+    for number, start, end in regions:
+        if error := (yield from disk.sync(thread, DiskFile(disk, -1, number), True, start, end)):
+            return error
+    return 0
 
 
 @handles("utimensat")
@@ -183,6 +199,7 @@ def status_at(thread: Thread, directory: int, address: int, buffer: int, *_: int
         times = [_read_time(data, x86_64.STAT_TIMES + 16 * place) for place in (1, 2)]
         device, number, links, modified_ns, changed_ns = _stable(thread.machine, device, number, mode, links, times)
         x86_64.STAT_HEAD.pack_into(data, 0, device, number, links, mode)
+        _add_reserved_blocks(thread.machine, data, _STAT_BLOCKS, device, number)
         _write_times(data, x86_64.STAT_TIMES, (modified_ns, modified_ns, changed_ns))
         thread.write(buffer, bytes(data))
     return UNSEEN
@@ -206,6 +223,7 @@ def extended_status(thread: Thread, directory: int, address: int, flags: int, ma
         device = os.makedev(*struct.unpack_from("II", data, _STATX_DEVICE))
         times = [_read_time(data, _STATX_TIMES + 16 * place) for place in (3, 2)]
         device, number, links, modified_ns, changed_ns = _stable(thread.machine, device, number, mode, links, times)
+        _add_reserved_blocks(thread.machine, data, _STATX_BLOCKS, device, number)
         struct.pack_into("I", data, _STATX_LINKS, links)
         struct.pack_into("Q", data, _STATX_INODE, number)
         struct.pack_into("IIQ", data, _STATX_DEVICE, os.major(device), os.minor(device), 1)
@@ -214,6 +232,12 @@ def extended_status(thread: Thread, directory: int, address: int, flags: int, ma
         )
         thread.write(buffer, bytes(data))
     return UNSEEN
+
+
+def _add_reserved_blocks(machine: Machine, data: bytearray, offset: int, device: int, number: int) -> None:
+    if machine.disk and device == DISK_DEVICE and (inode := machine.disk.inode(number)) and inode.reserved:
+        blocks = struct.unpack_from("q", data, offset)[0] + machine.disk.space.unwritten(inode) // 512
+        struct.pack_into("q", data, offset, blocks)
 
 
 def _read_time(data: bytearray, offset: int) -> int:
@@ -228,17 +252,24 @@ def _write_times(data: bytearray, offset: int, times: tuple[int, ...]) -> None:
 
 @handles("statfs", "fstatfs")
 def file_system_status(thread: Thread, which: int, buffer: int, *_: int) -> Result:
-    """Every file system is half empty. The node's disk is ext4."""
+    """The node's disk is ext4, and shows its true size. Every other file system is half empty."""
     path = (
         reach(thread, AT_CWD, thread.read_path(which))
         if thread.number == NUMBERS["statfs"]
         else reach(thread, which, b"")
     )
     if thread.perform() == 0:
-        kind, disk, free = thread.read(buffer, 8), thread.machine.disk, DISK_BLOCKS // 2
+        kind, disk, blocks, free = thread.read(buffer, 8), thread.machine.disk, DISK_BLOCKS, DISK_BLOCKS // 2
         with suppress(OSError):
             if disk is not None and os.stat(path).st_dev == disk.device:  # noqa: PTH116
-                kind, free = struct.pack("q", EXT4), 0 if disk.volume.full else free
-                disk.volume.refused += disk.volume.full  # a program may stop because it sees no free space
-        thread.write(buffer, kind + struct.pack("7q", 4096, DISK_BLOCKS, free, free, DISK_BLOCKS, DISK_BLOCKS // 2, 0))
+                kind, blocks, free = struct.pack("q", EXT4), disk.space.size // PAGE, _free_blocks(disk)
+        files = blocks * PAGE // BYTES_PER_INODE
+        thread.write(buffer, kind + struct.pack("7q", PAGE, blocks, free, free, files, files // 2, 0))
     return UNSEEN
+
+
+def _free_blocks(disk: Disk) -> int:
+    if disk.volume.full:
+        disk.volume.refused += 1  # a program may stop because it sees no free space
+        return 0
+    return max(0, disk.space.free() + disk.space.reclaimable(disk.open_inodes)) // PAGE

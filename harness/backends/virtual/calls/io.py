@@ -13,7 +13,7 @@ import termios
 from harness.backends.boxes.network import DEVICE
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import UNSEEN, Emulated, Output, Result, Stream, describe
-from harness.backends.virtual.disk import DiskFile
+from harness.backends.virtual.disk import DiskFile, sync_flags
 from harness.backends.virtual.network import InetSocket
 from harness.backends.virtual.seccomp import When
 from harness.backends.virtual.tcp import WINDOW_BYTES, TcpSocket
@@ -21,7 +21,6 @@ from harness.backends.virtual.tracee import Thread, Waiting, signed
 from harness.backends.virtual.udp import UdpSocket
 from harness.backends.virtual.waiting import retry_in_kernel
 
-_SYNC_FLAGS = {os.RWF_DSYNC: os.O_DSYNC, os.RWF_SYNC: os.O_SYNC, os.RWF_APPEND: os.O_APPEND}
 _LIST_INTERFACES, _INTERFACE_BYTES = 0x8912, 40
 _ASK_INTERFACE = (0x8910, 0x8913, 0x8915, 0x8917, 0x8919, 0x891B, 0x8921, 0x8927, 0x8933)
 _CLOSE_ON_EXEC_ONLY = 4
@@ -70,10 +69,7 @@ def write_vector_with_flags(
     file, spans = describe(thread, signed(fd)), thread.read_spans(vector, signed(count))
     if not isinstance(file, DiskFile):
         return file.write(thread, fd, spans, 0) if offset == -1 else UNSEEN
-    sync = 0
-    for flag, meaning in _SYNC_FLAGS.items():
-        sync |= meaning if flags & flag else 0
-    return file.write_at(thread, fd, thread.gather(spans), None if offset == -1 else offset, sync)
+    return file.write_at(thread, fd, thread.gather(spans), None if offset == -1 else offset, sync_flags(flags))
 
 
 @handles("sendfile")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import select
+import socket
 import stat
 from itertools import count
 from typing import NamedTuple
@@ -13,12 +14,14 @@ from harness.backends.boxes.disk.volume import Inode
 from harness.backends.virtual import host_facts
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import UNSEEN, Result
+from harness.backends.virtual.disk import Disk
 from harness.backends.virtual.tracee import RESTART, Thread, Waiting, signed
 from harness.backends.virtual.waiting import RETRY_NS, SIGNALLED, sleep_until
 
 AT_CWD = -100
 PRIVATE = (b"/run", b"/tmp", b"/var", b"/dev/shm")
 _EXCHANGE = 2
+_LINKS_MAX = 40
 
 
 class Place(NamedTuple):
@@ -39,15 +42,34 @@ def reach(thread: Thread, directory: int, path: bytes) -> bytes:
     return b"/proc/%d/fd/%d%s" % (thread.tid, signed(directory), path and b"/" + path)
 
 
+def _resolve(thread: Thread, directory: int, path: bytes, follow: bool) -> tuple[bytes, bytes]:
+    """The directory, as the tracer reaches it, and the name that a path means. ``follow``: also a link at its end.
+
+    The kernel cannot do this for the tracer: it would look for the target of an absolute link below the tracer's root."""
+    root = b"/proc/%d/root" % thread.tid
+    here, parts = root if path.startswith(b"/") else reach(thread, directory, b""), path.split(b"/")[::-1]
+    links = 0
+    while True:
+        part = parts.pop()
+        if part in (b"self", b"thread-self") and here == root + b"/proc":
+            part = b"%d" % thread.tid
+        try:
+            target = os.readlink(here + b"/" + part) if part and (parts or follow) else b""  # noqa: PTH115
+        except OSError:
+            target = b""
+        if target and (links := links + 1) <= _LINKS_MAX:
+            here = root if target.startswith(b"/") else here
+            parts += target.split(b"/")[::-1]
+        elif not parts:
+            return here, part
+        elif part:
+            here += b"/" + part
+
+
 def locate(thread: Thread, directory: int, path: bytes, follow: bool = False) -> Place | None:
     """None for a name outside the disk, whose directory then counts as modified."""
-    machine, path = thread.machine, reach(thread, directory, path.rstrip(b"/"))
-    above, _, name = path.rpartition(b"/")
+    machine, (above, name) = thread.machine, _resolve(thread, directory, path.rstrip(b"/"), follow)
     try:
-        if follow and os.path.islink(path):  # noqa: PTH114
-            target = os.readlink(path)  # noqa: PTH115
-            path = reach(thread, AT_CWD, target) if target.startswith(b"/") else above + b"/" + target
-            above, _, name = path.rpartition(b"/")
         status = os.stat(above)  # noqa: PTH116
     except OSError:
         return None
@@ -55,7 +77,7 @@ def locate(thread: Thread, directory: int, path: bytes, follow: bool = False) ->
         machine.modified_ns[status.st_dev, status.st_ino] = machine.wall()
         return None
     folder = machine.disk.inode(status.st_ino)
-    return None if folder is None else Place(folder, name, path)
+    return None if folder is None or name in (b"", b".", b"..") else Place(folder, name, above + b"/" + name)
 
 
 def _create(thread: Thread, place: Place | None) -> Result:
@@ -75,6 +97,26 @@ def _create(thread: Thread, place: Place | None) -> Result:
     return result
 
 
+def truncate(thread: Thread, disk: Disk, inode: Inode, size: int) -> int:
+    """For calls that name the file, which the kernel may refuse."""
+    results: list[int] = []
+
+    def perform() -> bool:
+        results.append(thread.perform())
+        return results[0] >= 0
+
+    disk.resize(inode, size, perform)
+    return results[0]
+
+
+def bind_to_path(thread: Thread, address: int, size: int) -> Result:
+    """bind(2) of one of the kernel's sockets. A Unix socket leaves a name behind, which outlives a power cut."""
+    data = thread.read(address, min(size, 110)) if size > 2 else b""
+    path = data[2:].partition(b"\0")[0] if int.from_bytes(data[:2], "little") == socket.AF_UNIX else b""
+    place = locate(thread, AT_CWD, path) if path else None
+    return None if place is None else _create(thread, place)
+
+
 @handles("openat")
 def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -> Result:
     path, disk = thread.read_path(address), thread.machine.disk
@@ -92,9 +134,8 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
     place = locate(thread, directory, path, follow=not flags & (os.O_NOFOLLOW | os.O_EXCL))
     if place is None or (inode := place.folder.entries.get(place.name)) is None:
         return _create(thread, place) if flags & os.O_CREAT else UNSEEN
-    if flags & os.O_TRUNC and not flags & os.O_EXCL and inode.size:
-        disk.volume.check_io()
-        disk.volume.resize(inode, 0)
+    if flags & os.O_TRUNC and not flags & os.O_PATH and inode.size:
+        return truncate(thread, disk, inode, 0)
     return None
 
 

@@ -40,7 +40,12 @@ def end_thread(thread: Thread, *_: int) -> Result:
 @handles("execve", "execveat")
 def execute(thread: Thread, *_: int) -> Result:
     """A failure leaves no trace, so that a run does not depend on how long the search of PATH is."""
-    return 0 if thread.machine.supervisor.execute(thread) else UNSEEN
+    if thread.machine.disk is not None:
+        thread.machine.disk.allow_execution()
+    if not thread.machine.supervisor.execute(thread):
+        return UNSEEN
+    thread.process.aio_contexts.clear()
+    return 0
 
 
 @handles("wait4", "waitid")

@@ -8,6 +8,7 @@ import struct
 from types import GeneratorType
 
 from harness.backends.virtual.calls.io import until_readable
+from harness.backends.virtual.calls.names import bind_to_path
 from harness.backends.virtual.calls.refusal import refuse
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import DONT_WAIT, UNSEEN, Result, describe
@@ -44,7 +45,7 @@ def create(thread: Thread, family: int, kind: int, protocol: int, *_: int) -> Re
 @handles("bind")
 def bind(thread: Thread, fd: int, address: int, size: int, *_: int) -> Result:
     if not isinstance(found := describe(thread, signed(fd)), InetSocket):
-        return None
+        return bind_to_path(thread, address, signed(size))
     found.bind(found.read_address(thread, address, signed(size)))
     return 0
 

@@ -15,8 +15,8 @@ AnyHandler = TypeVar("AnyHandler", bound=Handler)
 
 PASSED = frozenset(
     """
-    lseek mprotect munmap brk mremap mincore madvise mlock munlock mlockall munlockall mlock2 mseal map_shadow_stack mbind
-    set_mempolicy get_mempolicy migrate_pages move_pages set_mempolicy_home_node pkey_mprotect pkey_alloc pkey_free membarrier
+    lseek munmap brk mremap mincore madvise mlock munlock mlockall munlockall mlock2 mseal map_shadow_stack mbind
+    set_mempolicy get_mempolicy migrate_pages move_pages set_mempolicy_home_node pkey_alloc pkey_free membarrier
     remap_file_pages memfd_create process_vm_readv process_vm_writev kcmp
     rt_sigaction rt_sigprocmask rt_sigreturn rt_sigpending sigaltstack restart_syscall
     fork vfork set_tid_address set_robust_list get_robust_list arch_prctl set_thread_area get_thread_area

@@ -1,0 +1,202 @@
+"""Linux AIO on files: io_setup(2), io_submit(2) and io_getevents(2).
+
+A request with O_DIRECT takes a random time, so requests complete in any order, and a sync does not cover a write that is still
+in flight. A completed write is durable only with O_DSYNC or RWF_DSYNC, or after a later sync. As on Linux, buffered requests
+are executed within ``io_submit``, but here their sync is not.
+"""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import struct
+from collections import deque
+from collections.abc import Generator
+from typing import NamedTuple
+
+from harness.backends.boxes.disk.unsynced import END_OF_FILE
+from harness.backends.virtual.calls.table import handles
+from harness.backends.virtual.descriptors import PlainFile, describe
+from harness.backends.virtual.disk import DiskFile, check_alignment, sync_flags
+from harness.backends.virtual.tracee import Thread, Waiting, signed
+from harness.backends.virtual.waiting import takes_signal
+from harness.backends.virtual.x86_64 import CLOCK_CODE
+
+READ, WRITE, SYNC, SYNC_DATA, READ_VECTOR, WRITE_VECTOR = 0, 1, 2, 3, 7, 8
+REQUESTS_MAX = 65_536
+"""As /proc/sys/fs/aio-max-nr."""
+TRANSFER_NS = 200_000
+"""The longest time that a direct read or write takes."""
+_NOTIFY_EVENTFD = 1
+_REQUEST, _EVENT = struct.Struct("Q4xIH2xiqqq8xIi"), struct.Struct("QQq8x")
+
+Steps = Generator[int, None, int]
+"""Yields the times that it takes, and returns the request's result."""
+
+
+class Request(NamedTuple):
+    """struct iocb"""
+
+    data: int
+    rw_flags: int
+    operation: int
+    fd: int
+    buffer: int
+    length: int
+    offset: int
+    flags: int
+    eventfd: int
+
+
+class Context:
+    def __init__(self, capacity: int) -> None:
+        self.capacity = capacity
+        self.in_flight = 0
+        self.events: deque[bytes] = deque()
+        self.waiters: list[Thread] = []
+
+
+def _context(thread: Thread, number: int) -> Context:
+    context: Context | None = thread.process.aio_contexts.get(number)
+    if context is None:
+        raise OSError(errno.EINVAL, "no such context")
+    return context
+
+
+@handles("io_setup")
+def set_up(thread: Thread, capacity: int, address: int, *_: int) -> int:
+    """Libraries take a context for the address of the kernel's ring of events, and make a system call if they do not find
+    its magic number there. So any readable address will do."""
+    if signed(capacity) <= 0 or any(thread.read(address, 8)):
+        return -errno.EINVAL
+    if signed(capacity) > REQUESTS_MAX:
+        return -errno.EAGAIN
+    contexts = thread.process.aio_contexts
+    number = next(one for one in range(CLOCK_CODE, CLOCK_CODE + len(contexts) + 1) if one not in contexts)
+    thread.write(address, struct.pack("Q", number))
+    contexts[number] = Context(max(128, 2 * signed(capacity)))
+    return 0
+
+
+@handles("io_destroy")
+def destroy(thread: Thread, number: int, *_: int) -> Waiting:
+    context = _context(thread, number)
+    del thread.process.aio_contexts[number]
+    while context.in_flight:
+        yield from thread.machine.scheduler.delay(thread, TRANSFER_NS)
+    context.capacity = 0
+    for waiter in context.waiters:
+        thread.machine.scheduler.wake(waiter)
+    return 0
+
+
+@handles("io_cancel")
+def cancel(thread: Thread, *_: int) -> int:
+    """Linux cannot cancel a request on a file."""
+    return -errno.EINVAL
+
+
+@handles("io_submit")
+def submit(thread: Thread, number: int, count: int, addresses: int, *_: int) -> int:
+    context = _context(thread, number)
+    for done in range(count):
+        try:
+            _start(thread, context, struct.unpack("q", thread.read(addresses + 8 * done, 8))[0])
+        except OSError:
+            if done:
+                return done
+            raise
+    return count if count >= 0 else -errno.EINVAL
+
+
+def _start(thread: Thread, context: Context, address: int) -> None:
+    machine, request = thread.machine, Request(*_REQUEST.unpack(thread.read(address, _REQUEST.size)))
+    file, boots = describe(thread, request.fd), machine.boots
+    if context.in_flight + len(context.events) >= context.capacity:
+        raise OSError(errno.EAGAIN, "too many requests")
+    forbidden = {READ: os.O_WRONLY, READ_VECTOR: os.O_WRONLY, WRITE: os.O_RDONLY, WRITE_VECTOR: os.O_RDONLY}
+    known = request.operation in forbidden or request.operation in (SYNC, SYNC_DATA)
+    if not known or not isinstance(file, DiskFile | PlainFile) or min(request.offset, request.length) < 0:
+        raise OSError(errno.EINVAL, "not a request on a file")
+    if file.flags(thread, request.fd) & os.O_ACCMODE == forbidden.get(request.operation):
+        raise OSError(errno.EBADF, "not open for this")
+    if request.flags & _NOTIFY_EVENTFD:
+        describe(thread, request.eventfd)
+    # The program may close its descriptors before the request completes.
+    ours = thread.process.borrow(request.fd)
+    eventfds = [thread.process.borrow(request.eventfd)] if request.flags & _NOTIFY_EVENTFD else []
+    steps = _execute(thread, request, file if isinstance(file, DiskFile) else None, ours)
+    context.in_flight += 1
+
+    def advance() -> None:
+        result = -errno.EIO
+        try:
+            if machine.boots == boots:
+                machine.scheduler.at(machine.scheduler.now + next(steps), advance)
+                return
+        except StopIteration as stop:
+            result = stop.value
+        except OSError as error:
+            result = -(error.errno or errno.EIO)
+        context.in_flight -= 1
+        context.events.append(_EVENT.pack(request.data, address, result))
+        for waiter in context.waiters:
+            machine.scheduler.wake(waiter)
+        os.close(ours)
+        for fd in eventfds:
+            os.eventfd_write(fd, 1)
+            os.close(fd)
+
+    advance()
+
+
+def _execute(thread: Thread, request: Request, file: DiskFile | None, ours: int) -> Steps:
+    if request.operation in (SYNC, SYNC_DATA):
+        return 0 if file is None else (yield from _sync(file, request.operation == SYNC_DATA))
+    vector, reads = request.operation in (READ_VECTOR, WRITE_VECTOR), request.operation in (READ, READ_VECTOR)
+    spans = thread.read_spans(request.buffer, request.length) if vector else [(request.buffer, request.length)]
+    flags, size = fcntl.fcntl(ours, fcntl.F_GETFL) | sync_flags(request.rw_flags), sum(size for _, size in spans)
+    data = b"" if reads else thread.gather(spans)
+    if flags & os.O_DIRECT:
+        check_alignment(request.offset, size)
+        yield 1 + int(TRANSFER_NS * thread.machine.draw())
+    if reads:
+        return thread.scatter(spans, os.pread(ours, size, request.offset)) if thread.process.threads else 0
+    if file is None or not data:
+        return os.pwrite(ours, data, request.offset)
+    at = os.fstat(ours).st_size if flags & os.O_APPEND else request.offset
+    written = file.store(thread, ours, at, data)
+    if flags & os.O_DSYNC:
+        return (yield from _sync(file, flags & os.O_SYNC != os.O_SYNC, at, at + written)) or written
+    return written
+
+
+def _sync(file: DiskFile, data_only: bool, start: int = 0, end: int = END_OF_FILE) -> Steps:
+    sync = file.disk.begin_sync(file, data_only, start, end)
+    yield sync.duration_ns
+    return file.disk.end_sync(sync)
+
+
+@handles("io_getevents", "io_pgetevents")
+def get_events(thread: Thread, number: int, least: int, most: int, address: int, timeout: int, _: int) -> Waiting:
+    """The signal mask of io_pgetevents is ignored."""
+    machine, context = thread.machine, _context(thread, number)
+    if not 0 <= least <= most:
+        return -errno.EINVAL
+    deadline = machine.monotonic() + thread.read_ns(timeout) if timeout else None
+    while len(context.events) < least and (deadline is None or machine.monotonic() < deadline):
+        if not context.capacity:
+            return -errno.EINVAL
+        if thread.signalled and takes_signal(thread):
+            if not context.events:
+                return -errno.EINTR
+            break
+        thread.streak = 0
+        context.waiters.append(thread)
+        machine.scheduler.block(thread, deadline)
+        yield
+        context.waiters.remove(thread)
+    events = [context.events.popleft() for _ in range(min(most, len(context.events)))]
+    thread.write(address, b"".join(events))
+    return len(events)

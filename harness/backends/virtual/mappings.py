@@ -1,0 +1,126 @@
+"""Writes through shared mappings of a node's files. The tracer does not see them, so it compares each mapped file with a copy.
+
+The copy holds what the disk model knows. Pages that differ enter the model as unsynced writes: before the model changes or
+syncs them, before a power cut, and every ``WRITEBACK_NS``, so that they expire like other writes.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import NamedTuple
+
+from harness.backends.boxes.disk.unsynced import END_OF_FILE
+from harness.backends.boxes.disk.volume import PAGE, Inode, Volume
+from harness.backends.virtual.machine import Machine
+from harness.backends.virtual.tracee import Thread
+
+WRITEBACK_NS = 5_000_000_000
+"""How often Linux looks for expired pages (dirty_writeback_centisecs)."""
+CHUNK = 16 * PAGE
+_ZEROS = bytes(PAGE)
+
+
+class Region(NamedTuple):
+    """The part of a file that is mapped."""
+
+    number: int
+    """The file's real inode number."""
+    start: int
+    end: int
+
+
+def shared_regions(thread: Thread, device: int, address: int = 0, length: int = END_OF_FILE) -> list[Region]:
+    """The shared mappings of files on the device, within these addresses of the thread's process."""
+    regions, wanted = [], b" %02x:%02x " % (os.major(device), os.minor(device))
+    with open(f"/proc/{thread.tid}/maps", "rb") as maps:  # noqa: PTH123
+        for line in (line for line in maps if wanted in line):
+            span, mode, offset, _, number = line.split()[:5]
+            first, end = (int(part, 16) for part in span.split(b"-"))
+            low, high, shift = max(first, address), min(end, address + length), int(offset, 16) - first
+            if low < high and mode.endswith(b"s"):
+                regions.append(Region(int(number), low + shift, high + shift))
+    return regions
+
+
+class Mappings:
+    def __init__(self, machine: Machine, volume: Volume, device: int) -> None:
+        self._machine, self._volume, self._device = machine, volume, device
+        self.copies: dict[Inode, int] = {}
+        """A descriptor of the copy of each file that may have a writable mapping."""
+        self.may_become_writable = False
+        """Whether a program has made a read-only mapping that mprotect could make writable."""
+        self._timer_is_set = False
+
+    def track(self, inode: Inode) -> None:
+        if inode not in self.copies:
+            self.copies[inode] = os.memfd_create("mapped")
+            self._copy(inode, 0, END_OF_FILE)
+            self._set_timer()
+
+    def collect(self, inode: Inode, start: int = 0, end: int = END_OF_FILE) -> None:
+        """Tell the model what the program has written to these pages."""
+        if (copy := self.copies.get(inode)) is None:
+            return
+        for at, now in self._chunks(inode, start, end):
+            if now != (before := os.pread(copy, len(now), at)):
+                for page in range(0, len(now), PAGE):
+                    if (old := before[page : page + PAGE]) != (new := now[page : page + PAGE]):
+                        self._volume.note_write(inode, at + page, len(new), b"" if old == _ZEROS else old, inode.size)
+                        os.pwrite(copy, new, at + page)
+
+    def collect_all(self) -> None:
+        for inode in self.copies:
+            self.collect(inode)
+
+    @contextmanager
+    def changing(self, inode: Inode, start: int = 0, end: int = END_OF_FILE) -> Iterator[None]:
+        """Use it around every change that the model makes to these bytes, or to the size of the file."""
+        self.collect(inode, start, end)
+        try:
+            yield
+        finally:
+            if inode in self.copies:
+                self._copy(inode, start, end)
+
+    def clear(self) -> None:
+        """Call it when no program runs."""
+        self.collect_all()
+        while self.copies:
+            os.close(self.copies.popitem()[1])
+
+    def _copy(self, inode: Inode, start: int, end: int) -> None:
+        copy = self.copies[inode]
+        if end == END_OF_FILE:  # the file may have new holes
+            os.ftruncate(copy, start)
+        os.ftruncate(copy, inode.size)
+        for at, data in self._chunks(inode, start, end):
+            os.pwrite(copy, data, at)
+
+    def _chunks(self, inode: Inode, start: int, end: int) -> Iterator[tuple[int, bytes]]:
+        """The offsets and bytes of these pages, without large holes. Nothing for a file that is gone for good."""
+        start, end = start - start % PAGE, min(end + -end % PAGE, inode.size)
+        if inode.links or inode.held:
+            for low, high in [(start, end)] if end - start <= CHUNK else self._volume.written(inode, start, end):
+                for at in range(low, high, CHUNK):
+                    yield at, self._volume.read(inode, at, min(CHUNK, high - at))
+
+    def _set_timer(self) -> None:
+        if self.copies and not self._timer_is_set:
+            self._timer_is_set, scheduler = True, self._machine.scheduler
+            scheduler.at(scheduler.now + WRITEBACK_NS, self._on_timer)
+
+    def forget_unmapped(self) -> None:
+        threads = [process.threads[0] for process in self._machine.processes] if self.copies else []
+        mapped = {region.number for thread in threads for region in shared_regions(thread, self._device)}
+        for inode in list(self.copies):
+            if not (inode.links or inode.held) or self._volume.path(inode).stat().st_ino not in mapped:
+                self.collect(inode)
+                os.close(self.copies.pop(inode))
+
+    def _on_timer(self) -> None:
+        self.forget_unmapped()
+        self.collect_all()
+        self._timer_is_set = False
+        self._set_timer()

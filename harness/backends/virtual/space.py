@@ -1,0 +1,67 @@
+"""The free space of a node's disk. It counts the pages that files occupy, and those that ``fallocate`` has reserved."""
+
+from __future__ import annotations
+
+import errno
+import os
+from collections.abc import Callable, Collection, Iterable
+
+from harness.backends.boxes.disk.volume import PAGE, Inode, Volume, gaps
+
+
+class Space:
+    """``inodes``: returns all that the disk knows."""
+
+    def __init__(self, volume: Volume, size: int, inodes: Callable[[], Iterable[Inode]]) -> None:
+        self._volume, self._inodes = volume, inodes
+        self.size = size
+        self.credit = 0
+        """So many bytes can surely be written before the space has to be counted again."""
+        self.ran_out = False
+        """Whether a call has failed because of ``size``, and not because of a fault."""
+
+    def free(self) -> int:
+        """Removed files count as used until their removal is durable."""
+        status = os.statvfs(self._volume.store)
+        reserved = sum(self.unwritten(inode) for inode in self._inodes() if inode.reserved and inode.links)
+        return self.size - (status.f_blocks - status.f_bfree) * PAGE - reserved
+
+    def reclaimable(self, still_open: Callable[[], Collection[Inode]]) -> int:
+        """The space of removed files that nobody has open."""
+        removed = {inode for inode in self._inodes() if inode.held and not inode.links and inode.size}
+        closed = removed.difference(still_open()) if removed else ()
+        return sum(self._volume.path(inode).stat().st_blocks * 512 for inode in closed)
+
+    def unwritten(self, inode: Inode) -> int:
+        """The space that is reserved for a file, and that it does not occupy yet."""
+        written = _pages(self._volume.written(inode))
+        return sum(high - low for part in _pages(inode.reserved) for low, high in gaps(written, *part))
+
+    def take(self, inode: Inode | None, start: int, length: int) -> int:
+        """How many of these bytes fit. Raises OSError (ENOSPC) if none does. ``inode``: None for a file without a name."""
+        self.credit -= length + 2 * PAGE
+        if self.credit >= 0:
+            return length
+        volume, ((first, end),) = self._volume, _pages([(start, start + length)])
+        owned = [] if inode is None else _pages([*volume.written(inode, first, end), *inode.reserved])
+        missing = gaps(owned, first, end)
+        if not volume.full and self.free() < sum(high - low for low, high in missing):
+            volume.commit_names()  # as ext4 does before it gives up
+        left = 0 if volume.full else max(0, self.free())
+        for low, high in missing:
+            if high - low > left:
+                if low + left > start:
+                    return low + left - start
+                raise self.refusal()
+            left -= high - low
+        self.credit = left
+        return length
+
+    def refusal(self) -> OSError:
+        self._volume.refused += self._volume.full
+        self.ran_out |= not self._volume.full
+        return OSError(errno.ENOSPC, "no space left")
+
+
+def _pages(ranges: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
+    return [(start - start % PAGE, end + -end % PAGE) for start, end in ranges]

@@ -1,0 +1,52 @@
+"""The disk of a node in virtual time: what a power cut leaves, I/O errors, AIO, and the limits of disk and memory."""
+
+import ast
+import errno
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from harness.backends.virtual.messages import Program
+
+PROGRAMS = Path(__file__).with_name("disk_programs.py")
+LIKE_LINUX = re.findall(r"^def (like_linux_\w+)", PROGRAMS.read_text(), re.MULTILINE)
+
+
+def run(cluster, name):
+    cluster.starts[0] += 1
+    cluster.exit_codes.pop(0, None)
+    command, log = (sys.executable, "-S", str(PROGRAMS), name), f"n1.{cluster.starts[0]}.log"
+    cluster.call("start", 0, Program("", command, {"PATH": "/usr/bin:/bin"}, log, 0, 0))
+    return cluster.finish(0)
+
+
+def test_a_power_cut_loses_exactly_what_no_sync_has_covered(cluster):
+    cluster.call("change_disk", 0, "slow_sync", 20_000_000)
+    run(cluster, "change_files")
+    cluster.call("cut_power", 0, "lost", "")
+    files = ast.literal_eval(run(cluster, "show_files")[0])
+    assert files.pop("socket") is True
+    assert files == {name: name.partition(":")[0] for name in files}
+    assert len(files) == 19
+
+
+def test_an_io_error_fails_so_many_changes_and_changes_nothing(cluster):
+    cluster.call("change_disk", 0, "put_files", {"file": "old"})
+    cluster.call("change_disk", 0, "fail_operations", 8)
+    assert run(cluster, "meet_io_errors") == [f"{[errno.EIO] * 8} old 0"]
+    assert cluster.call("change_disk", 0, "count")["operations_failed"] == 8
+
+
+@pytest.mark.parametrize("name", LIKE_LINUX)
+def test_in_virtual_time(cluster, name):
+    assert run(cluster, name) == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", LIKE_LINUX)
+def test_on_linux(name, tmp_path, virtual_time):
+    ended = subprocess.run([sys.executable, "-S", PROGRAMS, name], cwd=tmp_path, capture_output=True, timeout=60)
+    assert ended.returncode == 0, ended.stderr.decode()
