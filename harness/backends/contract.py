@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping
 from pathlib import Path
-from typing import Any, Protocol, Self
+from typing import Any, Protocol, Self, runtime_checkable
 
 import msgspec
 
@@ -126,6 +126,12 @@ class Backend(World, Protocol):
     def client_totals(self) -> dict[str, int] | None:
         """Counts of the load: invoke, ok, fail, info, in_flight, clients, and progressed (clients served since ``mark``). None
         until the clients have reported after the last order."""
+
+
+@runtime_checkable
+class MeasuresCoverage(Protocol):
+    def fault_begins(self) -> None:
+        """Lines that first run from now on have run only under faults."""
 
 
 class BlackBoxBackend(Backend, Protocol):

@@ -22,7 +22,7 @@ from typing import Protocol
 
 import msgspec
 
-from harness.backends.contract import CannotRun
+from harness.backends.contract import CannotRun, MeasuresCoverage
 from harness.backends.linux import must_be_linux
 from harness.backends.memory import memory_directory
 from harness.backends.registry import BackendEntry, find_backend
@@ -443,6 +443,8 @@ class Run:
         self._faults.write([FaultEvent(self.backend.record_ns(), edge, fault, kind, targets, evidence)])
         if edge != "note":
             self.watchdog.beat()
+        if edge == "begin" and isinstance(self.backend, MeasuresCoverage):
+            self.backend.fault_begins()
 
     def note(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> None:
         """Record something that no fault of the plan did. A full disk must not keep a run from stopping."""

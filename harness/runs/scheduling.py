@@ -17,10 +17,11 @@ from nemesis.faults import KINDS
 from nemesis.faults.processes import ProcessHost
 from nemesis.plan import SECOND, Plan
 from nemesis.scheduler import Record
+from nemesis.sites import CODE
 from nemesis.storm.scene import Offer
 from nemesis.storm.scheduler import ONLY_ON_REQUEST, StormScheduler
 from nemesis.suggest import did_you_mean
-from nemesis.triggers import ROLES
+from nemesis.triggers import ROLES, event_of
 
 DISK_MOMENTS = ("appended", "synced")
 
@@ -39,6 +40,11 @@ def scheduler_for(
 def must_be_possible(plan: Plan, unsupported: Mapping[str, str]) -> None:
     """Raises UserError if the plan names an unknown action, or asks the storm for kinds of which none can be injected."""
     for index, fault in enumerate(plan.faults):
+        for kind in (event_of(fault.trigger), event_of(fault.until)):
+            if kind.startswith(CODE) and "stall" in unsupported:
+                raise UserError(
+                    f"faults[{index}]: only virtual time can wait for {kind}; use torture simulate --system"
+                )
         if fault.kind == "action" and not plan.built_in:
             name, actions = str(fault.params.get("name", "")), system_of(plan).actions
             if name not in actions:

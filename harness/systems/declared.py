@@ -60,8 +60,9 @@ def mistakes(system: System) -> Iterator[str]:
         for name, pattern in patterns.items():
             if mistake := _pattern_mistake(attribute, pattern):
                 yield f"{attribute}[{name!r}] {mistake}"
-    if mistake := _pattern_mistake("expected_errors", system.expected_errors):
-        yield f"expected_errors {mistake}"
+    for attribute in ("expected_errors", "include_code", "exclude_code"):
+        if mistake := _pattern_mistake(attribute, getattr(system, attribute)):
+            yield f"{attribute} {mistake}"
     if not isinstance(system.checkers, list | tuple):
         yield "checkers must be a list, such as [MyChecker]"
         return

@@ -143,6 +143,11 @@ class System:
     """Names of methods ``(self, node, cluster)`` that do what an operator does, such as compacting a node. The default strategy
     calls them between and during faults. They may block, and may fail. If one of ``log_events`` has the name of an action,
     the node is often crashed at that line."""
+    include_code: ClassVar[str] = ""
+    """Regular expression for source paths, libraries and programs that count as the system's own code, besides the default
+    choice. Only own code has line coverage and `line:` triggers."""
+    exclude_code: ClassVar[str] = ""
+    """Regular expression for source paths that do not count as its own code. ``include_code`` wins."""
     missing: ClassVar[str] = ""
     """The advice to print if the program is not installed, such as ``apt install etcd-server``."""
 
@@ -264,6 +269,8 @@ MAY_SAY = (
         "final_reads_once",
         "log_events",
         "bug_line",
+        "include_code",
+        "exclude_code",
         "missing",
         "packages",
         "settings",

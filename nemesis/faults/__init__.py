@@ -30,6 +30,7 @@ from nemesis.faults import (
     reorder,
     rot,
     slow_sync,
+    stall,
     stutter,
     sync_error,
     throttle,
@@ -71,7 +72,7 @@ KINDS: dict[str, Kind] = {
     )
 } | {kind.name: kind for kind in (clients.ACTION, clients.CLIENT_PAUSE, clients.CLIENT_PARTITION, clients.SURGE)}
 KINDS |= {kind.name: kind for kind in (processes.TERMINATE, processes.UPGRADE)}
-KINDS |= {kind.name: kind for kind in (interference.RESET, interference.HOLD, interference.STARVE)}
+KINDS |= {kind.name: kind for kind in (interference.RESET, interference.HOLD, interference.STARVE, stall.KIND)}
 
 KINDS_ON_PROCESS = [kind.name for kind in KINDS.values() if kind.on_process]
 DISK_COUNTERS = [kind.steps.counter for kind in KINDS.values() if isinstance(kind.steps, DiskCondition)]

@@ -27,7 +27,11 @@ class Interference(Steps):
         if not isinstance(nodes.backend, Interferes):
             raise NotSupported(NEEDS_VIRTUAL_TIME)
         alive, evidence = nodes.running(active)
-        return evidence | nodes.backend.interfere(active.index, active.fault.kind, alive, active.params, active.seed())
+        kind, arguments = active.fault.kind, self.arguments(active)
+        return evidence | nodes.backend.interfere(active.index, kind, alive, arguments, active.seed())
+
+    def arguments(self, active: Active) -> dict[str, Parameter]:
+        return active.params
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         return nodes.backend.stop_interfering(active.index) if isinstance(nodes.backend, Interferes) else {}

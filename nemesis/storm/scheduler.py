@@ -38,7 +38,7 @@ OUTAGE_NS = REPORTED_NS + 4 * GRID_NS
 """A longer pause in the service of a system that names no leader is taken for a failover."""
 LONGEST_EXTENSION_NS = 180 * SECOND
 """A run is extended by at most this and the wait for the first failover."""
-ONLY_ON_REQUEST = frozenset({"corrupt", "wipe", "upgrade"})
+ONLY_ON_REQUEST = frozenset({"corrupt", "wipe", "upgrade", "stall"})
 """The first two destroy acknowledged data, which few systems claim to survive."""
 WEIGHTS = {"partition": 4.0, "power": 4.0, "kill": 2.0, "pause": 2.0, "delay": 2.0, "hog": 0.2}
 """Of a kind; all others have ``OTHER_WEIGHT``."""

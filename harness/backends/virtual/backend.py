@@ -21,6 +21,7 @@ import msgspec
 from harness.backends.boxes.network import node_address
 from harness.backends.contract import BackendError, BlackBoxBackend, Note, WatchedEvent
 from harness.backends.leaders import Leaders
+from harness.backends.virtual.code_sites import CodeSites
 from harness.backends.virtual.fingerprint import hashes
 from harness.backends.virtual.inspection import INSPECTION, Frozen, describe_frozen
 from harness.backends.virtual.launcher import Tracer
@@ -31,6 +32,7 @@ from harness.backends.with_load import Helper, WithLoad, reports_of
 from harness.clients.processes import ask_nodes, carry_load, replace_node
 from harness.errors import UserError
 from harness.ipc.seq_queue import SeqQueue
+from harness.lines.own_code import OwnCode
 from harness.record import assertions
 from harness.systems.incarnation import make_cluster
 from harness.systems.resolve import system_of
@@ -73,6 +75,7 @@ class VirtualBackend(WithLoad):
         self._injected: set[int] = set()
         self._facts: dict[str, Any] = {}
         self._inspection = INSPECTION.get()
+        self._code = CodeSites(OwnCode(self.system.include_code, self.system.exclude_code), self._call)
 
     @classmethod
     def open(cls, plan: Plan, directory: Path, data: Path, note: Note) -> Self:
@@ -96,6 +99,7 @@ class VirtualBackend(WithLoad):
         for name in ("logs", assertions.FOLDER):
             (self.directory / name).mkdir(parents=True, exist_ok=True)
         self._tracer = Tracer(tuple(self.system.packages))
+        self._tracer.answer = self._code.answer
         nodes = tuple((node.name, node.address) for node in self.cluster.nodes)
         events, trace = dict(self.system.log_events), self._inspection.trace
         setup = Setup(self.plan.seed, str(self.directory), str(Path.cwd()), nodes, events, dict(os.environ), trace)
@@ -129,6 +133,7 @@ class VirtualBackend(WithLoad):
     def close(self) -> None:
         try:
             if self._tracer is not None:
+                self._code.write_coverage(self.directory)
                 self._facts = self._call("finish", str(self._data))
         finally:
             self._close_tracer()
@@ -146,7 +151,7 @@ class VirtualBackend(WithLoad):
 
     @property
     def heartbeats(self) -> int:
-        self._steps += self._frozen  # a person may look for as long as they like
+        self._steps += self._frozen or self._code.reading  # a person may look for as long as they like
         return self._steps + (0 if (tracer := self._tracer) is None else tracer.heartbeats)
 
     def facts(self) -> Mapping[str, Any]:
@@ -158,6 +163,7 @@ class VirtualBackend(WithLoad):
     # -- time ---------------------------------------------------------------------------------------------------------
 
     def start_clock(self) -> None:
+        self._code.must_know_sites(self.plan)
         self._call("start_clock")
         self._call("network.configure", self.plan.virtual)
         self.started_ns, self._clock_runs = self._now_ns, True
@@ -200,6 +206,22 @@ class VirtualBackend(WithLoad):
 
     def watch(self, kinds: Iterable[str]) -> None:
         self._watched = frozenset(kinds)
+        self._code.watch(self._watched)
+
+    def survey_code(self, skip: Collection[str] | None) -> None:
+        """From now on, note when each node first reaches each of its own lines, except the sites in ``skip``. None ends it."""
+        self._code.survey(skip)
+
+    def code_hits(self) -> list[tuple[int, int, str]]:
+        """What the survey has found since the last call: the time as ``now_ns`` counts it, the node and the site."""
+        return [(time_ns - self.started_ns, node, site) for time_ns, node, site in self._code.hits()]
+
+    def code_function(self, site: str) -> str:
+        """The qualified name of the function that contains a site, or ""."""
+        return self._code.function_of(site)
+
+    def fault_begins(self) -> None:
+        self._code.fault_begins()
 
     def go_on(self, event: WatchedEvent) -> None:
         """Nothing runs between steps, so no node needs to be held."""
@@ -429,7 +451,7 @@ class VirtualBackend(WithLoad):
         return {}
 
     def heal_everything(self, broken: frozenset[int] = frozenset(), faults: Collection[int] = frozenset()) -> Evidence:
-        self._watched = frozenset()
+        self.watch(())
         self.events.clear()
         for fault in sorted(self._links_on.difference(faults)):
             self.remove_links(fault)

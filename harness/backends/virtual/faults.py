@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.tcp import OPEN, TcpSocket
+from harness.backends.virtual.tracee import Thread
 from nemesis.port import Evidence, Parameter
 
 Undo = Callable[[], None]
@@ -38,11 +39,21 @@ def hog(machine: Machine, params: Params, seed: int) -> tuple[Evidence, Undo]:
 
 def starve(machine: Machine, params: Params, seed: int) -> tuple[Evidence, Undo]:
     threads = sorted(machine.threads(), key=lambda one: -one.turn)[: 2 * RECENT]
-    thread = random.Random(seed).choice(threads)
+    return _hold_thread(random.Random(seed).choice(threads))
 
+
+def stall(machine: Machine, params: Params, seed: int) -> tuple[Evidence, Undo]:
+    thread = machine.scheduler.causes.get((machine.number, str(params["event"])))
+    if thread is None or not thread.alive or thread.machine is not machine:
+        return {}, lambda: None
+    evidence, undo = _hold_thread(thread)
+    return evidence | {"at": params["event"]}, undo
+
+
+def _hold_thread(thread: Thread) -> tuple[Evidence, Undo]:
     def change(by: int) -> None:
         thread.held += by
-        machine.hindrance_changed()
+        thread.machine.hindrance_changed()
 
     change(1)
     return {"thread": thread.tid, "name": thread.proc_file("comm").decode(errors="replace").strip()}, lambda: change(-1)
@@ -101,5 +112,5 @@ def hold(machine: Machine, params: Params, seed: int) -> tuple[Evidence, Undo]:
 
 
 OPERATIONS: dict[str, Callable[[Machine, Params, int], tuple[Evidence, Undo]]] = {
-    function.__name__: function for function in (stutter, hog, starve, clock_jump, clock_drift, reset, hold)
+    function.__name__: function for function in (stutter, hog, starve, stall, clock_jump, clock_drift, reset, hold)
 }

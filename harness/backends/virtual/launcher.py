@@ -11,14 +11,16 @@ import socket
 import subprocess
 import sys
 import threading
+from collections.abc import Callable
 from contextlib import suppress
 from multiprocessing.connection import Connection
+from pathlib import Path
 from typing import Any
 
 from harness.backends.contract import BackendError, CannotRun
 from harness.backends.same_code import ROOT
 from harness.backends.virtual import x86_64
-from harness.backends.virtual.messages import Failure, Reply, Setup
+from harness.backends.virtual.messages import Binary, Failure, Points, Reply, Setup
 
 USE_BOXES = "Run it in real time instead: torture run --system …"
 LAUNCH_S, GONE_S = 60, 2.0
@@ -79,6 +81,7 @@ class Tracer:
         self._line = Connection(os.dup(self._socket.fileno()))
         self._beats, beating = os.pipe()
         self._process = -1
+        self.answer: Callable[[Binary, Path], Points | None] = lambda binary, tracer_root: None
         self.heartbeats = 0
         """Grows while the tracer is busy with a call and gets on with it."""
         try:
@@ -109,20 +112,25 @@ class Tracer:
         return self._receive()
 
     def _receive(self) -> Reply:
+        while isinstance(reply := self._next_message(), Binary):
+            self._line.send(self.answer(reply, Path(f"/proc/{self.pid}/root")))
+        if isinstance(reply, Reply):
+            return reply
+        if reply.unsupported:
+            raise CannotRun(f"this program cannot run in virtual time: {reply.text}. {USE_BOXES}")
+        raise BackendError(f"the tracer has failed:\n{reply.text}")
+
+    def _next_message(self) -> Reply | Failure | Binary:
         poll = select.poll()
         poll.register(self._socket, select.POLLIN)
         poll.register(self._beats, select.POLLIN)
         while all(fd == self._beats for fd, _ in poll.poll()) and os.read(self._beats, 4096):
             self.heartbeats += 1
         try:
-            reply: Reply | Failure = pickle.loads(self._line.recv_bytes())
+            message: Reply | Failure | Binary = pickle.loads(self._line.recv_bytes())
         except (EOFError, OSError):
             raise BackendError("the tracer has died without a message") from None
-        if isinstance(reply, Reply):
-            return reply
-        if reply.unsupported:
-            raise CannotRun(f"this program cannot run in virtual time: {reply.text}. {USE_BOXES}")
-        raise BackendError(f"the tracer has failed:\n{reply.text}")
+        return message
 
     @property
     def pid(self) -> int:

@@ -89,10 +89,10 @@ class Machine:
             if thread.waits:
                 self.scheduler.set_timer(thread)
 
-    def holds_back(self, thread: Thread) -> bool:
+    def holds_back(self, thread: Thread, new_turn: bool = True) -> bool:
         """Whether the thread must not run now. If so, it is parked until ``hindrance_changed``."""
         now_ns = self.scheduler.now
-        if self.hogs and now_ns >= self._slice_ends_ns:
+        if self.hogs and new_turn and now_ns >= self._slice_ends_ns:
             wait_ns = int(self.draw() * self.hogs * TIME_SLICE_NS)
             self._slice_ends_ns = now_ns + wait_ns + TIME_SLICE_NS
             self.pause_for(wait_ns)

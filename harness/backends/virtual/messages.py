@@ -57,6 +57,30 @@ class Reply(NamedTuple):
     ended: list[Ended]
 
 
+class Binary(NamedTuple):
+    """The tracer's question during a call, when a node has mapped a new program or library. The answer is ``Points | None``."""
+
+    file: str
+    root: str
+    """The file and the node's root directory, as the tracer can reach them."""
+    path: str
+    program: str
+    """The file and the program of the process, as the node names them."""
+    size: int
+    changed_ns: int
+
+
+class Points(NamedTuple):
+    """Where a binary may get breakpoints, and where it needs them now, as offsets in its file."""
+
+    table: int
+    original: dict[int, int]
+    loader: tuple[int, ...]
+    cover: list[int]
+    survey: list[int]
+    watch: dict[int, tuple[str, ...]]
+
+
 class Failure(NamedTuple):
     text: str
     unsupported: bool

@@ -34,6 +34,9 @@ class Scheduler:
         self.watched: frozenset[str] = frozenset()
         self.suspended: Thread | None = None
         """The thread that caused the events. It runs next."""
+        self.running: Thread | None = None
+        self.causes: dict[tuple[int, str], Thread | None] = {}
+        """For each node and watched kind, the thread that caused the latest event."""
         self.ready = select.epoll()
         self.on_ready: dict[int, Callable[[int], None]] = {}
         """Descriptor of ours -> what to do with its epoll events."""
@@ -52,6 +55,7 @@ class Scheduler:
     def report(self, node: int, kind: str) -> None:
         if kind in self.watched and node >= 0:
             self.events.append((node, kind))
+            self.causes[node, kind] = self.running
 
     def run(self, until_ns: int) -> None:
         """Until that time, or until there are events."""
@@ -61,7 +65,7 @@ class Scheduler:
             self._sweep()
         if self.suspended is not None:
             thread, self.suspended = self.suspended, None
-            if thread.alive and not thread.machine.holds_back(thread):
+            if thread.alive and not thread.machine.holds_back(thread, new_turn=False):
                 next(thread.life, None)
         while not events and self.now < until_ns:
             if found := poll(0, 256):
@@ -71,7 +75,7 @@ class Scheduler:
                 if not runnable:
                     continue  # an action may have made another descriptor ready
             if runnable and not (timers and timers[0][0] <= self.now):
-                thread = runnable.pop(int(draw() * len(runnable)) if len(runnable) > 1 else 0)
+                thread = self.running = runnable.pop(int(draw() * len(runnable)) if len(runnable) > 1 else 0)
                 if thread.alive and not (thread.machine.hindered and thread.machine.holds_back(thread)):
                     next(thread.life, None)
             elif timers and timers[0][0] < until_ns:

@@ -60,6 +60,8 @@ class Simulation:
         """Processes whose end the harness has not seen yet."""
         self.clients = self._add_machine(CLIENTS, "clients", CLIENTS_ADDRESS)
         self.nodes = [self._add_machine(number, *node) for number, node in enumerate(setup.nodes)]
+        self.breakpoints = self.supervisor.breakpoints
+        self.breakpoints.nodes = self.nodes
         homes = [sandbox.make_disk(machine.name) for machine in self.nodes]
         self._boxes = [sandbox.Box(*node) for node in setup.nodes]
         self._logs: dict[tuple[Machine, str], tuple[OutputLog, int, int]] = {}
@@ -263,6 +265,7 @@ class Simulation:
 
     def freeze(self) -> dict[str, list[int]]:
         """Leave all nodes stopped and untraced; returns their processes. The run cannot go on."""
+        self.breakpoints.remove_all()
         return {machine.name: freeze(machine) for machine in self.nodes}
 
     def finish(self, data: str) -> dict[str, Any]:

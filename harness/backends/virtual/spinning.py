@@ -12,7 +12,7 @@ import os
 import signal
 
 from harness.backends.virtual import x86_64
-from harness.backends.virtual.tracee import ALL_CHILDREN, INTERRUPT, INTERRUPTED, SINGLESTEP, Thread, ptrace
+from harness.backends.virtual.tracee import ALL_CHILDREN, INTERRUPT, INTERRUPTED, SINGLESTEP, Thread, bit, ptrace
 from harness.backends.virtual.x86_64 import CALL_NUMBER, INSTRUCTION
 
 SPINS = -1
@@ -32,7 +32,11 @@ def examine(thread: Thread, longest: int) -> int:
     ptrace(INTERRUPT, thread.tid, None, None)
     status = os.waitpid(thread.tid, ALL_CHILDREN)[1]
     thread.load_registers()
-    if status != _HARMLESS_STOP or thread.registers[CALL_NUMBER] >= 0:
+    if (
+        status != _HARMLESS_STOP
+        or thread.registers[CALL_NUMBER] >= 0
+        or thread.signal_state().pending & bit(signal.SIGTRAP)
+    ):
         return status
     try:
         states = [_step(thread)]
@@ -53,7 +57,8 @@ def examine(thread: Thread, longest: int) -> int:
 
 def _step(thread: Thread) -> tuple[int, ...]:
     """Execute one instruction, and return the registers."""
-    if thread.read(thread.registers[INSTRUCTION], len(x86_64.SYSCALL)) == x86_64.SYSCALL:
+    code = thread.read(thread.registers[INSTRUCTION], len(x86_64.SYSCALL))
+    if code == x86_64.SYSCALL or code[0] == x86_64.BREAKPOINT:
         raise _Stopped(_HARMLESS_STOP)
     ptrace(SINGLESTEP, thread.tid, None, None)
     if (status := os.waitpid(thread.tid, ALL_CHILDREN)[1]) >> 8 != signal.SIGTRAP:

@@ -15,6 +15,7 @@ from types import GeneratorType
 from typing import Any, NoReturn
 
 from harness.backends.virtual import call_log, go_runtime, seccomp, spinning, tracee, x86_64
+from harness.backends.virtual.breakpoints import TRAPPED, Breakpoints
 from harness.backends.virtual.call_log import NO_RESULT, CallLog
 from harness.backends.virtual.calls import FILTER, HANDLERS, refuse
 from harness.backends.virtual.calls.futexes import wake_all_shared
@@ -58,6 +59,7 @@ class Supervisor:
         self.pages = pages
         self.instructions = instructions
         self.watchdog = Watchdog()
+        self.breakpoints = Breakpoints()
         self.real_start_ns = pages.created_ns
         """The host's wall clock when the run began. A file time after it would leak real time."""
         self.executed: dict[str, None] = {}
@@ -220,6 +222,7 @@ class Supervisor:
         os.waitpid(thread.tid, ALL_CHILDREN)
         self.pages.install(thread, self._until_stop, self.instructions.traps_cpuid)
         go_runtime.prepare(thread)
+        self.breakpoints.executed(process)
         self._release_vfork_parent(process)
         return True
 
@@ -253,11 +256,14 @@ class Supervisor:
         result: Any = None
         seen = unseen = 0
         preempt_at = self._next_preemption(machine, seen)
+        same_slice = False
         while True:
-            words[NOW] = now = scheduler.now
-            words[SLICE_END] = now + SLICE_NS
-            if self._clock_of is not machine:
-                self._show_clock(machine)
+            if not same_slice:
+                words[NOW] = now = scheduler.now
+                words[SLICE_END] = now + SLICE_NS
+                if self._clock_of is not machine:
+                    self._show_clock(machine)
+            same_slice = False
             watchdog.running = thread
             if thread.notification is None:
                 ptrace(CONT, thread.tid, None, thread.signal)
@@ -281,6 +287,10 @@ class Supervisor:
                 clock.floor_ns = words[NOW] + words[MONOTONIC_OFFSET]
             if stop:
                 thread.notification = None
+                before = (scheduler.now, self._clock_of)
+                if stop == TRAPPED and not (stop := (yield from self.breakpoints.pass_trap(thread))):
+                    same_slice = before == (scheduler.now, self._clock_of)  # a breakpoint must not change the run
+                    continue
                 yield from self._on_stop(thread, stop)
                 if not thread.alive:
                     return

@@ -140,7 +140,7 @@ class Thread:
         self.naps = 0
         """How many short sleeps it has asked for in a row."""
         self.held = 0
-        """Faults that starve it."""
+        """Faults that starve or stall it."""
         process.threads.append(self)
 
     # -- memory

@@ -16,12 +16,13 @@ import socket
 import sys
 import traceback
 from contextlib import suppress
+from functools import partial
 from multiprocessing.connection import Connection
 from operator import attrgetter
 from typing import NoReturn
 
 from harness.backends.boxes.namespaces import die_with_parent, leave_the_machine, name_this_process
-from harness.backends.virtual.messages import Failure, Reply, Setup
+from harness.backends.virtual.messages import Binary, Failure, Points, Reply, Setup
 from harness.backends.virtual.simulation import Simulation
 from harness.backends.virtual.watchdog import Unsupported
 
@@ -103,6 +104,7 @@ def _serve(line: Connection, heartbeats: int) -> None:
     simulation = Simulation(setup)
     scheduler = simulation.scheduler
     simulation.supervisor.watchdog.start(heartbeats, lambda: scheduler.now)
+    simulation.breakpoints.ask = partial(_ask, line)
     gc.set_threshold(20_000, 20, 100)
     gc.enable()
     while True:
@@ -114,6 +116,12 @@ def _serve(line: Connection, heartbeats: int) -> None:
         line.send_bytes(pickle.dumps(Reply(result, scheduler.now, scheduler.events, simulation.ended)))
         scheduler.events.clear()
         simulation.ended.clear()
+
+
+def _ask(line: Connection, binary: Binary) -> Points | None:
+    line.send(binary)
+    points: Points | None = line.recv()
+    return points
 
 
 def _send_descriptor(line: Connection, fd: int) -> None:

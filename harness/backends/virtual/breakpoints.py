@@ -1,0 +1,205 @@
+"""Breakpoints on source lines, in the tracer. ``code_sites.py`` is the harness's side, and knows what the offsets mean.
+
+A breakpoint replaces one byte in a process's memory. A hit takes no virtual time, lets no other thread run and is not logged,
+so it cannot change a run. Breakpoints for coverage fire once in a run, those of a survey once on each node, and watched ones
+every time. One that is no longer wanted stays until it is hit.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import suppress
+from itertools import groupby
+from pathlib import Path
+from typing import NamedTuple
+from weakref import WeakKeyDictionary
+
+from harness.backends.virtual.machine import Machine
+from harness.backends.virtual.messages import Binary, Points
+from harness.backends.virtual.tracee import ALL_CHILDREN, SINGLESTEP, Process, Thread, Waiting, ptrace
+from harness.backends.virtual.x86_64 import BREAKPOINT, INSTRUCTION
+
+TRAPPED = signal.SIGTRAP << 8 | 0x7F
+"""The status of the ptrace stop after a breakpoint or a single step."""
+CHUNK_BITS = 14
+"""Breakpoints are written in aligned chunks of this size, which is far faster than byte by byte."""
+
+
+class Image:
+    """The breakpoints that one binary should have, by their offsets in its file."""
+
+    def __init__(self, points: Points) -> None:
+        self.number, self.original, self.loader = points.table, points.original, points.loader
+        self.uncovered = set(points.cover)
+        self.watched = points.watch
+        self.survey(points.survey)
+
+    def survey(self, offsets: Collection[int]) -> None:
+        self.unsurveyed: dict[int, set[int]] = defaultdict(lambda: set(offsets))
+
+    def wanted(self, node: int) -> set[int]:
+        return {*self.uncovered, *self.unsurveyed[node], *self.watched, *self.loader}
+
+
+class Mapping(NamedTuple):
+    """Where a process has an image's code: at the addresses ``start`` to ``end``, each its offset plus ``bias``."""
+
+    start: int
+    end: int
+    bias: int
+    image: Image
+
+
+class Breakpoints:
+    def __init__(self) -> None:
+        self.nodes: list[Machine] = []
+        self.ask: Callable[[Binary], Points | None] = lambda binary: None
+        """Asks the harness about a binary that the run has not used before."""
+        self._known: dict[tuple[str, str, int, int], Image | None] = {}
+        self._images: dict[int, Image] = {}
+        self._mappings: WeakKeyDictionary[Process, list[Mapping]] = WeakKeyDictionary()
+        self._covered: list[tuple[int, int]] = []
+        self._surveyed: list[tuple[int, int, int, int]] = []
+
+    # -- for the harness; binaries are named by the numbers of their tables
+
+    def watch(self, watched: dict[int, dict[int, tuple[str, ...]]]) -> None:
+        """For each binary: offset -> the kinds of event to report there."""
+        for process, mapping in self._everywhere():
+            _write(process, mapping, watched[mapping.image.number].keys() - mapping.image.watched.keys())
+        for number, image in self._images.items():
+            image.watched = watched[number]
+
+    def survey(self, offsets: dict[int, list[int]]) -> None:
+        for number, image in self._images.items():
+            image.survey(offsets[number])
+        self._renew()
+
+    def take_surveyed(self) -> list[tuple[int, int, int, int]]:
+        """Time, node, binary and offset of each hit since the last call."""
+        hits, self._surveyed = self._surveyed, []
+        return hits
+
+    def take_covered(self, unwanted: dict[int, list[int]]) -> list[tuple[int, int]]:
+        """Binary and offset of each hit since the last call. Coverage of the ``unwanted`` offsets ends."""
+        for number, offsets in unwanted.items():
+            self._images[number].uncovered.difference_update(offsets)
+        if any(unwanted.values()):
+            self._renew()
+        hits, self._covered = self._covered, []
+        return hits
+
+    def remove_all(self) -> None:
+        for process, mapping in self._everywhere():
+            _write(process, mapping, (), mapping.image.original)
+
+    def _renew(self) -> None:
+        for process, mapping in self._everywhere():
+            wanted = mapping.image.wanted(process.machine.number)
+            _write(process, mapping, wanted, mapping.image.original.keys() - wanted)
+
+    # -- for the supervisor
+
+    def executed(self, process: Process) -> None:
+        self._mappings[process] = []
+        self._plant_new(process)
+
+    def pass_trap(self, thread: Thread) -> Waiting:
+        """After a SIGTRAP. Returns 0 if it was a breakpoint and the thread can go on, or else the status of its stop."""
+        thread.load_registers()
+        process, node, scheduler = thread.process, thread.machine.number, thread.machine.scheduler
+        address = thread.registers[INSTRUCTION] - 1
+        mapping = next((one for one in self._mappings_of(process) if one.start <= address < one.end), None)
+        if mapping is None or (offset := address - mapping.bias) not in mapping.image.original:
+            return TRAPPED
+        image = mapping.image
+        thread.registers[INSTRUCTION] = address
+        thread.store_registers()
+        if offset in image.unsurveyed[node]:
+            image.unsurveyed[node].remove(offset)
+            self._surveyed.append((scheduler.now, node, image.number, offset))
+        if offset in image.uncovered:
+            image.uncovered.remove(offset)
+            self._covered.append((image.number, offset))
+            for other, same in self._everywhere():
+                if (
+                    same.image is image
+                    and offset not in image.watched
+                    and offset not in image.unsurveyed[other.machine.number]
+                ):
+                    _write(other, same, (), (offset,))
+        if offset in image.loader:
+            self._plant_new(process)
+        for kind in image.watched.get(offset, ()):
+            scheduler.report(node, kind)
+        if scheduler.events:
+            scheduler.suspended = thread
+            yield
+        thread.write(address, bytes([image.original[offset]]))
+        if offset not in image.watched and offset not in image.loader:
+            return 0
+        ptrace(SINGLESTEP, thread.tid, None, None)
+        status = os.waitpid(thread.tid, ALL_CHILDREN)[1]
+        _write(process, mapping, (offset,))
+        return 0 if status == TRAPPED else status
+
+    # -- finding the code of processes
+
+    def _everywhere(self) -> Iterator[tuple[Process, Mapping]]:
+        return ((one, mapping) for node in self.nodes for one in node.processes for mapping in self._mappings_of(one))
+
+    def _mappings_of(self, process: Process) -> list[Mapping]:
+        if process not in self._mappings:  # a forked process, which has inherited its parent's breakpoints
+            self._mappings[process] = self._scan(process)
+        return self._mappings[process]
+
+    def _plant_new(self, process: Process) -> None:
+        before, self._mappings[process] = self._mappings[process], self._scan(process)
+        for mapping in self._mappings[process]:
+            if mapping not in before:
+                _write(process, mapping, mapping.image.wanted(process.machine.number))
+
+    def _scan(self, process: Process) -> list[Mapping]:
+        """Libraries count only if the program does. Files are reached through /proc, as the node may have its own root."""
+        if process.machine.number < 0:
+            return []
+        proc, found = f"/proc/{process.threads[0].tid}", []
+        with suppress(OSError):
+            program, root = str(Path(proc, "exe").readlink()), str(Path(proc, "root").readlink()).rstrip("/")
+            for line in Path(proc, "maps").read_bytes().splitlines() if self._image(proc, program, program) else ():
+                if b" r-xp " in line and b" /" in line:
+                    span, _, offset, _, _, path = os.fsdecode(line).split(maxsplit=5)
+                    if image := self._image(proc, path if path == program else path.removeprefix(root), program):
+                        start, end = (int(part, 16) for part in span.split("-"))
+                        found.append(Mapping(start, end, start - int(offset, 16), image))
+        return found
+
+    def _image(self, proc: str, path: str, program: str) -> Image | None:
+        file = Path(f"{proc}/exe" if path == program else f"{proc}/root{path}")
+        try:
+            status = file.stat()
+        except OSError:
+            return None
+        key = (path, program, status.st_size, status.st_ctime_ns)
+        if key not in self._known:
+            points = self.ask(Binary(str(file), f"{proc}/root", *key))
+            self._known[key] = points and self._images.setdefault(points.table, Image(points))
+        return self._known[key]
+
+
+def _write(process: Process, mapping: Mapping, planted: Iterable[int], removed: Iterable[int] = ()) -> None:
+    start, end, bias, image = mapping
+    values = {offset: image.original[offset] for offset in removed} | dict.fromkeys(planted, BREAKPOINT)
+    inside = sorted(offset for offset in values if start <= offset + bias < end)
+    with suppress(OSError):  # the process is dying
+        for _, chunk in groupby(inside, lambda offset: offset >> CHUNK_BITS):
+            offsets = list(chunk)
+            first = offsets[0]
+            code = bytearray(before := os.pread(process.memory, offsets[-1] + 1 - first, first + bias))
+            for offset in offsets if code else ():
+                code[offset - first] = values[offset]
+            if code != before:
+                os.pwrite(process.memory, code, first + bias)

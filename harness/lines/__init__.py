@@ -1,0 +1,10 @@
+"""The source lines of compiled programs, read from their binaries.
+
+table.py      a binary's lines and functions, and the names by which plans refer to them
+binaries.py   builds a table from an ELF file, and caches it
+go.py         Go's own line table, which stripped binaries keep
+dwarf.py      the line table of C, C++ and Rust
+symbols.py    function names and entries
+own_code.py   which binaries and files belong to the system under test
+coverage.py   which lines have run
+"""

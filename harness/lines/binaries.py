@@ -1,0 +1,154 @@
+"""Builds the line table of an ELF file, and caches it on disk by the file's hash."""
+
+from __future__ import annotations
+
+import hashlib
+import io
+import os
+import re
+import struct
+import zlib
+from collections import defaultdict
+from contextlib import suppress
+from functools import cache
+from pathlib import Path
+
+import msgspec
+from elftools.common.exceptions import DWARFError, ELFError
+from elftools.elf.elffile import ELFFile
+
+from harness.lines import dwarf
+from harness.lines.go import go_routines
+from harness.lines.own_code import GENERIC_NAME, OwnCode
+from harness.lines.symbols import Routine, function_symbols, routines
+from harness.lines.table import EMPTY, Function, Line, LineTable, Outline
+
+UNREADABLE = (ELFError, DWARFError, zlib.error, struct.error, LookupError, ValueError, RuntimeError, AssertionError)
+"""What damaged or unusual binaries make the parsers raise."""
+UNSAFE = re.compile(rb"[\xcc\xcd\x9c]|\x0f[\x05\x31\xa2\x01\x34]|[\x66]?[\xf2\xf3][\x40-\x4f]?[\xa4-\xaf]")
+"""Instructions that cannot be single-stepped: traps, pushf, system calls, those that the tracer emulates, and repeated ones."""
+CACHED_FROM_LINES, CACHED_MAX = 1000, 100
+DEBUG_FILES = "usr/lib/debug"
+
+
+def read_table(file: Path, path: str, root: Path, own: OwnCode, needs_debug: bool = False) -> LineTable:
+    """The table of ``file``, which a process with that root directory knows as ``path``. It is empty if the file cannot be
+    parsed, or if ``needs_debug`` and it has no debug information. Raises OSError."""
+    image, name = file.read_bytes(), "_".join(path.rpartition("/")[2].split())
+    try:
+        elf = ELFFile(io.BytesIO(image))
+        debug = _debug_file(elf, path, root)
+        if elf.elfclass != 64 or (needs_debug and debug is None):
+            return EMPTY
+        about = repr((_code_version(), name, own, debug is None)).encode()
+        key = hashlib.sha256(hashlib.sha256(image).digest() + about).hexdigest()[:32]
+        cached = _cache_directory() / key
+        with suppress(OSError, msgspec.DecodeError):
+            return msgspec.msgpack.decode(cached.read_bytes(), type=LineTable)
+        found = go_routines(elf, image, own)
+        table = _assemble(key, name, _native_routines(elf, debug, name, own) if found is None else found, elf, image)
+    except UNREADABLE:
+        return EMPTY
+    if len(table.outline.lines) >= CACHED_FROM_LINES:
+        _store(cached, msgspec.msgpack.encode(table))
+    return table
+
+
+def loader_table(file: Path) -> LineTable:
+    """The dynamic loader has one place of interest: the empty function that it calls for debuggers. Raises OSError."""
+    image = file.read_bytes()
+    with suppress(*UNREADABLE):
+        elf = ELFFile(io.BytesIO(image))
+        for name, address, _ in function_symbols(elf, ".dynsym"):
+            if name == "_dl_debug_state":
+                offset = next(elf.address_offsets(address))
+                return LineTable(
+                    f"loader {offset} {image[offset]}", EMPTY.outline, {}, {}, {offset: image[offset]}, (offset,)
+                )
+    return EMPTY
+
+
+def _debug_file(elf: ELFFile, path: str, root: Path) -> ELFFile | None:
+    """The binary itself, or a separate file where gdb would look for it, on the node or on the host."""
+    if elf.has_dwarf_info(strict=True):
+        return elf
+    if (note := elf.get_section_by_name(".note.gnu.build-id")) is not None:
+        build = note.data()[16:].hex()
+        for place in (root, Path("/")):
+            with suppress(OSError):
+                return ELFFile(
+                    io.BytesIO((place / DEBUG_FILES / ".build-id" / build[:2] / f"{build[2:]}.debug").read_bytes())
+                )
+    if (link := elf.get_dwarf_link()) is not None:
+        directory = Path(path.lstrip("/")).parent
+        for place in (directory, directory / ".debug", DEBUG_FILES / directory):
+            with suppress(OSError):
+                if zlib.crc32(data := (root / place / os.fsdecode(link.filename)).read_bytes()) == link.checksum:
+                    return ELFFile(io.BytesIO(data))
+    return None
+
+
+def _native_routines(elf: ELFFile, debug: ELFFile | None, name: str, own: OwnCode) -> list[Routine]:
+    """With their lines, or else each with one line 0 at its entry."""
+    found = routines(elf, debug or elf, name)
+    if debug is not None:
+        with suppress(*UNREADABLE):
+            dwarf.add_lines(debug, found, cache(own.has_file))
+    if not any(routine.lines for routine in found) and own.has_file(name, default=True):
+        for routine in found:
+            if routine.is_entry and own.has_file(routine.name, default=not GENERIC_NAME.match(routine.name)):
+                routine.lines[name, 0] = routine.address
+    return [routine for routine in found if routine.lines]
+
+
+def _assemble(key: str, name: str, found: list[Routine], elf: ELFFile, image: bytes) -> LineTable:
+    code = [
+        (one["p_vaddr"], one["p_filesz"], one["p_offset"]) for one in elf.iter_segments("PT_LOAD") if one["p_flags"] & 1
+    ]
+
+    def offsets(address: int) -> list[int]:
+        """One, or none if no breakpoint can be there."""
+        inside = (address - start + offset for start, size, offset in code if 0 <= address - start < size)
+        return [offset for offset in inside if not UNSAFE.match(image, offset)]
+
+    sizes: dict[str, int] = defaultdict(int)
+    for routine in found:
+        sizes[routine.name] += routine.size
+    functions = {function: index for index, function in enumerate(sizes)}
+    copies: dict[tuple[str, int, int], list[tuple[int, int, int]]] = defaultdict(list)
+    for routine in found:
+        (home, first), function = next(iter(routine.lines)), functions[routine.name]
+        for (path, number), address in routine.lines.items():
+            # Of the functions that contain a copy of a line, it was written in the one that begins closest above it.
+            distance = number - first if path == home and first <= number and routine.is_entry else 1 << 30
+            for offset in offsets(address):
+                copies[path, number, 0 if number else function].append((distance, function, offset))
+    files = {path: index for index, path in enumerate(sorted({path for path, _, _ in copies}))}
+    lines, lines_at = [], defaultdict(list)
+    for index, ((path, number, _), places) in enumerate(sorted(copies.items())):
+        lines.append(Line(files[path], number, min(places)[1]))
+        for *_, offset in places:
+            lines_at[offset].append(index)
+    entries = {offset: functions[one.name] for one in found if one.is_entry for offset in offsets(one.address)}
+    outline = Outline(name, list(files), [Function(*item) for item in sizes.items()], lines)
+    return LineTable(key, outline, dict(lines_at), entries, {offset: image[offset] for offset in (*lines_at, *entries)})
+
+
+@cache
+def _code_version() -> int:
+    """A change to this package invalidates the cache."""
+    return zlib.crc32(b"".join(path.read_bytes() for path in sorted(Path(__file__).parent.glob("*.py"))))
+
+
+def _cache_directory() -> Path:
+    return Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "paxos-torture", "lines")  # noqa: PTH111
+
+
+def _store(path: Path, data: bytes) -> None:
+    """The cache is optional, and shared with other processes."""
+    with suppress(OSError):
+        path.parent.mkdir(parents=True, exist_ok=True)
+        for old in sorted(path.parent.iterdir(), key=lambda one: -one.stat().st_mtime)[CACHED_MAX:]:
+            old.unlink()
+        (partial := path.with_suffix(f".{os.getpid()}")).write_bytes(data)
+        partial.replace(path)

@@ -1,0 +1,115 @@
+"""Reads the source lines of C, C++ and Rust from DWARF.
+
+pyelftools parses the sections, units and headers. The rows are decoded here, because it needs 15 µs for each, and a large
+server has millions.
+"""
+
+from __future__ import annotations
+
+import os
+import posixpath
+from bisect import bisect_right
+from collections.abc import Callable, Iterator
+from operator import itemgetter
+
+from elftools.dwarf.lineprogram import LineProgram
+from elftools.elf.elffile import ELFFile
+
+from harness.lines.symbols import Routine
+
+Row = tuple[int, int, int]
+"""Address, file and line."""
+COPY, ADVANCE_PC, ADVANCE_LINE, SET_FILE, _, NEGATE_STATEMENT, _, CONST_ADD_PC, FIXED_ADVANCE_PC = range(1, 10)
+END_SEQUENCE, SET_ADDRESS = 1, 2
+
+
+def add_lines(debug: ELFFile, routines: list[Routine], is_own: Callable[[str], bool]) -> None:
+    """Give each routine the lines of own files that it contains."""
+    starts = [routine.address for routine in routines]
+
+    def routine_at(address: int) -> Routine | None:
+        routine = routines[bisect_right(starts, address) - 1]
+        return routine if 0 <= address - routine.address < routine.size else None
+
+    dwarf = debug.get_dwarf_info(relocate_dwarf_sections=False, follow_links=False)
+    found: list[tuple[int, str, int]] = []
+    for unit in dwarf.iter_CUs():
+        attributes = unit.get_top_DIE().attributes
+        directory, name = (
+            _text(getattr(attributes.get(key), "value", b"")) for key in ("DW_AT_comp_dir", "DW_AT_name")
+        )
+        if not is_own(_joined(directory, name)) or (program := dwarf.line_program_for_CU(unit)) is None:
+            continue
+        files = {number: path for number, path in _files(program, directory) if is_own(path)}
+        for start, rows in sequences(program):
+            if routine_at(start):  # the linker leaves the rows of code that it has discarded, near address 0
+                found += [(address, files[file], line) for address, file, line in rows if line and file in files]
+    for address, path, line in sorted(found, key=itemgetter(0)):
+        if routine := routine_at(address):
+            routine.lines.setdefault((path, line), address)
+
+
+def _text(value: object) -> str:
+    """A string that dwz has moved to a supplementary file is a number here."""
+    return os.fsdecode(value).encode(errors="replace").decode() if isinstance(value, bytes) else ""
+
+
+def _joined(*parts: str) -> str:
+    return posixpath.normpath(posixpath.join(*parts))
+
+
+def _files(program: LineProgram, directory: str) -> Iterator[tuple[int, str]]:
+    first = 0 if program["version"] >= 5 else 1  # before version 5, number 0 is implicit
+    directories = [""] * first + [_text(one) for one in program["include_directory"]]
+    for number, entry in enumerate(program["file_entry"], first):
+        base = "" if entry["dir_index"] == first == 0 else directory
+        yield number, _joined(base, directories[entry["dir_index"]], _text(entry["name"]))
+
+
+def sequences(program: LineProgram) -> Iterator[tuple[int, list[Row]]]:
+    """For each contiguous range of code, its first address and the rows at which statements begin."""
+    program.stream.seek(program.program_start_offset)
+    code = iter(program.stream.read(program.program_end_offset - program.program_start_offset))
+    special, line_base, line_range = program["opcode_base"], program["line_base"], program["line_range"]
+    operands = [0, *program["standard_opcode_lengths"]]
+    rows: list[Row] = []
+    start, address, file, line, statement = 0, 0, 1, 1, program["default_is_stmt"]
+    for opcode in code:
+        if opcode >= special or opcode == COPY:
+            if opcode != COPY:
+                address += (opcode - special) // line_range
+                line += line_base + (opcode - special) % line_range
+            if statement:
+                rows.append((address, file, line))
+        elif opcode == 0:
+            extended, *operand = (next(code) for _ in range(leb128(code)))
+            if extended == SET_ADDRESS:
+                address = int.from_bytes(operand, "little")
+                start = start or address
+            elif extended == END_SEQUENCE:
+                yield start, [row for row in rows if row[0] < address]
+                rows, start, address, file, line, statement = [], 0, 0, 1, 1, program["default_is_stmt"]
+        elif opcode == ADVANCE_PC:
+            address += leb128(code)
+        elif opcode == ADVANCE_LINE:
+            line += leb128(code, signed=True)
+        elif opcode == SET_FILE:
+            file = leb128(code)
+        elif opcode == NEGATE_STATEMENT:
+            statement = not statement
+        elif opcode == CONST_ADD_PC:
+            address += (255 - special) // line_range
+        elif opcode == FIXED_ADVANCE_PC:
+            address += next(code) | next(code) << 8
+        else:
+            for _ in range(operands[opcode]):
+                leb128(code)
+
+
+def leb128(data: Iterator[int], signed: bool = False) -> int:
+    value = shift = 0
+    for byte in data:
+        value, shift = value | (byte & 127) << shift, shift + 7
+        if byte < 128:
+            return value - (1 << shift) if signed and byte & 64 else value
+    raise ValueError("a number is cut off")

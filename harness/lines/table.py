@@ -1,0 +1,144 @@
+"""A binary's own lines and functions, where their code is, and the names by which plans refer to them."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Sequence
+from functools import cached_property
+from typing import NamedTuple
+
+import msgspec
+
+from nemesis.sites import FUNCTION, LINE
+from nemesis.suggest import did_you_mean
+
+
+class Function(NamedTuple):
+    name: str
+    size: int
+    """Bytes of machine code."""
+
+
+class Line(NamedTuple):
+    file: int
+    number: int
+    """0 stands for the entry of a function that has no line information. The file is then the binary."""
+    function: int
+
+
+class Outline(msgspec.Struct, frozen=True):
+    """A binary's own code, without addresses. ``lines`` are sorted, and refer to files and functions by index."""
+
+    program: str
+    files: list[str]
+    functions: list[Function]
+    lines: list[Line]
+
+
+class LineTable(msgspec.Struct, frozen=True, dict=True, eq=False):
+    """Code is located by its offset in the file, which does not depend on where the binary is loaded."""
+
+    key: str
+    """A hash of the binary and of the choice of its own code."""
+    outline: Outline
+    lines_at: dict[int, list[int]]
+    """Offset -> the lines that begin there. Inlining gives a line several offsets, and optimizing an offset several lines."""
+    entries: dict[int, int]
+    """Offset -> the function that begins there."""
+    original: dict[int, int]
+    """Offset -> the byte that a breakpoint replaces."""
+    loader: tuple[int, ...] = ()
+    """In the dynamic loader: the function that it calls whenever it has mapped or unmapped a library."""
+
+    @cached_property
+    def sites(self) -> list[str]:
+        """The event kind of each line."""
+        files, functions = _shortest_suffixes(self.outline.files), self.outline.functions
+        return [
+            f"{LINE}{files[file]}:{number}" if number else FUNCTION + functions[function].name
+            for file, number, function in self.outline.lines
+        ]
+
+    @cached_property
+    def line_of_site(self) -> dict[str, int]:
+        return {site: line for line, site in enumerate(self.sites)}
+
+    @cached_property
+    def _offsets_of_line(self) -> dict[int, list[int]]:
+        offsets = defaultdict(list)
+        for offset, lines in self.lines_at.items():
+            for line in lines:
+                offsets[line].append(offset)
+        return offsets
+
+    def offsets(self, kind: str) -> list[int]:
+        """Where the event happens. A file or function may be named by any suffix; all that match count."""
+        if kind in self.line_of_site:
+            return self._offsets_of_line[self.line_of_site[kind]]
+        if kind.startswith(FUNCTION):
+            pattern = re.compile(rf"(^|[/.:]){re.escape(kind.removeprefix(FUNCTION))}$")
+            return [
+                at for at, function in self.entries.items() if pattern.search(self.outline.functions[function].name)
+            ]
+        name, number = _file_and_number(kind)
+        files = self.files_named(name)
+        lines = (index for index, line in enumerate(self.outline.lines) if line.file in files and line.number == number)
+        return [offset for line in lines for offset in self._offsets_of_line[line]]
+
+    def files_named(self, suffix: str) -> list[int]:
+        return [index for index, path in enumerate(self.outline.files) if f"/{_one_word(path)}".endswith(f"/{suffix}")]
+
+
+EMPTY = LineTable("", Outline("", [], [], []), {}, {}, {})
+
+
+def site_mistake(kind: str, tables: Sequence[LineTable]) -> str:
+    """Why a plan cannot wait for this line or function, or ""."""
+    advice = "; if it is in a library or an interpreter, add that to the system's `include_code`"
+    programs = " and ".join(dict.fromkeys(table.outline.program for table in tables if table.lines_at))
+    if not programs:
+        return f"no node runs a compiled program{advice}"
+    if kind.startswith(FUNCTION):
+        name = kind.removeprefix(FUNCTION)
+        if any(table.offsets(kind) for table in tables):
+            return ""
+        known = {re.split(r"/", one.name)[-1] for table in tables for one in table.outline.functions}
+        hint = did_you_mean(name, sorted(known | {re.split(r"\.|::", one)[-1] for one in known}))
+        return f"{programs} has no function {name!r}, or it is always inlined{hint or advice}"
+    name, number = _file_and_number(kind)
+    if number < 1:
+        return "expected line:FILE:NUMBER, such as line:raft.go:120"
+    found = [(table, table.files_named(name)) for table in tables]
+    for table, files in found:
+        if len(files) > 1:
+            short = _shortest_suffixes(table.outline.files)
+            return f"{name} is ambiguous; write one of {', '.join(short[file] for file in files)}"
+    numbers = {line.number for table, files in found for line in table.outline.lines if line.file in files}
+    if number in numbers:
+        return ""
+    if numbers - {0}:
+        nearest = sorted(sorted(numbers, key=lambda other: abs(other - number))[:2])
+        return f"no code begins at line {number} of {name}; the nearest lines with code: {', '.join(map(str, nearest))}"
+    if not any(line.number for table in tables for line in table.outline.lines):
+        return f"{programs} has no line information; compile it with -g, install its debug file, or use function:NAME"
+    hint = did_you_mean(name, [one for table in tables for one in _shortest_suffixes(table.outline.files)])
+    return f"{programs} has no source file {name!r}{hint or advice}"
+
+
+def _file_and_number(kind: str) -> tuple[str, int]:
+    name, _, number = kind.removeprefix(LINE).rpartition(":")
+    return name, int(number) if name and re.fullmatch(r"[0-9]{1,9}", number) else -1
+
+
+def _one_word(path: str) -> str:
+    """Blanks separate the words of a trigger."""
+    return re.sub(r"\s", "_", path)
+
+
+def _shortest_suffixes(paths: Iterable[str]) -> list[str]:
+    """For each path, the fewest last components that no other path ends with."""
+    split = [_one_word(path).split("/") for path in paths]
+    suffixes = [["/".join(parts[-count:]) for count in range(1, len(parts) + 1)] for parts in split]
+    users = Counter(suffix for own in suffixes for suffix in own)
+    return [next((suffix for suffix in own if users[suffix] == 1), own[-1]) for own in suffixes]
