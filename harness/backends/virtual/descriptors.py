@@ -13,14 +13,26 @@ import select
 import socket
 import stat
 import struct
+import termios
 from _socket import socket as RawSocket  # cheaper to make than socket.socket
 from _socket import socketpair
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from socket import SO_RCVTIMEO, SO_SNDTIMEO
 from typing import TYPE_CHECKING, Any
 
-from harness.backends.virtual.tracee import RESTART, WOULD_BLOCK, Spans, Thread, Waiting
-from harness.backends.virtual.waiting import READY, SIGNALLED, takes_signal, until_ready
+from harness.backends.virtual.tracee import RESTART, WOULD_BLOCK, Spans, Thread, Waiting, signed
+from harness.backends.virtual.waiting import (
+    READY,
+    RETRY_NS,
+    SIGNALLED,
+    TIMED_OUT,
+    raise_sigpipe,
+    takes_signal,
+    until_events,
+    until_ready,
+)
 
 if TYPE_CHECKING:
     from harness.backends.virtual.machine import Machine
@@ -32,6 +44,7 @@ UNSEEN = object()
 """The kernel executes the call. It takes no virtual time and leaves no trace, so the run does not depend on it."""
 RANDOM_DEVICES = (os.makedev(1, 8), os.makedev(1, 9))
 DONT_WAIT, WAIT_FOR_ALL, PEEK = int(socket.MSG_DONTWAIT), int(socket.MSG_WAITALL), int(socket.MSG_PEEK)
+_NEVER_WAITS = int(socket.MSG_OOB | socket.MSG_ERRQUEUE)
 
 
 class Description:
@@ -39,6 +52,7 @@ class Description:
 
     is_host_file = False
     """Whether fstat tells nothing that differs between runs."""
+    is_socket = False
     _flags = 0
     _flags_seen = -1
 
@@ -98,46 +112,70 @@ class Stream(Description):
         current = self._flags if self._flags_seen == thread.machine.flags_changed else self.flags(thread, fd)
         return not (current & os.O_NONBLOCK or flags & DONT_WAIT)
 
-    def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
-        if not self.blocks(thread, fd, flags):
-            return None
-        if flags & WAIT_FOR_ALL and not flags & PEEK:
-            return self._read_all(thread, fd, spans)
-        return self.wait(thread, fd, select.POLLIN)
+    def timeout_ns(self, ours: int, option: int) -> int | None:
+        """The socket option SO_RCVTIMEO or SO_SNDTIMEO, if it is set."""
+        return timeval_ns(kernel_option(ours, option, 16)) if self.is_socket else None
 
     def wait(self, thread: Thread, fd: int, event: int) -> Waiting:
         """Returns None when the descriptor is ready, and otherwise the error with which the call ends."""
-        timeout_ns = _socket_timeout(thread, fd, event)
-        outcome = yield from until_ready(thread, {fd: event}, timeout_ns)
+        if (ours := thread.process.borrow(fd)) < 0:
+            return -errno.EBADF
+        try:
+            return (yield from self._wait(thread, ours, event))
+        finally:
+            os.close(ours)
+
+    def _wait(self, thread: Thread, ours: int, event: int) -> Waiting:
+        timeout_ns = self.timeout_ns(ours, SO_RCVTIMEO if event == select.POLLIN else SO_SNDTIMEO)
+        outcome = yield from until_events(thread, {ours: event}, timeout_ns)
         if outcome == SIGNALLED:
             return RESTART if timeout_ns is None else -errno.EINTR
         return None if outcome == READY else -errno.EAGAIN
 
-    def _read_all(self, thread: Thread, fd: int, spans: Spans) -> Waiting:
-        data, size = b"", total(spans)
-        while len(data) < size:
-            if (error := (yield from self.wait(thread, fd, select.POLLIN))) is not None and not data:
+    def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
+        if not self.blocks(thread, fd, flags) or flags & _NEVER_WAITS or self._flags & os.O_WRONLY:
+            return None
+        return self._read_when_ready(thread, fd, spans, flags)
+
+    def answer_read(self, thread: Thread, ours: int, spans: Spans, flags: int) -> int | None:
+        """The result of a read, if the tracer knows better than the kernel."""
+        return None
+
+    def _read_when_ready(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Waiting:
+        if (ours := thread.process.borrow(fd)) < 0:
+            return -errno.EBADF
+        try:
+            if (error := (yield from self._wait(thread, ours, select.POLLIN))) is not None:
                 return error
-            if error is not None:
-                break
-            line = RawSocket(fileno=thread.process.borrow(fd))
-            try:
-                more = line.recv(size - len(data), DONT_WAIT)
-                data += more
-                if not more or line.type != socket.SOCK_STREAM:
+            if flags & WAIT_FOR_ALL and 0 < queued_bytes(ours) < total(spans) and _is_byte_stream(ours):
+                return thread.scatter(spans, (yield from self._collect(thread, ours, total(spans), flags)))
+            result = self.answer_read(thread, ours, spans, flags)
+            if result is None and thread.process.files.get(signed(fd)) is not self:
+                # Another thread has closed the descriptor. As on Linux, the call still reads from the old file.
+                return thread.scatter(spans, os.read(ours, min(total(spans), 1 << 20)))
+            return result
+        finally:
+            os.close(ours)
+
+    def _collect(self, thread: Thread, ours: int, size: int, flags: int) -> Waiting:
+        """MSG_WAITALL: returns ``size`` bytes, or fewer after a signal, a timeout, an error or the end of the stream."""
+        if flags & PEEK:
+            while queued_bytes(ours) < size:
+                if (yield from until_events(thread, {ours: select.POLLRDHUP}, RETRY_NS)) != TIMED_OUT:
                     break
-            except OSError:
-                if not data:
-                    raise
+            with as_socket(ours) as connection:
+                return connection.recv(size, PEEK | DONT_WAIT)
+        data = bytearray()
+        while count := min(queued_bytes(ours), size - len(data)):
+            data += os.read(ours, count)
+            if len(data) < size and (yield from self._wait(thread, ours, select.POLLIN)) is not None:
                 break
-            finally:
-                line.close()
-        return thread.scatter(spans, data)
+        return bytes(data)
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
-        return self._write_all(thread, fd, spans) if self.blocks(thread, fd, flags) else None
+        return self._write_all(thread, fd, spans, flags) if self.blocks(thread, fd, flags) else None
 
-    def _write_all(self, thread: Thread, fd: int, spans: Spans) -> Waiting:
+    def _write_all(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Waiting:
         size = total(spans)
         if size <= select.PIPE_BUF and (yield from until_ready(thread, {fd: select.POLLOUT}, 0)) == READY:
             return None
@@ -146,17 +184,21 @@ class Stream(Description):
             if (yield from self.wait(thread, fd, select.POLLOUT)) == -errno.EAGAIN:
                 thread.set_result(-errno.EAGAIN)
             return done
-        data = thread.gather(spans) if 0 < done < size else b""
-        while 0 < done < size and (yield from self.wait(thread, fd, select.POLLOUT)) is None:
-            ours = thread.process.borrow(fd)
+        if 0 < done < size:
+            data = thread.gather(spans)
             try:
-                done += os.write(ours, data[done : done + select.PIPE_BUF])
+                with thread.process.borrowed(fd) as ours:
+                    while done < size and (yield from self._wait(thread, ours, select.POLLOUT)) is None:
+                        done += os.write(ours, data[done : done + select.PIPE_BUF])
             except OSError:
-                break
-            finally:
-                os.close(ours)
-        thread.set_result(done)
+                if not self.is_socket:
+                    raise_sigpipe(thread, flags)
+            thread.set_result(done)
         return done
+
+
+class KernelSocket(Stream):
+    is_socket = True
 
 
 class Epoll(Description):
@@ -208,21 +250,28 @@ class Emulated(Stream):
         self.machine = machine
         self.end: RawSocket | None = None
         """Ours. None before a program has the other end, and after either was closed."""
+        self.identity: tuple[int, int] | None = None
+        """Device and inode of the program's end."""
 
-    def hand_over(self, thread: Thread, flags: int) -> int:
-        """Give the program its descriptor, and return the number. ``flags``: O_NONBLOCK and O_CLOEXEC."""
+    def hand_over(self, thread: Thread, flags: int, replacing: int | None = None) -> int:
+        """Give the program its descriptor, and return the number or an error. ``flags``: O_NONBLOCK and O_CLOEXEC."""
+        if flags & 0xFFFFFFFF & ~(os.O_NONBLOCK | os.O_CLOEXEC):
+            return -errno.EINVAL
         self.end, theirs = socketpair(socket.AF_UNIX, socket.SOCK_STREAM, 0)
         self.prepare(self.end, theirs)
         if flags & os.O_NONBLOCK:
             theirs.setblocking(False)
-        self._inode = os.fstat(theirs.fileno()).st_ino
+        status = os.fstat(theirs.fileno())
+        self._inode, self.identity = status.st_ino, (status.st_dev, status.st_ino)
         self._flags, self._flags_seen = flags & os.O_NONBLOCK, self.machine.flags_changed
         self.machine.known_files[self._inode] = self
         self.machine.scheduler.watch_descriptor(self.end.fileno(), 0, self.on_events)
-        fd = thread.give(theirs.fileno(), bool(flags & os.O_CLOEXEC))
+        fd = thread.give(theirs.fileno(), bool(flags & os.O_CLOEXEC), replacing)
         theirs.close()
         if fd >= 0:
             thread.process.files[fd] = self
+        else:
+            Emulated.on_events(self, select.EPOLLHUP)
         return fd
 
     def prepare(self, ours: RawSocket, theirs: RawSocket) -> None:
@@ -266,7 +315,7 @@ class Queue(Emulated):
 
     def taken(self, thread: Thread, fd: int) -> None:
         """Call after removing items."""
-        if self._tokens and not self.items:
+        if self._tokens and not self.items and thread.process.files.get(signed(fd)) is self:
             ours = thread.process.borrow(fd)
             os.read(ours, self._tokens)
             os.close(ours)
@@ -313,19 +362,34 @@ def _without_descriptor(machine: Machine, kind: int, status: os.stat_result) -> 
         return PlainFile(status, machine.supervisor.real_start_ns)
     if kind == stat.S_IFCHR and os.major(status.st_rdev) == 1:
         return RandomDevice() if status.st_rdev in RANDOM_DEVICES else Description()
-    return (kind in (stat.S_IFSOCK, stat.S_IFIFO) and machine.known_files.get(status.st_ino)) or Stream()
+    known = kind in (stat.S_IFSOCK, stat.S_IFIFO) and machine.known_files.get(status.st_ino)
+    return known or (KernelSocket() if kind == stat.S_IFSOCK else Stream())
 
 
-def _socket_timeout(thread: Thread, fd: int, event: int) -> int | None:
-    """SO_RCVTIMEO or SO_SNDTIMEO, if it is a socket and has one."""
-    ours = thread.process.borrow(fd)
+@contextmanager
+def as_socket(ours: int) -> Iterator[RawSocket]:
+    """Our descriptor as a socket object, which does not close it."""
+    wrapped = RawSocket(socket.AF_UNIX, socket.SOCK_STREAM, 0, ours)
     try:
-        line = RawSocket(socket.AF_UNIX, socket.SOCK_STREAM, 0, ours)
-    except (OSError, ValueError):
-        if ours >= 0:
-            os.close(ours)
-        return None
-    option = socket.SO_RCVTIMEO if event == select.POLLIN else socket.SO_SNDTIMEO
-    seconds, microseconds = struct.unpack("qq", line.getsockopt(socket.SOL_SOCKET, option, 16))
-    line.close()
+        yield wrapped
+    finally:
+        wrapped.detach()
+
+
+def kernel_option(ours: int, name: int, size: int = 4) -> bytes:
+    with as_socket(ours) as wrapped:
+        return wrapped.getsockopt(socket.SOL_SOCKET, name, size)
+
+
+def _is_byte_stream(ours: int) -> bool:
+    return kernel_option(ours, socket.SO_TYPE)[0] == socket.SOCK_STREAM
+
+
+def queued_bytes(ours: int) -> int:
+    return int.from_bytes(fcntl.ioctl(ours, termios.FIONREAD, bytes(4)), "little")
+
+
+def timeval_ns(value: bytes) -> int | None:
+    """A socket's timeout; None if it is zero, which means no timeout."""
+    seconds, microseconds = struct.unpack_from("qq", value)
     return int(seconds * 10**9 + microseconds * 1000) or None

@@ -79,6 +79,10 @@ class Machine:
     def threads(self) -> list[Thread]:
         return [thread for process in self.processes for thread in process.threads]
 
+    def stable_number(self, device: int, inode: int) -> int:
+        """What the node's programs see in place of an inode number that differs between runs."""
+        return self.stable_numbers.setdefault((device, inode), len(self.stable_numbers) + 1)
+
     def log_data(self, thread: Thread, data: bytes) -> None:
         """Make bytes that a program has produced part of the digest."""
         self.supervisor.log.add(self.scheduler.now, thread, call_log.DATA, crc32(data))

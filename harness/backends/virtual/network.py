@@ -15,9 +15,10 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from harness.backends.virtual.descriptors import Queue
+from harness.backends.virtual.descriptors import Queue, timeval_ns
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.scheduler import Scheduler
+from harness.backends.virtual.socket_options import Key, Options
 from harness.backends.virtual.tracee import Thread
 from nemesis.links import Links
 from nemesis.plan_data import Virtual
@@ -29,6 +30,13 @@ FIRST_PORT, PORTS = 32768, 28232
 LOOPBACK_NS, LEAST_LATENCY_NS = 20_000, 100_000
 MEAN_JITTERS_NS = (100_000, 300_000, 300_000, 2_000_000)
 """Each run has one of these."""
+SEGMENT_BYTES, LONG_SPLIT_SHARE = 1448, 0.4
+"""A longer message takes several packets, and so often the receiver wakes up before the last has arrived."""
+SHORTEST_GAP_NS, LONGEST_GAP_NS = 50_000, 500_000
+"""Between the pieces of a message."""
+ESTABLISHED, SYN_SENT, SYN_RECEIVED, FIN_WAIT_2, CLOSE, CLOSE_WAIT, LISTEN = 1, 2, 3, 5, 7, 8, 10
+"""Linux's numbers for the states of a socket."""
+_FREE_BIND = 15
 WIRE = Path("trace", "wire.jsonl")
 PREVIEW_BYTES = 120
 _PRINTABLE = bytes(code if 32 <= code < 127 else ord(".") for code in range(256))
@@ -45,6 +53,9 @@ class Network:
         self.sockets: dict[InetSocket, None] = {}
         """All that are open, the oldest first."""
         self.messages = self.bytes = 0
+        self.split_share, self.buffer_bytes = 0.0, 0
+        """See ``Virtual``."""
+        self._draw_split = scheduler.stream("splits").random
         self._next_port: dict[Machine, int] = {}
         self._jitter_ns = scheduler.stream("network").choice(MEAN_JITTERS_NS)
         self._draws: dict[tuple[Machine, Machine], Callable[[], float]] = {}
@@ -53,6 +64,8 @@ class Network:
 
     def configure(self, virtual: Virtual) -> None:
         self.split_share, self.buffer_bytes = virtual.split_share, virtual.socket_buffer_bytes
+        for one in self.sockets:
+            one.option_changed()
 
     def route(self, source: Machine, ip: str) -> Machine:
         """Raises OSError."""
@@ -74,6 +87,18 @@ class Network:
             draw = self._draws[source, target] = self.scheduler.stream(f"link/{source.name}/{target.name}").random
         latency_ns = LEAST_LATENCY_NS - int(self._jitter_ns * math.log(1 - draw()))
         return [latency_ns + extra for extra in extras]
+
+    def split(self, size: int) -> tuple[int, int] | None:
+        """Whether a TCP message arrives in two pieces: the size of the first, and the time until the second follows."""
+        draw = self._draw_split
+        chance = draw()
+        if chance < self.split_share and size > 1:
+            first = int(size ** draw())  # often inside a header
+        elif chance < LONG_SPLIT_SHARE and size > SEGMENT_BYTES:
+            first = SEGMENT_BYTES * (1 + int(draw() * ((size - 1) // SEGMENT_BYTES)))
+        else:
+            return None
+        return first, SHORTEST_GAP_NS + int(draw() * (LONGEST_GAP_NS - SHORTEST_GAP_NS))
 
     def free_port(self, machine: Machine, kind: int) -> int:
         while True:
@@ -113,6 +138,7 @@ class InetSocket(Queue):
     """What TCP and UDP sockets share: addresses and options."""
 
     kind: ClassVar[int]
+    is_socket = True
 
     def __init__(self, machine: Machine, family: int) -> None:
         super().__init__(machine)
@@ -120,14 +146,25 @@ class InetSocket(Queue):
         self.family = family
         self.local: Address = (WILDCARDS[family == socket.AF_INET6], 0)
         self.remote: Address | None = None
-        self.options: dict[tuple[int, int], bytes] = {}
-        self.error = 0
-        """For SO_ERROR."""
+        self.requested: Address = self.local
+        """What the program has bound it to, which it keeps after a disconnect."""
+        self.options = Options(family, self.kind)
+        self.option = self.options.number
         self.network.sockets[self] = None
 
-    def option(self, level: int, name: int, default: int = 0) -> int:
-        value = self.options.get((level, name))
-        return default if value is None else int.from_bytes(value[:4], "little")
+    def option_changed(self, key: Key | None = None) -> None:
+        """The program has set that option. Without a key: any of them may matter now."""
+
+    def timeout_ns(self, ours: int, option: int) -> int | None:
+        value = self.options.values.get((socket.SOL_SOCKET, option))
+        return None if value is None else timeval_ns(value)
+
+    def linux_state(self) -> int:
+        return CLOSE if self.remote is None else ESTABLISHED
+
+    def queued(self) -> tuple[int, int]:
+        """The bytes in the send queue, and the bytes or connections in the receive queue."""
+        return 0, 0
 
     def covers(self, ip: str) -> bool:
         if self.local[0] == "::":
@@ -139,16 +176,25 @@ class InetSocket(Queue):
         ip, port = address[0], address[1] or self.network.free_port(self.machine, self.kind)
         if self.local[1]:
             raise OSError(errno.EINVAL, "already bound")
-        if not (ip.startswith("127.") or ip in ("::1", self.machine.address, *WILDCARDS)):
+        own = ip.startswith("127.") or ip in ("::1", self.machine.address, *WILDCARDS)
+        if not (own or self.option(socket.IPPROTO_IP, _FREE_BIND)):
             raise OSError(errno.EADDRNOTAVAIL, "not an address of this node")
-        for one in list(self.network.bound.get((self.machine, self.kind, port), ())):
-            one.notice_close()
         before, self.local = self.local, (ip, port)
-        others = self.network.bound.setdefault((self.machine, self.kind, port), [])
-        if any((self.covers(one.local[0]) or one.covers(ip)) and not self.shares_port_with(one) for one in others):
+        if self.port_is_taken():
             self.local = before
             raise OSError(errno.EADDRINUSE, "address in use")
-        others.append(self)
+        self.requested = address
+        self.occupy_port()
+
+    def occupy_port(self) -> None:
+        self.network.bound.setdefault((self.machine, self.kind, self.local[1]), []).append(self)
+
+    def port_is_taken(self) -> bool:
+        key = (self.machine, self.kind, self.local[1])
+        for one in list(self.network.bound.get(key, ())):
+            one.notice_close()
+        others = (one for one in self.network.bound.get(key, ()) if one is not self and not self.shares_port_with(one))
+        return any(self.covers(one.local[0]) or one.covers(self.local[0]) for one in others)
 
     def shares_port_with(self, other: InetSocket) -> bool:
         option = socket.SO_REUSEADDR if not other.is_listening() else None
@@ -160,17 +206,26 @@ class InetSocket(Queue):
     def is_listening(self) -> bool:
         return False
 
+    def route(self, ip: str) -> Machine:
+        """Raises OSError."""
+        if ":" not in ip and self.option(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY):
+            raise OSError(errno.ENETUNREACH, "the socket is for IPv6 only")
+        return self.network.route(self.machine, ip)
+
     def source_for(self, ip: str) -> str:
         if self.local[0] not in WILDCARDS:
             return self.local[0]
         return ip if ip == "::1" else "127.0.0.1" if ip.startswith("127.") else self.machine.address
 
-    def unbind(self) -> None:
+    def release_port(self) -> None:
         key = (self.machine, self.kind, self.local[1])
         if self in self.network.bound.get(key, ()):
             self.network.bound[key].remove(self)
             if not self.network.bound[key]:
                 del self.network.bound[key]
+
+    def unbind(self) -> None:
+        self.release_port()
         self.network.sockets.pop(self, None)
 
     def on_events(self, events: int) -> None:
@@ -184,20 +239,23 @@ class InetSocket(Queue):
         """A struct sockaddr. Raises OSError."""
         data = thread.read(address, min(max(size, 0), 28)).ljust(28, b"\0")
         family, port = int.from_bytes(data[:2], "little"), int.from_bytes(data[2:4])
+        takes_ipv4 = self.family == socket.AF_INET or self.kind == socket.SOCK_DGRAM
+        if size < (16 if takes_ipv4 else 24):
+            raise OSError(errno.EINVAL, "the address is too short")
         if family == socket.AF_INET:
             return socket.inet_ntoa(data[4:8]), port
         if family != socket.AF_INET6 or self.family != family:
             raise OSError(errno.EAFNOSUPPORT, "wrong address family")
         return socket.inet_ntop(family, data[8:24]).removeprefix(MAPPED), port
 
+    def packed(self, ip: str) -> bytes:
+        return socket.inet_pton(self.family, ip if ":" in ip or self.family == socket.AF_INET else MAPPED + ip)
+
     def write_address(self, thread: Thread, address: int, size_at: int, what: Address) -> None:
         if not address:
             return
-        data = struct.pack("H", self.family) + what[1].to_bytes(2)
-        if self.family == socket.AF_INET:
-            data += socket.inet_aton(what[0]) + bytes(8)
-        else:
-            data += bytes(4) + socket.inet_pton(self.family, what[0] if ":" in what[0] else MAPPED + what[0]) + bytes(4)
+        data, ip = struct.pack("H", self.family) + what[1].to_bytes(2), self.packed(what[0])
+        data += ip + bytes(8) if self.family == socket.AF_INET else bytes(4) + ip + bytes(4)
         thread.write(address, data[: max(0, thread.read_int(size_at))])
         thread.write_int(size_at, len(data))
 

@@ -81,9 +81,11 @@ def prefer_same_core(listener: int) -> None:
     libc.ioctl(listener, ctypes.c_ulong(_SET_FLAGS), _SYNCHRONOUS_WAKE_UP)
 
 
-def add_descriptor(listener: int, notification: int, fd: int, close_on_exec: bool) -> int:
+def add_descriptor(listener: int, notification: int, fd: int, close_on_exec: bool, replacing: int | None) -> int:
     """Give the waiting thread a copy of our descriptor; returns its number there, or a negative errno."""
-    request = struct.pack("Q4I", notification, 0, fd, 0, os.O_CLOEXEC if close_on_exec else 0)
+    request = struct.pack(
+        "Q4I", notification, replacing is not None, fd, replacing or 0, os.O_CLOEXEC if close_on_exec else 0
+    )
     while (number := libc.ioctl(listener, ctypes.c_ulong(_ADD_FD), request)) < 0:
         if ctypes.get_errno() != errno.EINTR:
             return -ctypes.get_errno()

@@ -1,8 +1,8 @@
 """TCP in virtual time.
 
-Modelled: the three-way handshake, retransmission with exponential backoff, back-pressure, half-close, resets, keepalive, and
-silence after a power cut. Not modelled: lost acknowledgements, congestion control, Nagle's algorithm, TIME_WAIT, the limit of
-the accept queue, and urgent data.
+Modelled: the three-way handshake, the accept queue, retransmission with exponential backoff, back-pressure, messages that
+arrive in pieces, half-close, resets, keepalive, and silence after a power cut. Not modelled: lost acknowledgements, congestion
+control, Nagle's algorithm and TIME_WAIT.
 
 The tracer takes what a program sends from its memory, and writes it into the receiver's socket pair on arrival. Two properties
 of Unix sockets give the program TCP's poll events. A socket whose sent bytes lie unread is not writable, so the tracer *plugs*
@@ -12,17 +12,34 @@ it with junk. And closing an end with unread bytes gives the other end ECONNRESE
 from __future__ import annotations
 
 import errno
+import fcntl
 import os
 import select
 import socket
+import termios
 from _socket import socket as RawSocket
 from collections import deque
-from contextlib import closing, suppress
+from contextlib import suppress
 
-from harness.backends.virtual.descriptors import DONT_WAIT, Result, Stream
+from harness.backends.virtual.descriptors import DONT_WAIT, PEEK, Result, Stream, kernel_option, queued_bytes
+from harness.backends.virtual.keepalive import Keepalive
 from harness.backends.virtual.machine import Machine
-from harness.backends.virtual.network import Address, InetSocket, destination
-from harness.backends.virtual.tracee import Spans, Thread, Waiting
+from harness.backends.virtual.network import (
+    CLOSE,
+    CLOSE_WAIT,
+    ESTABLISHED,
+    FIN_WAIT_2,
+    LISTEN,
+    SYN_RECEIVED,
+    SYN_SENT,
+    Address,
+    InetSocket,
+    destination,
+)
+from harness.backends.virtual.socket_options import RECEIVE_BUFFER, SEND_BUFFER, Key
+from harness.backends.virtual.tracee import Spans, Thread, Waiting, signed
+from harness.backends.virtual.waiting import raise_sigpipe
+from nemesis.links import CLIENTS
 
 NEW, LISTENING, CONNECTING, ACCEPTING, OPEN, CLOSED = range(6)
 SYN, SYN_ACK, ACK, FIN, RESET, PROBE = range(6)
@@ -33,8 +50,13 @@ WINDOW_BYTES = 1 << 20
 RECEIVE_BUFFER_BYTES, PLUG_BYTES = 100_000, 4096
 FIRST_RETRY_NS, FIRST_SYN_RETRY_NS, LONGEST_RETRY_NS = 200_000_000, 10**9, 120 * 10**9
 GIVE_UP_NS, GIVE_UP_CONNECTING_NS = 925 * 10**9, 127 * 10**9
-KEEPALIVE_S = 7200
-_QUIETLY = DONT_WAIT | int(socket.MSG_NOSIGNAL)
+LONGEST_BACKLOG = 4096
+_INLINE = (socket.SOL_SOCKET, socket.SO_OOBINLINE)
+_QUIETLY, _URGENT = DONT_WAIT | int(socket.MSG_NOSIGNAL), int(socket.MSG_OOB)
+
+
+class Urgent(bytes):
+    """The byte that MSG_OOB marks. The socket pair gives it the same meaning as TCP."""
 
 
 class TcpSocket(InetSocket):
@@ -43,6 +65,8 @@ class TcpSocket(InetSocket):
     def __init__(self, machine: Machine, family: int) -> None:
         super().__init__(machine, family)
         self.state = NEW
+        self.error = 0
+        """For SO_ERROR."""
         self.peer: TcpSocket | None = None
         self.target = machine
         self.held = 0
@@ -52,31 +76,70 @@ class TcpSocket(InetSocket):
         self._unsent: deque[tuple[int, Segment]] = deque()
         self._unread: deque[Segment] = deque()
         """Arrived, and waiting for room in the receive buffer or for accept."""
-        self._in_flight_bytes = 0
-        self._last_arrival_ns = 0
-        self._stalled = self._plugged = self._said_all = self._heard_all = self._told_connected = self._congested = (
-            False
-        )
+        self._in_flight_bytes = self._backlog = 0
+        self._window_bytes, self._capacity_bytes, self._low_water_bytes = WINDOW_BYTES, RECEIVE_BUFFER_BYTES, 0
+        self.last_arrival_ns = 0
+        """When the latest of its segments reaches the other machine."""
+        self._stalled = self._plugged = self._congested = False
+        self._sent_fin = self._received_fin = self._connect_returned = self._connect_failed = False
         self._retry_ns = FIRST_RETRY_NS
+        self._keepalive: Keepalive | None = None
+        self.lost = False
+        """The connection has failed, or its machine has lost power."""
         self._dead = False
         """Its machine lost power."""
 
     def prepare(self, ours: RawSocket, theirs: RawSocket) -> None:
-        ours.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, RECEIVE_BUFFER_BYTES)
+        ours.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, self._capacity_bytes)
         theirs.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, PLUG_BYTES)
+        if _INLINE in self.options.values:
+            theirs.setsockopt(*_INLINE, self.option(*_INLINE))
         theirs.send(b"!")
+
+    def option_changed(self, key: Key | None = None) -> None:
+        if key in (None, SEND_BUFFER, RECEIVE_BUFFER):
+            planned = self.network.buffer_bytes if self.machine.number >= 0 else 0
+            self._window_bytes = self.options.buffer_bytes(SEND_BUFFER, planned or WINDOW_BYTES)
+            capacity = self.options.buffer_bytes(RECEIVE_BUFFER, planned or WINDOW_BYTES) // 2
+            before, self._capacity_bytes = self._capacity_bytes, min(capacity, RECEIVE_BUFFER_BYTES)
+            if self.end is not None and self._capacity_bytes != before:
+                self.end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, self._capacity_bytes)
+        low_water_bytes = min(self.option(socket.SOL_SOCKET, socket.SO_RCVLOWAT), self._capacity_bytes)
+        if low_water_bytes != self._low_water_bytes:
+            self._low_water_bytes = low_water_bytes
+            self._fill_buffer()
+        if self.state == OPEN and self.option(socket.SOL_SOCKET, socket.SO_KEEPALIVE):
+            self._keepalive = self._keepalive or Keepalive(self)
+            self._keepalive.schedule()
 
     def is_listening(self) -> bool:
         return self.state == LISTENING
 
+    def is_open(self) -> bool:
+        return self.state == OPEN
+
+    def linux_state(self) -> int:
+        if self.state == CLOSED:  # also after the program has shut down both directions
+            return FIN_WAIT_2 if self._sent_fin and not (self._received_fin or self.lost) else CLOSE
+        if self.state == OPEN:
+            return FIN_WAIT_2 if self._sent_fin else CLOSE_WAIT if self._received_fin else ESTABLISHED
+        return {NEW: CLOSE, LISTENING: LISTEN, CONNECTING: SYN_SENT, ACCEPTING: SYN_RECEIVED}[self.state]
+
+    def queued(self) -> tuple[int, int]:
+        return self._in_flight_bytes, len(self.items)
+
     # -- what the program does
 
-    def listen(self) -> int:
+    def listen(self, thread: Thread, fd: int, backlog: int) -> int:
         if self.state not in (NEW, LISTENING):
             return -errno.EINVAL
-        if not self.local[1]:
-            self.bind(self.local)
-        self.state = LISTENING
+        if self.state == NEW:
+            if not self.local[1]:
+                self.bind(self.local)
+            elif self.port_is_taken():
+                return -errno.EADDRINUSE
+            self._plug(thread, fd)  # a listener is never writable
+        self.state, self._backlog = LISTENING, min(backlog & 0xFFFFFFFF, LONGEST_BACKLOG)
         return 0
 
     def accept(self, thread: Thread, fd: int, name: int, size_at: int, flags: int) -> Waiting:
@@ -84,25 +147,28 @@ class TcpSocket(InetSocket):
             return -errno.EINVAL
         if (error := (yield from self.until_item(thread, fd, 0))) is not None:
             return error
-        accepted: TcpSocket = self.items.popleft()
-        self.taken(thread, fd)
+        accepted: TcpSocket = self.items[0]
         assert accepted.remote is not None
         accepted.write_address(thread, name, size_at, accepted.remote)
-        new = accepted.hand_over(thread, flags)
+        if (new := accepted.hand_over(thread, flags)) < 0:
+            return new
+        self.items.popleft()
+        self.taken(thread, fd)
         accepted._fill_buffer()
         if accepted.state == CLOSED:
             accepted.close_end()
         return new
 
     def connect(self, thread: Thread, fd: int, address: Address) -> Waiting:
+        if self._connect_failed:
+            return (yield from self.disconnect(thread, fd).connect(thread, fd, address))
         fresh = self.state == NEW
         if fresh:
-            self.target, self.remote = self.network.route(self.machine, address[0]), destination(address)
-            self.local = (
-                self.source_for(self.remote[0]),
-                self.local[1] or self.network.free_port(self.machine, self.kind),
-            )
+            self.target, self.remote = self.route(address[0]), destination(address)
+            port = self.local[1] or self.network.free_port(self.machine, self.kind)
+            self.local = (self.source_for(self.remote[0]), port)
             self.state, self._retry_ns = CONNECTING, FIRST_SYN_RETRY_NS
+            self.last_sent_ns = self.machine.scheduler.now
             self._plug(thread, fd)
             self._send(SYN)
         if self.state == CONNECTING:
@@ -110,66 +176,113 @@ class TcpSocket(InetSocket):
                 return -errno.EINPROGRESS if fresh else -errno.EALREADY
             if (error := (yield from self.wait(thread, fd, select.POLLOUT))) is not None:
                 return -errno.EINPROGRESS if error == -errno.EAGAIN else error
-        if self.state == CLOSED:
-            return -(self.take_error() or errno.ECONNABORTED)
-        told, self._told_connected = self._told_connected, True
-        return -errno.EISCONN if told or self.state == LISTENING else 0
+        if self.state == CLOSED and not self._connect_returned:
+            self._connect_failed = True
+            return -(self.take_error(thread, fd) or errno.ECONNABORTED)
+        returned, self._connect_returned = self._connect_returned, True
+        return -errno.EISCONN if returned or self.state == LISTENING else 0
 
-    def take_error(self) -> int:
+    def disconnect(self, thread: Thread, fd: int) -> TcpSocket:
+        """Put an unconnected socket with the same options in its place, because a closed socket pair cannot be reopened."""
+        flags = self.flags(thread, fd) & os.O_NONBLOCK
+        flags |= int(thread.proc_file(f"fdinfo/{signed(fd)}").split()[3], 8) & os.O_CLOEXEC
+        self.abort()
+        new = TcpSocket(self.machine, self.family)
+        new.options.values.update(self.options.values)
+        new.hand_over(thread, flags, signed(fd))
+        if self.requested != new.requested:
+            new.bind(self.requested)
+        return new
+
+    def take_error(self, thread: Thread, fd: int) -> int:
         error, self.error = self.error, 0
+        if error and thread.process.files.get(signed(fd)) is self:
+            with thread.process.borrowed(fd) as ours:
+                kernel_option(ours, socket.SO_ERROR)  # clears POLLERR
         return error
-
-    def _error_for_send(self, thread: Thread, fd: int) -> int:
-        """The kernel keeps a reset for the first call that meets it."""
-        if self.error or (ours := thread.process.borrow(fd)) < 0:
-            return self.take_error()
-        with closing(RawSocket(fileno=ours)) as line:
-            return line.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
 
     def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         if self.state in (NEW, LISTENING):
             return -errno.ENOTCONN
-        return -self.take_error() or Stream.read(self, thread, fd, spans, flags)
+        if (self.error or self._unread) and not self.blocks(thread, fd, flags):
+            with thread.process.borrowed(fd) as ours:
+                return self.answer_read(thread, ours, spans, flags)
+        return Stream.read(self, thread, fd, spans, flags)
+
+    def answer_read(self, thread: Thread, ours: int, spans: Spans, flags: int) -> int | None:
+        """After the bytes in the socket pair come those that SHUT_RD or SO_RCVLOWAT has kept out of it, and then the error."""
+        if not (self.error or self._unread) or flags & _URGENT or queued_bytes(ours):
+            return None
+        if self._unread and isinstance(data := self._unread[0], bytes):
+            done = thread.scatter(spans, data)
+            if not flags & PEEK:
+                self._consume(data, done)
+                self._fill_buffer()
+            return done
+        kernel_option(ours, socket.SO_ERROR)  # the socket pair would report every error as a reset
+        if self._received_fin:
+            return None
+        error, self.error = self.error, 0
+        return -error or None
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
-        if self.state == CLOSED or self._said_all:
-            return -self._error_for_send(thread, fd) or None  # the kernel raises EPIPE and SIGPIPE
+        if len(spans) == 1 and spans[0][1] > self._window_bytes and not self.blocks(thread, fd, flags):
+            spans = [(spans[0][0], self._window_bytes)]  # the rest would only be copied in vain
         return self.send(thread, fd, thread.gather(spans), flags)
 
+    def room_bytes(self) -> int:
+        """How much a send can take without waiting."""
+        return 0 if self._plugged else max(self._window_bytes - self._in_flight_bytes, 1)
+
     def send(self, thread: Thread, fd: int, data: bytes, flags: int) -> Result:
-        if self.state in (NEW, LISTENING, CLOSED) or self._said_all:
-            return -(self._error_for_send(thread, fd) or errno.EPIPE)
-        done = 0 if self._plugged else self._send_what_fits(thread, fd, data)
+        if self.state in (NEW, LISTENING, CLOSED) or self._sent_fin:
+            return self._send_error(thread, fd, flags)
+        done = self._send_what_fits(thread, fd, data, 0, flags)
         if done == len(data):
             return done
-        return self._send_rest(thread, fd, data, done) if self.blocks(thread, fd, flags) else done or -errno.EAGAIN
+        return (
+            self._send_rest(thread, fd, data, done, flags) if self.blocks(thread, fd, flags) else done or -errno.EAGAIN
+        )
 
-    def _send_what_fits(self, thread: Thread, fd: int, data: bytes) -> int:
-        if data := data[: WINDOW_BYTES - self._in_flight_bytes]:
+    def _send_error(self, thread: Thread, fd: int, flags: int) -> int:
+        if (error := self.take_error(thread, fd) or errno.EPIPE) == errno.EPIPE:
+            raise_sigpipe(thread, flags)
+        return -error
+
+    def _send_what_fits(self, thread: Thread, fd: int, data: bytes, start: int, flags: int) -> int:
+        if part := data[start : start + self.room_bytes()]:
             machine = self.machine
-            machine.log_data(thread, data)
-            self._in_flight_bytes += len(data)
+            machine.log_data(thread, part)
+            self._in_flight_bytes += len(part)
             self.last_sent_ns = machine.scheduler.now
-            self._send(data)
+            for segment in filter(None, (part[:-1], Urgent(part[-1:]))) if flags & _URGENT else (part,):
+                self._send(segment)
             machine.scheduler.report(machine.number, "sent")
-            if self._in_flight_bytes >= WINDOW_BYTES:
+            if self._in_flight_bytes >= self._window_bytes:
                 self._plug(thread, fd)
-        return len(data)
+        return len(part)
 
-    def _send_rest(self, thread: Thread, fd: int, data: bytes, done: int) -> Waiting:
+    def _send_rest(self, thread: Thread, fd: int, data: bytes, done: int, flags: int) -> Waiting:
         while done < len(data):
             if (error := (yield from self.wait(thread, fd, select.POLLOUT))) is not None:
                 return done or error
-            if self.state != OPEN or self._said_all or thread.process.files.get(fd, self) is not self:
-                return done or -(self._error_for_send(thread, fd) or errno.EPIPE)
-            done += self._send_what_fits(thread, fd, data[done : done + WINDOW_BYTES])
+            if self.state != OPEN or self._sent_fin or thread.process.files.get(signed(fd)) is not self:
+                return done or self._send_error(thread, fd, flags)
+            done += self._send_what_fits(thread, fd, data, done, flags)
         return done
 
-    def shutdown(self, how: int) -> Result:
-        if self.state == NEW or (self.state == CLOSED and not self._said_all):
+    def shutdown(self, thread: Thread, fd: int, how: int) -> Result:
+        if self.linux_state() == CLOSE:
             return -errno.ENOTCONN
-        if how != socket.SHUT_RD and self.state == OPEN and not self._said_all:
-            self._said_all = True
+        if self.state == LISTENING:
+            if how != socket.SHUT_WR:
+                self.on_events(select.EPOLLHUP)
+            return 0
+        if self.state == CONNECTING:
+            self.fail(errno.ECONNRESET)
+        elif how != socket.SHUT_RD and self.state == OPEN and not self._sent_fin:
+            self._sent_fin = True
+            self._unplug()
             self._send(FIN)
         return None
 
@@ -179,20 +292,20 @@ class TcpSocket(InetSocket):
             return
         # The program has closed the socket, or both directions are shut down.
         self._drain()
-        half_open = self._said_all and not events & select.EPOLLERR
+        half_open = self._sent_fin and not events & select.EPOLLERR
         self.close_end()
         self.unbind()
         if not half_open:
             self.machine.known_files.pop(self._inode, None)
-        linger = self.options.get((socket.SOL_SOCKET, socket.SO_LINGER), bytes(8))
+        linger = self.options.values.get((socket.SOL_SOCKET, socket.SO_LINGER), bytes(8))
         abruptly = events & select.EPOLLERR or self._unread or (any(linger[:4]) and not any(linger[4:]))
         state, self.state = self.state, CLOSED
         if state == CONNECTING:
             self._unsent.clear()
-        elif state == OPEN and (abruptly or not self._said_all):
+        elif state == OPEN and (abruptly or not self._sent_fin):
             self._send(RESET if abruptly else FIN)
-        for waiting in self.items:
-            waiting.abort()
+        while self.items:
+            self.items.popleft().abort()
 
     def _drain(self) -> None:
         """Without unread bytes, closing our end is no reset."""
@@ -209,26 +322,17 @@ class TcpSocket(InetSocket):
             self._send(RESET)
 
     def fail(self, error: int) -> None:
-        self.state, self.error = CLOSED, 0 if error == errno.ECONNRESET and self.state != CONNECTING else error
+        self.error = errno.EPIPE if error == errno.ECONNRESET and self._received_fin else error
+        self.state, self.lost = CLOSED, True
         self._unsent.clear()
-        if self._heard_all:  # as on Linux, reads then find the end of the stream and not a reset
-            self._drain()
         self.close_end()
         self.unbind()
 
     def lose_power(self) -> None:
         for one in (self, *self.items):
-            one._dead, one.state = True, CLOSED
+            one._dead, one.lost, one.state = True, True, CLOSED
             one._unsent.clear()
             one.unbind()
-        peer, scheduler = self.peer, self.machine.scheduler
-        if peer is not None and peer.option(socket.SOL_SOCKET, socket.SO_KEEPALIVE):
-            idle_s = peer.option(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_S)
-            scheduler.at(scheduler.now + idle_s * 10**9, peer._probe)
-
-    def _probe(self) -> None:
-        if self.state == OPEN:
-            self._send(PROBE)
 
     def hold(self, change: int) -> None:
         self.held += change
@@ -236,6 +340,10 @@ class TcpSocket(InetSocket):
             self._transmit()
 
     # -- segments
+
+    def is_sending(self) -> bool:
+        """Whether segments wait for a retransmission, or for the end of the fault ``hold``."""
+        return bool(self._unsent or self.held)
 
     def _send(self, segment: Segment) -> None:
         if not self._dead:
@@ -254,28 +362,34 @@ class TcpSocket(InetSocket):
                 return
             unsent.popleft()
             self._retry_ns = FIRST_RETRY_NS
-            arrives_ns = self._last_arrival_ns = max(self._last_arrival_ns, scheduler.now + min(delays))
-            scheduler.at(arrives_ns, self._arrive, segment)
+            arrives_ns, rest = max(self.last_arrival_ns, scheduler.now + min(delays)), segment
             if type(segment) is bytes:
+                # Only nodes receive pieces: a careless client would get the system blamed.
+                if (
+                    network.split_share
+                    and self.target.number not in (CLIENTS, self.machine.number)
+                    and (split := network.split(len(segment)))
+                ):
+                    scheduler.at(arrives_ns, self._arrive, segment[: split[0]])
+                    arrives_ns, rest = arrives_ns + split[1], segment[split[0] :]
                 network.record_message(sent_ns, arrives_ns, self.machine, self.target, segment)
+            self.last_arrival_ns = arrives_ns
+            scheduler.at(arrives_ns, self._arrive, rest)
 
     def _retry(self, sent_ns: int, segment: Segment) -> None:
         scheduler = self.machine.scheduler
         if isinstance(segment, bytes):
             self.network.record_message(scheduler.now, None, self.machine, self.target, segment)
-        if scheduler.now - sent_ns >= self._patience_ns(segment):
+        if scheduler.now - sent_ns >= self._patience_ns():
             self.fail(errno.ETIMEDOUT)
             return
         self._stalled = True
         scheduler.at(scheduler.now + self._retry_ns, self._transmit)
         self._retry_ns = min(2 * self._retry_ns, LONGEST_RETRY_NS)
 
-    def _patience_ns(self, segment: Segment) -> int:
+    def _patience_ns(self) -> int:
         if limit_ms := self.option(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT):
             return limit_ms * 10**6
-        if segment == PROBE:
-            interval_s = self.option(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 75)
-            return interval_s * self.option(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 9) * 10**9
         return GIVE_UP_CONNECTING_NS if self.state == CONNECTING else GIVE_UP_NS
 
     def _arrive(self, segment: Segment) -> None:
@@ -289,13 +403,13 @@ class TcpSocket(InetSocket):
         elif peer is not None and peer.state != CLOSED:
             peer._receive(segment)
         elif segment not in (FIN, RESET):
-            self._answer_with_reset()
+            self.answer_with_reset()
 
-    def _answer_with_reset(self) -> None:
-        """By the other machine's kernel, for which this connection does not exist."""
+    def answer_with_reset(self) -> None:
+        """The other machine's kernel does not know this connection."""
         if self.peer is None or self.peer._dead:
             self.peer = TcpSocket(self.target, self.family)
-            self.peer.peer, self.peer.target, self.peer.state = self, self.machine, CLOSED
+            self.peer.peer, self.peer.target, self.peer.state, self.peer.lost = self, self.machine, CLOSED, True
             self.peer.unbind()
         self.peer._send(RESET)
 
@@ -304,70 +418,94 @@ class TcpSocket(InetSocket):
             return
         listeners = [one for one in self.network.find(self.target, self.kind, self.remote) if one.is_listening()]
         if not listeners:
-            self._answer_with_reset()
+            self.answer_with_reset()
             return
         listeners = [one for one in listeners if one.local == listeners[0].local]
         listener = listeners[self.local[1] % len(listeners)]
         assert isinstance(listener, TcpSocket)
+        scheduler = self.machine.scheduler
+        if len(listener.items) > listener._backlog:  # Linux drops the SYN
+            waited_ns = scheduler.now - self.last_sent_ns
+            scheduler.at(scheduler.now + max(waited_ns, FIRST_SYN_RETRY_NS), self._repeat_syn)
+            return
         self.peer = peer = TcpSocket(self.target, listener.family)
         peer.peer, peer.target, peer._listener, peer.state = self, self.machine, listener, ACCEPTING
-        peer.local, peer.remote, peer.options, peer._told_connected = (
-            self.remote,
-            self.local,
-            dict(listener.options),
-            True,
-        )
+        peer.local, peer.remote, peer._connect_returned = self.remote, self.local, True
+        peer.options.values.update(listener.options.values)
+        peer.occupy_port()
         peer._send(SYN_ACK)
 
+    def _repeat_syn(self) -> None:
+        if self.state == CONNECTING and self.machine.scheduler.now - self.last_sent_ns >= self._patience_ns():
+            self.fail(errno.ETIMEDOUT)
+        elif self.state == CONNECTING:
+            self._send(SYN)
+
     def _receive(self, segment: Segment) -> None:
-        if type(segment) is bytes or segment == FIN:
+        if isinstance(segment, bytes) or segment == FIN:
             self._unread.append(segment)
             self._fill_buffer()
         elif segment == RESET:
             self.fail(errno.ECONNREFUSED if self.state == CONNECTING else errno.ECONNRESET)
         elif segment == SYN_ACK:
             self.state = OPEN
+            self.option_changed()
             self._unplug()
             self._send(ACK)
         elif segment == ACK and self._listener is not None:
             if self._listener.is_listening():
                 self.state = OPEN
+                self.option_changed()
                 self._listener.put(self)
             else:
                 self.abort()
 
     def _fill_buffer(self) -> None:
-        end, unread, peer = self.end, self._unread, self.peer
-        if end is None or peer is None:
+        end, unread, congested = self.end, self._unread, False
+        if end is None or (self._low_water_bytes > 1 and self._below_low_water(end)):
             return
         while unread:
             segment = unread[0]
             if not isinstance(segment, bytes):
                 unread.popleft()
                 end.shutdown(socket.SHUT_WR)
-                self._heard_all = True
+                self._received_fin = True
                 continue
             try:
-                done = end.send(segment, _QUIETLY)
-            except BlockingIOError:
+                self._consume(segment, end.send(segment, _QUIETLY | (_URGENT if type(segment) is Urgent else 0)))
+            except OSError as error:  # the pair is full, or the program has shut down reading
+                if error.errno == errno.EOPNOTSUPP:  # this kernel's Unix sockets have no urgent data
+                    unread[0] = segment[:]
+                    continue
+                congested = error.errno == errno.EAGAIN
                 break
-            except OSError:  # the program no longer reads
-                done = len(segment)
-            unread.popleft()
-            if done < len(segment):
-                unread.appendleft(segment[done:])
-            peer._in_flight_bytes -= done
-        if peer._plugged and peer.state == OPEN and peer._in_flight_bytes < WINDOW_BYTES * 2 // 3:
-            peer._unplug()
-        if self._congested != bool(unread):
-            self._congested = bool(unread)
-            self.machine.scheduler.ready.modify(end.fileno(), select.EPOLLOUT if unread else 0)
+        if self._congested != congested:
+            self._congested = congested
+            self.machine.scheduler.ready.modify(end.fileno(), select.EPOLLOUT if congested else 0)
+
+    def _below_low_water(self, end: RawSocket) -> bool:
+        """SO_RCVLOWAT: bytes enter an empty socket pair only when there are enough of them."""
+        peer = self.peer
+        if self._congested or peer is None or peer._plugged or FIN in self._unread:
+            return False
+        in_pair = any(fcntl.ioctl(end, termios.TIOCOUTQ, bytes(4)))
+        return not in_pair and sum(len(one) for one in self._unread if isinstance(one, bytes)) < self._low_water_bytes
+
+    def _consume(self, segment: bytes, count: int) -> None:
+        """The first bytes of ``_unread`` have left it, which gives the sender room."""
+        if count < len(segment):
+            self._unread[0] = segment[count:]
+        else:
+            self._unread.popleft()
+        if (peer := self.peer) is not None:
+            peer._in_flight_bytes -= count
+            if peer._plugged and peer.state == OPEN and peer._in_flight_bytes < peer._window_bytes * 2 // 3:
+                peer._unplug()
 
     def _plug(self, thread: Thread, fd: int) -> None:
-        ours = thread.process.borrow(fd)
-        os.write(ours, bytes(PLUG_BYTES // 2))
-        os.write(ours, b"!")
-        os.close(ours)
+        with thread.process.borrowed(fd) as ours:
+            os.write(ours, bytes(PLUG_BYTES // 2))
+            os.write(ours, b"!")
         self._plugged = True
 
     def _unplug(self) -> None:

@@ -14,7 +14,8 @@ import os
 import re
 import signal
 import struct
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Generator, Iterable, Iterator
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from harness.backends.virtual import seccomp, x86_64
@@ -42,7 +43,7 @@ ALL_CHILDREN = 0x40000000
 RESTART, RESTART_ALWAYS, RESTART_UNLESS_HANDLED, RESTART_BLOCK = -512, -513, -514, -516
 """Results by which the kernel marks an interrupted call. Signal delivery restarts the call or turns them into EINTR."""
 WOULD_BLOCK = (RESTART, RESTART_ALWAYS, RESTART_UNLESS_HANDLED, RESTART_BLOCK, -errno.EINTR)
-PATH_MAX = 4096
+PATH_MAX, IOV_MAX = 4096, 1024
 DROPS_EARLY_ANSWERS = [int(part) for part in re.findall(r"\d+", os.uname().release)[:2]] < [6, 17]
 _PIDFD_GETFD = x86_64.NUMBERS["pidfd_getfd"]
 
@@ -97,6 +98,16 @@ class Process:
         """The same open file as a descriptor of ours; negative if there is none."""
         ours: int = libc.syscall(_PIDFD_GETFD, self.handle, signed(fd), 0)
         return ours
+
+    @contextmanager
+    def borrowed(self, fd: int) -> Iterator[int]:
+        """``borrow`` for the length of a block. Raises OSError (EBADF)."""
+        if (ours := self.borrow(fd)) < 0:
+            raise OSError(errno.EBADF, "bad descriptor")
+        try:
+            yield ours
+        finally:
+            os.close(ours)
 
     def forget_descriptors(self, fds: Iterable[int]) -> None:
         for fd in fds:
@@ -181,7 +192,9 @@ class Thread:
         self.write(address, struct.pack("qq", seconds, part // unit_ns))
 
     def read_spans(self, address: int, count: int) -> Spans:
-        """An array of struct iovec."""
+        """An array of struct iovec. Raises OSError."""
+        if not 0 <= count <= IOV_MAX:
+            raise OSError(errno.EINVAL, "too many buffers")
         return list(struct.iter_unpack("qq", self.read(address, 16 * count))) if count else []
 
     def gather(self, spans: Spans) -> bytes:
@@ -198,10 +211,10 @@ class Thread:
                 done += len(part)
         return done
 
-    def give(self, fd: int, close_on_exec: bool) -> int:
+    def give(self, fd: int, close_on_exec: bool, replacing: int | None = None) -> int:
         """Install a copy of our descriptor; returns its number there, or a negative errno."""
         assert self.notification is not None
-        return seccomp.add_descriptor(self.process.listener, self.notification, fd, close_on_exec)
+        return seccomp.add_descriptor(self.process.listener, self.notification, fd, close_on_exec, replacing)
 
     # -- execution
 

@@ -6,9 +6,11 @@ import errno
 import os
 import select
 import signal
+import socket
 from collections.abc import Mapping
 from contextlib import suppress
 
+from harness.backends.virtual.seccomp import libc
 from harness.backends.virtual.tracee import RESTART_UNLESS_HANDLED, WOULD_BLOCK, Process, Thread, Waiting, bit
 from harness.backends.virtual.x86_64 import NUMBERS
 
@@ -31,6 +33,13 @@ def announce_signal(process: Process, number: int, target: Thread | None = None)
     for thread in threads:
         thread.signalled = True
         process.machine.scheduler.wake(thread)
+
+
+def raise_sigpipe(thread: Thread, flags: int) -> None:
+    """The thread has written to a broken pipe or connection. ``flags``: those of its call."""
+    if not flags & socket.MSG_NOSIGNAL:
+        libc.syscall(NUMBERS["tgkill"], thread.process.pid, thread.tid, signal.SIGPIPE)
+        announce_signal(thread.process, signal.SIGPIPE, thread)
 
 
 def takes_signal(thread: Thread, mask: int | None = None) -> bool:
@@ -72,16 +81,28 @@ def until_ready(
     """Wait for poll events on the thread's descriptors. After READY, a call that would wait for them returns at once.
 
     ``hang_ups``: POLLHUP and POLLERR count whatever was asked for, as for poll but not for select."""
-    machine, scheduler = thread.machine, thread.machine.scheduler
     borrowed: dict[int, int] = {}
-    poll, watching = select.poll(), False
     try:
         for fd, events in wanted.items():
             if (ours := thread.process.borrow(fd)) < 0:
                 return READY
             borrowed[ours] = events
-            poll.register(ours, events)
-        deadline = None if timeout_ns is None else machine.monotonic() + timeout_ns
+        return (yield from until_events(thread, borrowed, timeout_ns, mask, hang_ups))
+    finally:
+        for ours in borrowed:
+            os.close(ours)
+
+
+def until_events(
+    thread: Thread, borrowed: Mapping[int, int], timeout_ns: int | None, mask: int | None = None, hang_ups: bool = True
+) -> Waiting:
+    """``until_ready`` for descriptors of the tracer."""
+    machine, scheduler = thread.machine, thread.machine.scheduler
+    poll, watching = select.poll(), False
+    for ours, events in borrowed.items():
+        poll.register(ours, events)
+    deadline = None if timeout_ns is None else machine.monotonic() + timeout_ns
+    try:
         while not (found := poll.poll(0)) or not (hang_ups or any(_selects(borrowed[fd], what) for fd, what in found)):
             if thread.signalled and takes_signal(thread, mask):
                 return SIGNALLED
@@ -98,7 +119,6 @@ def until_ready(
     finally:
         for ours in borrowed:
             scheduler.unwatch_descriptor(ours)
-            os.close(ours)
 
 
 def _selects(wanted: int, events: int) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from harness.backends.virtual import seccomp
 from harness.backends.virtual.calls import (
     aio,
+    copying,
     files,
     futexes,
     host,
@@ -19,7 +20,7 @@ from harness.backends.virtual.calls import (
 from harness.backends.virtual.calls.refusal import refuse
 from harness.backends.virtual.calls.table import ABSENT, CONDITIONS, HANDLERS, PASSED
 
-FAMILIES = (aio, files, futexes, host, io, names, polling, processes, signals, sockets, timers)
+FAMILIES = (aio, copying, files, futexes, host, io, names, polling, processes, signals, sockets, timers)
 FILTER = seccomp.build_filter(PASSED, ABSENT, CONDITIONS)
 
 __all__ = ["ABSENT", "FILTER", "HANDLERS", "PASSED", "refuse"]

@@ -2,22 +2,18 @@
 
 from __future__ import annotations
 
-import errno
 import fcntl
-import os
-import select
 import socket
 import struct
 import termios
 
 from harness.backends.boxes.network import DEVICE
 from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.descriptors import UNSEEN, Emulated, Output, Result, Stream, describe
+from harness.backends.virtual.descriptors import UNSEEN, Result, describe, total
 from harness.backends.virtual.disk import DiskFile, sync_flags
 from harness.backends.virtual.network import InetSocket
 from harness.backends.virtual.seccomp import When
-from harness.backends.virtual.tcp import WINDOW_BYTES, TcpSocket
-from harness.backends.virtual.tracee import Thread, Waiting, signed
+from harness.backends.virtual.tracee import Thread, signed
 from harness.backends.virtual.udp import UdpSocket
 from harness.backends.virtual.waiting import retry_in_kernel
 
@@ -28,12 +24,15 @@ _CLOSE_ON_EXEC_ONLY = 4
 
 @handles("read")
 def read(thread: Thread, fd: int, address: int, size: int, *_: int) -> Result:
+    if not size:  # unlike recv, it never waits
+        return UNSEEN
     return (thread.process.files.get(fd) or describe(thread, signed(fd))).read(thread, fd, [(address, size)], 0)
 
 
 @handles("readv")
 def read_vector(thread: Thread, fd: int, vector: int, count: int, *_: int) -> Result:
-    return describe(thread, signed(fd)).read(thread, fd, thread.read_spans(vector, signed(count)), 0)
+    spans = thread.read_spans(vector, signed(count))
+    return describe(thread, signed(fd)).read(thread, fd, spans, 0) if total(spans) else UNSEEN
 
 
 @handles("preadv2", when=When(3, (0xFFFFFFFF,)))
@@ -70,43 +69,6 @@ def write_vector_with_flags(
     if not isinstance(file, DiskFile):
         return file.write(thread, fd, spans, 0) if offset == -1 else UNSEEN
     return file.write_at(thread, fd, thread.gather(spans), None if offset == -1 else offset, sync_flags(flags))
-
-
-@handles("sendfile")
-def send_file(thread: Thread, fd: int, source: int, offset_at: int, size: int, *_: int) -> Waiting:
-    target = describe(thread, signed(fd))
-    if not isinstance(target, TcpSocket | DiskFile | Output):
-        return (yield from retry_in_kernel(thread))
-    offset = struct.unpack("q", thread.read(offset_at, 8))[0] if offset_at else None
-    ours = thread.process.borrow(source)
-    try:
-        position = os.lseek(ours, 0, os.SEEK_CUR) if offset is None else offset
-        data = os.pread(ours, min(size & 2**63 - 1, WINDOW_BYTES), position)
-        if isinstance(target, Output):
-            target.take(data)
-            done = len(data)
-        elif isinstance(target, TcpSocket):
-            done = target.send(thread, fd, data, 0)
-        else:
-            done = target.write_at(thread, fd, data, None)
-        done = done if done is None or isinstance(done, int) else (yield from done)
-        if done and done > 0 and offset is None:
-            os.lseek(ours, position + done, os.SEEK_SET)
-        elif done and done > 0:
-            thread.write(offset_at, struct.pack("q", position + done))
-        return done
-    finally:
-        if ours >= 0:
-            os.close(ours)
-
-
-@handles("splice")
-def splice(thread: Thread, source: int, source_offset: int, fd: int, *_: int) -> Result:
-    """Programs fall back to read and write after EINVAL."""
-    ends = describe(thread, signed(source)), describe(thread, signed(fd))
-    return (
-        -errno.EINVAL if any(isinstance(end, Emulated | DiskFile | Output) for end in ends) else retry_in_kernel(thread)
-    )
 
 
 @handles("close")
@@ -148,8 +110,10 @@ def control_device(thread: Thread, fd: int, request: int, address: int, *_: int)
     found = describe(thread, signed(fd))
     if not isinstance(found, InetSocket) or (request == termios.FIONREAD and not isinstance(found, UdpSocket)):
         return UNSEEN
-    if request in (termios.FIONREAD, termios.TIOCOUTQ):
-        thread.write_int(address, len(found.items[0][1]) if request == termios.FIONREAD and found.items else 0)
+    if request == termios.TIOCOUTQ:
+        thread.write_int(address, found.queued()[0])
+    elif request == termios.FIONREAD:
+        thread.write_int(address, len(found.items[0].data) if found.items and found.items[0] else 0)
     elif request == _LIST_INTERFACES:
         _list_interfaces(thread, address)
     else:
@@ -164,11 +128,3 @@ def _list_interfaces(thread: Thread, address: int) -> None:
         struct.pack("16sH2x4s16x", name, socket.AF_INET, socket.inet_aton(ip)) for name, ip in interfaces.items()
     )
     thread.write_int(address, thread.scatter([(buffer, size - size % _INTERFACE_BYTES)], data) if buffer else len(data))
-
-
-def until_readable(thread: Thread, fd: int, flags: int = 0) -> Result:
-    """For calls on the kernel's own sockets."""
-    found = describe(thread, signed(fd))
-    return (
-        found.wait(thread, fd, select.POLLIN) if isinstance(found, Stream) and found.blocks(thread, fd, flags) else None
-    )

@@ -24,7 +24,7 @@ def read_mask(thread: Thread, address: int) -> int | None:
 @handles("epoll_wait", "epoll_pwait", when=When(3))
 def epoll_wait(thread: Thread, fd: int, events: int, most: int, timeout_ms: int, mask: int, _: int) -> Result:
     found = thread.process.files.get(fd) or describe(thread, signed(fd))
-    if not isinstance(found, Epoll):
+    if not isinstance(found, Epoll) or not 0 < most & 0xFFFFFFFF < 1 << 31:
         return -errno.EINVAL
     timeout_ns = None if timeout_ms & 0x80000000 else (timeout_ms & 0x7FFFFFFF) * 1_000_000
     return found.wait(thread, timeout_ns, read_mask(thread, mask) if mask and thread.number != _EPOLL_WAIT else None)

@@ -34,9 +34,7 @@ PASSED = frozenset(
     """.split()  # noqa: SIM905
 )
 """The kernel executes them without the tracer. They cannot block, and their results depend on nothing outside the run."""
-ABSENT = frozenset(
-    {"clone3", "rseq", "openat2", "copy_file_range", "futex_waitv", "cachestat", "statmount", "listmount"}
-)
+ABSENT = frozenset({"clone3", "rseq", "openat2", "futex_waitv", "cachestat", "statmount", "listmount"})
 """They fail with ENOSYS as on an older kernel, which every runtime and library handles."""
 HANDLERS: dict[int, Handler] = {}
 """The modelled calls. All calls that are not listed anywhere are refused: they fail with ENOSYS, and the run remembers them."""

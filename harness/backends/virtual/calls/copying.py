@@ -1,0 +1,114 @@
+"""Calls that copy between descriptors inside the kernel. The tracer copies instead if the target is simulated."""
+
+from __future__ import annotations
+
+import errno
+import os
+import select
+import stat
+import struct
+from types import GeneratorType
+
+from harness.backends.virtual.calls.table import handles
+from harness.backends.virtual.descriptors import DONT_WAIT, Description, Output, PlainFile, Result, Stream, describe
+from harness.backends.virtual.disk import DiskFile
+from harness.backends.virtual.tcp import WINDOW_BYTES, TcpSocket
+from harness.backends.virtual.tracee import Thread, Waiting, signed
+from harness.backends.virtual.udp import UdpSocket
+from harness.backends.virtual.waiting import TIMED_OUT, retry_in_kernel, until_ready
+
+_SIMULATED = TcpSocket | DiskFile | Output
+
+
+@handles("sendfile")
+def send_file(thread: Thread, fd: int, source: int, offset_at: int, size: int, *_: int) -> Result:
+    target = describe(thread, signed(fd))
+    if isinstance(target, _SIMULATED):
+        return _copy_from_file(thread, source, offset_at, fd, 0, size)
+    return -errno.EINVAL if isinstance(target, UdpSocket) else _in_kernel(thread, target, fd)
+
+
+@handles("copy_file_range")
+def copy_range(thread: Thread, source: int, offset_at: int, fd: int, target_at: int, size: int, flags: int) -> Result:
+    target = describe(thread, signed(fd))
+    if not isinstance(target, DiskFile) or signed(flags) or target.flags(thread, fd) & os.O_APPEND:
+        return _in_kernel(thread, target, fd)
+    return _copy_from_file(thread, source, offset_at, fd, target_at, size)
+
+
+@handles("splice")
+def splice(thread: Thread, source: int, offset_at: int, fd: int, target_at: int, size: int, flags: int) -> Waiting:
+    origin, target = describe(thread, signed(source)), describe(thread, signed(fd))
+    if isinstance(origin, UdpSocket) or isinstance(target, UdpSocket):
+        return -errno.EINVAL  # programs fall back to read and write
+    with thread.process.borrowed(source) as ours:
+        from_pipe = stat.S_ISFIFO(os.fstat(ours).st_mode)
+        ends: list[tuple[Description, int, int]] = [(origin, source, select.POLLIN), (target, fd, select.POLLOUT)]
+        for end, number, event in ends if size else ():
+            if isinstance(end, Stream) and (yield from until_ready(thread, {number: event}, 0)) == TIMED_OUT:
+                if not end.blocks(
+                    thread, number, DONT_WAIT if flags & os.SPLICE_F_NONBLOCK and not end.is_socket else 0
+                ):
+                    return -errno.EAGAIN
+                if (error := (yield from end.wait(thread, number, event))) is not None:
+                    return error
+        if not (from_pipe and isinstance(target, _SIMULATED) and size):
+            return -errno.EINVAL if isinstance(target, Output) and size else (yield from _in_kernel(thread, target, fd))
+        if (yield from until_ready(thread, {source: select.POLLIN}, 0)) == TIMED_OUT:
+            return -errno.EAGAIN  # another thread has emptied the pipe
+        room = max(target.room_bytes(), 1) if isinstance(target, TcpSocket) else WINDOW_BYTES
+        return (yield from _write(thread, fd, target_at, os.read(ours, min(size, room))))
+
+
+@handles("tee")
+def tee(thread: Thread, source: int, fd: int, *_: int) -> Result:
+    return -errno.EINVAL if isinstance(describe(thread, signed(fd)), Output) else retry_in_kernel(thread)
+
+
+def _in_kernel(thread: Thread, target: Description, fd: int) -> Waiting:
+    if isinstance(target, PlainFile):
+        target.write(thread, fd, [], 0)  # records the time of the change
+    return retry_in_kernel(thread)
+
+
+def _copy_from_file(thread: Thread, source: int, offset_at: int, fd: int, target_at: int, size: int) -> Waiting:
+    target = describe(thread, signed(fd))
+    most = max(target.room_bytes(), 1 << 16) if isinstance(target, TcpSocket) else 64 << 20
+    with thread.process.borrowed(source) as ours:
+        if not stat.S_ISREG(os.fstat(ours).st_mode):
+            return -errno.EINVAL
+        position = _offset(thread, offset_at) if offset_at else os.lseek(ours, 0, os.SEEK_CUR)
+        size, done = min(size & 2**63 - 1, max(0, os.fstat(ours).st_size - position) or 1 << 16), 0
+        while done < size and (data := os.pread(ours, min(size - done, most), position + done)):
+            if (count := (yield from _write(thread, fd, target_at, data))) <= 0 and not done:
+                return count
+            done += max(count, 0)
+            if count < len(data) or not isinstance(target, TcpSocket):
+                break
+        if offset_at:
+            thread.write(offset_at, struct.pack("q", position + done))
+        else:
+            os.lseek(ours, position + done, os.SEEK_SET)
+        return done
+
+
+def _write(thread: Thread, fd: int, offset_at: int, data: bytes) -> Waiting:
+    """Write to a simulated descriptor. Returns the count or an error."""
+    target, offset = describe(thread, signed(fd)), _offset(thread, offset_at) if offset_at else None
+    if isinstance(target, TcpSocket):
+        done = target.send(thread, fd, data, 0)
+    elif isinstance(target, DiskFile):
+        done = target.write_at(thread, fd, data, offset) if data else 0
+    else:
+        assert isinstance(target, Output)
+        thread.machine.log_data(thread, data)
+        target.take(data)
+        done = len(data)
+    done = (yield from done) if isinstance(done, GeneratorType) else -errno.EBADF if done is None else done
+    if offset is not None and done > 0:
+        thread.write(offset_at, struct.pack("q", offset + done))
+    return done
+
+
+def _offset(thread: Thread, address: int) -> int:
+    return int.from_bytes(thread.read(address, 8), "little", signed=True)

@@ -1,0 +1,47 @@
+"""The simulated sockets of a node, as /proc/net/tcp, ``ss``, ``netstat`` and ``lsof`` show them."""
+
+from __future__ import annotations
+
+import errno
+import socket
+import struct
+
+from harness.backends.virtual.descriptors import KernelSocket, Result
+from harness.backends.virtual.network import CLOSE, Address, InetSocket
+from harness.backends.virtual.tracee import Spans, Thread
+
+TABLES = {
+    "tcp": (socket.AF_INET, socket.SOCK_STREAM),
+    "tcp6": (socket.AF_INET6, socket.SOCK_STREAM),
+    "udp": (socket.AF_INET, socket.SOCK_DGRAM),
+    "udp6": (socket.AF_INET6, socket.SOCK_DGRAM),
+}
+_HEADING = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n"
+
+
+class Diagnostics(KernelSocket):
+    """A sock_diag netlink socket. The kernel knows no simulated socket, so requests fail, and ``ss`` reads /proc instead."""
+
+    def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
+        return -errno.ENOENT
+
+
+def table(family: int, kind: int, thread: Thread) -> str:
+    machine, lines = thread.machine, [_HEADING]
+    for one in [
+        one for one in machine.network.sockets if (one.machine, one.family, one.kind) == (machine, family, kind)
+    ]:
+        one.notice_close()
+        state, (unsent, unread) = one.linux_state(), one.queued()
+        if one in machine.network.sockets and one.local[1] and (state != CLOSE or kind == socket.SOCK_DGRAM):
+            inode = 0 if one.identity is None else machine.stable_number(*one.identity)
+            lines.append(
+                f"{len(lines) - 1:4}: {_hexadecimal(one, one.local)} {_hexadecimal(one, one.remote)} {state:02X} "
+                f"{unsent:08X}:{unread:08X} 00:00000000 00000000     0        0 {inode} 1 0000000000000000 100 0 0 10 0\n"
+            )
+    return "".join(lines)
+
+
+def _hexadecimal(owner: InetSocket, address: Address | None) -> str:
+    ip, port = address or ("::" if owner.family == socket.AF_INET6 else "0.0.0.0", 0)
+    return "".join(f"{word:08X}" for (word,) in struct.iter_unpack("I", owner.packed(ip))) + f":{port:04X}"
