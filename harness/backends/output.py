@@ -2,20 +2,26 @@
 
 ``harness/record/log_lines.py`` defines the format. If a program prints too much, its first and newest lines are kept, and a
 marker shows the gap.
+
+Standard output is a terminal, because C, Python, Perl and Ruby otherwise buffer it in blocks, and a kill loses the last block.
+Standard error is a pipe: nobody buffers it, and logging libraries that write there change their format for a terminal.
 """
 
 from __future__ import annotations
 
+import errno
 import os
 import re
+import select
 import time
+import tty
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
+from harness.record.log_lines import COLOUR, LOAD_BEGINS, LONGEST_LINE, STAMP, last_lines
 from harness.record.log_lines import LEFT_OUT as LEFT_OUT_TEXT
-from harness.record.log_lines import LOAD_BEGINS, LONGEST_LINE, STAMP, last_lines
 
-__all__ = ["FIRST_BYTES", "NodeOutput", "OutputLog", "last_lines"]
+__all__ = ["FIRST_BYTES", "NodeOutput", "OutputLog", "last_lines", "open_streams"]
 
 FIRST_BYTES = 8 << 20
 """Kept from the beginning."""
@@ -23,6 +29,23 @@ LAST_BYTES = 8 << 20
 """Kept at the end, at most."""
 CHUNK_BYTES = 1 << 20
 LEFT_OUT = f"{LEFT_OUT_TEXT}\n".encode()
+_COLOUR = re.compile(COLOUR.pattern.encode())
+
+
+def open_streams(terminal: bool) -> tuple[list[int], list[int]]:
+    """The descriptors from which a program's output is read, and its standard input, output and error.
+
+    Its input never has data and never ends: it is a pipe that is also open for writing."""
+    ends = os.pipe()
+    silent = os.open(f"/proc/self/fd/{ends[0]}", os.O_RDWR)
+    for end in ends:
+        os.close(end)
+    errors, error_end = os.pipe()
+    if not terminal:
+        return [errors], [silent, os.dup(error_end), error_end]
+    output, output_end = os.openpty()
+    tty.setraw(output_end)
+    return [output, errors], [silent, output_end, error_end]
 
 
 class OutputLog:
@@ -36,8 +59,8 @@ class OutputLog:
         self._now_ns = now_ns
         self._format = f"{{:{decimals + 6}.{decimals}f}} ".format
         self._path = path
-        self._rest = b""
-        """Of a line that has not ended."""
+        self._unfinished: dict[int, bytes] = {}
+        """The last line of each stream, if it has not ended."""
         self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
         self._size = os.fstat(self._file).st_size
 
@@ -57,22 +80,22 @@ class OutputLog:
         self._size = os.write(self._file, text.encode("latin-1"))
         self._keep(LOAD_BEGINS.encode() + b"\n")
 
-    def take(self, data: bytes) -> list[str]:
+    def take(self, data: bytes, stream: int = 0) -> list[str]:
         """Keep what the program has printed; returns the events of its complete lines, in their order."""
-        whole, newline, rest = (self._rest + data).rpartition(b"\n")
-        if not newline and len(rest) < LONGEST_LINE:
-            self._rest = rest
+        whole, newline, rest = (self._unfinished.pop(stream, b"") + data).rpartition(b"\n")
+        if rest and (newline or len(rest) < LONGEST_LINE):
+            self._unfinished[stream], rest = rest, b""
+        if not newline and not rest:
             return []
-        self._rest = rest if newline else b""
-        lines = whole + b"\n" if newline else rest + b"\n"
+        lines = (whole if newline else rest) + b"\n"
         self._keep(lines)
-        return self._found(lines)
+        return self._found(_COLOUR.sub(b"", lines) if b"\x1b" in lines else lines)
 
     def end(self) -> None:
-        """Nothing more will come: keep the unfinished line."""
-        if self._rest:
-            self._keep(self._rest)
-            self._rest = b""
+        """Nothing more will come: keep the unfinished lines as one, without a newline, which marks it as cut off."""
+        if self._unfinished:
+            self._keep(b" ".join(self._unfinished.values()))
+            self._unfinished.clear()
 
     def note(self, line: str) -> None:
         """Keep a line of ours between those of the program."""
@@ -97,27 +120,44 @@ class OutputLog:
 
 
 class NodeOutput(OutputLog):
-    """A log that is fed from the reading end of the pipe that a program prints into, in real time."""
+    """A log that is fed in real time from the pipe or the streams that a program prints into."""
 
-    def __init__(self, read_fd: int, path: Path, log_events: Mapping[str, str], started_ns: int) -> None:
+    def __init__(self, read_fd: int | list[int], path: Path, log_events: Mapping[str, str], started_ns: int) -> None:
         super().__init__(path, log_events, started_ns, lambda: time.monotonic_ns())
-        os.set_blocking(read_fd, False)
-        self._fd = read_fd
+        self._fds = [read_fd] if isinstance(read_fd, int) else list(read_fd)
+        self._readable = select.epoll()
+        for fd in self._fds:
+            os.set_blocking(fd, False)
+            self._readable.register(fd, select.EPOLLIN)
 
     def fileno(self) -> int:
-        return self._fd
+        return self._readable.fileno()
 
     def read(self) -> list[str] | None:
         """``take`` what is at hand. None: nothing will come any more."""
-        try:
-            data = os.read(self._fd, CHUNK_BYTES)
-        except BlockingIOError:
-            return []
-        if data:
-            return self.take(data)
+        events: list[str] = []
+        for fd in list(self._fds):
+            try:
+                data = os.read(fd, CHUNK_BYTES)
+            except BlockingIOError:
+                continue
+            except OSError as error:
+                if error.errno != errno.EIO:  # a terminal's end of file
+                    raise
+                data = b""
+            if data:
+                events += self.take(data, fd)
+            else:
+                self._readable.unregister(fd)
+                self._fds.remove(fd)
+                os.close(fd)
+        if self._fds:
+            return events
         self.end()
         return None
 
     def close(self) -> None:
-        os.close(self._fd)
+        for fd in self._fds:
+            os.close(fd)
+        self._readable.close()
         super().close()

@@ -2,12 +2,14 @@
 
 An SDK writes to the file named by ``ANTITHESIS_SDK_LOCAL_OUTPUT`` and truncates it at start, so each incarnation gets its own:
 ``assertions/<name>.<incarnation>.jsonl``. A backend adds ``environment(...)`` to a node's environment and lets the node
-write that file directly, outside the disk that faults reach.
+write that file directly, outside the disk that faults reach. Child processes inherit the variable, so the backend moves
+the file aside (``….jsonl.1``, ``….jsonl.2``) before another process can truncate it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import count
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +18,10 @@ import msgspec
 FOLDER = "assertions"
 VARIABLE = "ANTITHESIS_SDK_LOCAL_OUTPUT"
 KEY = "antithesis_assert"
+PARTS_MAX = 1000
+"""Boxes move a file aside this often. A program that opens it more often usually appends, so its processes then share one."""
+SHARED = b'{"shared_by_processes": true}\n'
+"""The first line of that shared file. If it is missing, the file was truncated."""
 
 
 class Assertion(msgspec.Struct, frozen=True):
@@ -48,6 +54,26 @@ def environment(directory: Path, name: str, incarnation: int) -> dict[str, str]:
     return {VARIABLE: str(folder / f"{name}.{incarnation}.jsonl")}
 
 
+def part(path: Path, number: int) -> Path:
+    return path.with_name(f"{path.name}.{number}")
+
+
+def move_aside(path: Path) -> None:
+    """Keep the file, if there is one, under the next free name. Processes that have it open go on writing to it."""
+    if path.exists():
+        path.rename(next(free for number in count(1) if not (free := part(path, number)).exists()))
+
+
+def truncated(directory: Path) -> list[str]:
+    """The names of the shared files that have lost lines."""
+    shared = (path.with_suffix("") for path in (directory / FOLDER).glob(f"*.jsonl.{PARTS_MAX}"))
+    return [
+        path.name
+        for path in shared
+        if not part(path, PARTS_MAX + 1).exists() and not (path.exists() and path.read_bytes().startswith(SHARED))
+    ]
+
+
 def parse(line: str | bytes) -> Assertion | None:
     """None for the SDK's other messages. Raises ``msgspec.DecodeError``."""
     return msgspec.json.decode(line, type=_Line).assertion
@@ -55,8 +81,8 @@ def parse(line: str | bytes) -> Assertion | None:
 
 def recorded_lines(directory: Path) -> Iterator[tuple[str, int, bytes]]:
     """(name, incarnation, line) of every line. A last line that a kill cut off has no newline."""
-    for path in sorted((directory / FOLDER).glob("*.jsonl")):
-        name, _, incarnation = path.stem.rpartition(".")
+    for path in sorted((directory / FOLDER).glob("*.jsonl*")):
+        name, _, incarnation = path.name.rpartition(".jsonl")[0].rpartition(".")
         if incarnation.isdecimal():
             with path.open("rb") as file:
                 yield from ((name, int(incarnation), line) for line in file if line.strip())

@@ -22,7 +22,7 @@ STAMP = re.compile(r"^ *(-?\d+\.\d{3,9}) ", re.MULTILINE)
 LONGEST_LINE = 1 << 16
 _LINE = re.compile(STAMP.pattern + r"(.*\n?)", re.MULTILINE)
 _FILE_NAME = re.compile(r"(?P<source>.+)\.(?P<incarnation>\d+)\.log")
-_COLOUR = re.compile(r"\x1b\[[0-9;]*m")
+COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 
 
 class LogLine(msgspec.Struct, frozen=True, gc=False):
@@ -53,7 +53,7 @@ class LogFile:
         self.incarnation = incarnation
         self._offset_ns = offset_ns
         text = path.read_bytes().decode("utf-8", "replace").replace("\r\n", "\n")
-        self.text = _COLOUR.sub("", text) if "\x1b" in text else text
+        self.text = COLOUR.sub("", text) if "\x1b" in text else text
 
     @cached_property
     def _rows(self) -> list[tuple[str, str]]:

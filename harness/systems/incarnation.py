@@ -18,6 +18,9 @@ from nemesis.checks import is_name
 
 PROXIES = ("http_proxy", "https_proxy", "ftp_proxy", "all_proxy", "no_proxy")
 NOBODY = 65534
+ON_TERMINAL = {"TERM": "dumb", "NO_COLOR": "1"}
+ON_PIPE = {"PYTHONUNBUFFERED": "1"}
+"""Unbuffered Python writes each argument of ``print`` separately, so the lines of two threads can mix."""
 
 
 class Process(msgspec.Struct, frozen=True):
@@ -28,6 +31,8 @@ class Process(msgspec.Struct, frozen=True):
     command: tuple[str, ...]
     environment: dict[str, str]
     """Complete."""
+    terminal: bool = True
+    """Its standard output is a terminal."""
 
 
 class Incarnation(msgspec.Struct, frozen=True):
@@ -64,11 +69,12 @@ def incarnation(
     commands[first] += system.arguments
     if before:
         script = "".join(f"{shlex.join(_words(system, 'each command of prepare()', one))} && " for one in before)
-        commands[first] = ("sh", "-c", script + 'exec "$@"', "prepare", *commands[first])
+        commands[first] = ("sh", "-c", f'{{ {script}:; }} </dev/null >&2 && exec "$@"', "prepare", *commands[first])
     environment = {name: value for name, value in inherited.items() if name.lower() not in PROXIES}
-    environment |= {"PYTHONUNBUFFERED": "1", "PATH": search_path()} | own
+    environment.pop("PYTHONUNBUFFERED", None)
+    environment |= (ON_TERMINAL if system.terminal else ON_PIPE) | {"PATH": search_path()} | own
     user, group = (NOBODY, NOBODY) if system.refuses_root and os.getuid() == 0 else (os.getuid(), os.getgid())
-    processes = tuple(Process(name, command, environment) for name, command in commands.items())
+    processes = tuple(Process(name, command, environment, system.terminal) for name, command in commands.items())
     return Incarnation(processes, files, user, group, system.isolated is True)
 
 

@@ -96,6 +96,10 @@ class System:
     """Full isolation: a node can change nothing on the host. Otherwise only /tmp, /var, /run and /dev/shm are private."""
     refuses_root: ClassVar[bool] = False
     """Run the program as an ordinary user even if the harness runs as root. PostgreSQL needs this, for example."""
+    terminal: ClassVar[bool] = True
+    """Standard output is a terminal, so that the program writes each line at once. Set it to False if the program prints
+    differently on a terminal; it must then flush every line itself.
+    """
     start_timeout_s: ClassVar[float] = 30.0
     """Seconds within which every node must be ready."""
     operation_timeout_s: ClassVar[float] = 2.0

@@ -14,7 +14,6 @@ from __future__ import annotations
 
 import os
 import pickle
-import re
 import select
 import socket
 import sys
@@ -51,6 +50,7 @@ from harness.backends.boxes.orders import (
 )
 from harness.backends.boxes.supervisor import Supervisor
 from harness.backends.contract import BackendError, CannotRun
+from harness.backends.endings import BUG_LINES, SAID_LINES, exit_evidence
 from harness.backends.link_proxy import Line
 from harness.backends.output import last_lines
 from harness.backends.real_time import NO_MEMORY, NO_OPERATOR, Member, Note, RealTimeBackend, Step, WatchedEvent
@@ -74,10 +74,6 @@ STOP_S = 2.0
 """How long programs get to shut down at the end of a run, when everything has been checked."""
 GONE_S = 30.0
 """Longest wait for a killed program and all that it started to be gone: on a full machine that takes seconds."""
-SAID_LINES = 5
-"""So many last lines of a program's output stand in the evidence of its end."""
-BUG_LINES = 100
-"""Among so many the system's ``bug_line`` is looked for: a stack trace may follow it."""
 
 
 class BoxedCluster(RealTimeBackend[BoxedNode]):
@@ -247,11 +243,12 @@ class BoxedCluster(RealTimeBackend[BoxedNode]):
             return
         part = member.part(notice.process)
         part.exit_code = notice.code
-        if notice.left and not part.expected_to_die and not member.expected_to_die:
+        unexpected = not part.expected_to_die and not member.expected_to_die
+        if notice.left and unexpected and not notice.code:
             seen = {"code": notice.code, "processes_left": notice.left}
             self.note("background", (member.name,), self._how_it_ended(member, notice.process) | seen)
         elif notice.left and part.victim is not None:
-            part.victim.signal(psutil.Process.terminate)
+            part.victim.signal(psutil.Process.kill if unexpected else psutil.Process.terminate)
 
     def _on_exited(self, notice: Exited) -> None:
         if notice.role == "helper":
@@ -278,9 +275,7 @@ class BoxedCluster(RealTimeBackend[BoxedNode]):
 
     def _how_it_ended(self, member: BoxedNode, process: str) -> Evidence:
         lines = self.last_lines(member.name, BUG_LINES, process)
-        seen: Evidence = {"code": member.part(process).exit_code, "said": "\n".join(lines[-SAID_LINES:])}
-        admitted = [line for line in lines if self.system.bug_line and re.search(self.system.bug_line, line)]
-        return seen | ({"bug": admitted[-1]} if admitted else {}) | ({"process": process} if process else {})
+        return exit_evidence(member.part(process).exit_code, lines, self.system.bug_line, process)
 
     def _on_failed(self, notice: Failed) -> None:
         if notice.number < 0:

@@ -95,7 +95,7 @@ class BoxedNode(Member):
             self.processes[process.name].kept_down = False
         source, start = source_name(self.name, process.name), self.part(process.name).incarnation
         environment = process.environment | assertions.environment(self._directory, source, start)
-        return Program(process.name, process.command, environment, self.log(process.name).name)
+        return Program(process.name, process.command, environment, self.log(process.name).name, process.terminal)
 
 
 def _begin(part: Member) -> None:

@@ -37,6 +37,7 @@ from harness.backends.boxes.namespaces import (
 from harness.backends.boxes.orders import Ended, Exited, Failed, Notice, Program, Revive, Setup, Start, Started
 from harness.backends.boxes.private_files import boot_id, make_private
 from harness.backends.boxes.sync_calls import forward_syncs
+from harness.backends.endings import CRASHES
 from harness.moved import keep_old_names
 
 CANNOT_RUN = 127
@@ -55,8 +56,10 @@ def run_node(
 ) -> int:
     """In a child of the supervisor that begins a process namespace: run the node until nothing of it is left.
 
-    ``output``: where each program prints. ``tell``: to the harness. ``channel``: to the supervisor, about named programs."""
-    outputs = [output] if isinstance(output, int) else output
+    ``output``: the standard input, output and error of each program.
+    ``tell``: to the harness. ``channel``: to the supervisor, about named programs."""
+    fds = [os.open(os.devnull, os.O_RDONLY), os.dup(output), output] if isinstance(output, int) else output
+    outputs = [fds[place : place + 3] for place in range(0, len(fds), 3)]
     try:
         _make_machine(setup, order, network)
     except OSError as error:
@@ -101,7 +104,7 @@ class _NamedPrograms:
         signal.signal(signal.SIGCHLD, lambda *_: None)
         signal.set_wakeup_fd(wake_far, warn_on_full_buffer=False)
 
-    def run(self, outputs: Sequence[int]) -> int:
+    def run(self, outputs: Sequence[Sequence[int]]) -> int:
         for program, output in zip(self._order.programs, outputs, strict=True):
             self._start(program, output)
         self._tell(Started("node", self._order.node, self._order.incarnation))
@@ -113,9 +116,9 @@ class _NamedPrograms:
             order, fds = orders.receive_order(self._channel)
             if not isinstance(order, Revive):
                 return 0
-            self._start(order.program, fds[0])
+            self._start(order.program, fds)
 
-    def _start(self, program: Program, output: int) -> None:
+    def _start(self, program: Program, streams: Sequence[int]) -> None:
         parent = os.fork()
         if parent == 0:
             code = CANNOT_RUN
@@ -123,14 +126,15 @@ class _NamedPrograms:
                 signal.set_wakeup_fd(-1)
                 signal.signal(signal.SIGCHLD, signal.SIG_DFL)
                 adopt_orphans()
-                if (pid := _spawn(self._order, program, output, self._tell)) is not None:
+                if (pid := _spawn(self._order, program, streams, self._tell)) is not None:
                     code = _wait_for_all(self._order, program.name, pid, self._tell)
             except BaseException:
                 traceback.print_exc()
                 sys.stderr.flush()
             finally:
                 os._exit(code)
-        os.close(output)
+        for fd in streams:
+            os.close(fd)
         self._parents[parent] = program.name
 
     def _reap(self) -> None:
@@ -185,17 +189,17 @@ def write_files(folder: Path, files: dict[str, str]) -> None:
                 break
 
 
-def _spawn(order: Start, program: Program, output: int, tell: Tell) -> int | None:
+def _spawn(order: Start, program: Program, streams: Sequence[int], tell: Tell) -> int | None:
     """Start the program and tell the harness; returns its pid, or None if it could not be run."""
     listen, say = os.pipe()
     pid = os.fork()
     if pid == 0:
         try:
-            os.write(say, _become(order, program, output).encode(errors="replace"))
+            os.write(say, _become(order, program, streams).encode(errors="replace"))
         finally:
             os._exit(CANNOT_RUN)
-    os.close(say)
-    os.close(output)
+    for fd in (say, *streams):
+        os.close(fd)
     with os.fdopen(listen, "rb") as pipe:
         failure = pipe.read().decode()
     if failure:
@@ -205,13 +209,12 @@ def _spawn(order: Start, program: Program, output: int, tell: Tell) -> int | Non
     return pid
 
 
-def _become(order: Start, program: Program, output: int) -> str:
+def _become(order: Start, program: Program, streams: Sequence[int]) -> str:
     """In the program's process: become the program. Returns why that failed."""
     try:
         os.setsid()
-        os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
-        os.dup2(output, 1)
-        os.dup2(output, 2)
+        for fd, source in enumerate(streams):
+            os.dup2(source, fd)
         for number in (signal.SIGINT, signal.SIGPIPE, signal.SIGCHLD):
             signal.signal(number, signal.SIG_DFL)
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
@@ -231,15 +234,16 @@ def _become(order: Start, program: Program, output: int) -> str:
 
 
 def _wait_for_all(order: Start, name: str, program: int, tell: Tell) -> int:
-    """Reap until no descendant is left; returns the exit code of the program's first process, as a shell would."""
-    code = 0
+    """Reap until no descendant is left; returns the program's exit code, as a shell would."""
+    code, in_background = 0, False
     while True:
         try:
             pid, status = os.wait()
         except ChildProcessError:
             return code if code >= 0 else 128 - code
-        if pid == program:
-            code = os.waitstatus_to_exitcode(status)
+        ended = os.waitstatus_to_exitcode(status)
+        if pid == program or (in_background and (ended in CRASHES or not _children())):
+            code, in_background = ended, not ended
             tell(Ended(order.node, order.incarnation, code, _children(), name))
 
 

@@ -69,6 +69,7 @@ class Program(msgspec.Struct, frozen=True):
     environment: dict[str, str]
     log: str
     """Name of its file below logs/."""
+    terminal: bool = True
 
 
 class Start(msgspec.Struct, frozen=True, tag=True):
@@ -136,7 +137,7 @@ class Started(msgspec.Struct, frozen=True, tag=True):
 
 
 class Ended(msgspec.Struct, frozen=True, tag=True):
-    """The first process of a node's program has ended. ``left``: so many others of it live on."""
+    """A program's first process has ended, or later one that crashed or was the last. ``left``: how many live on."""
 
     number: int
     incarnation: int

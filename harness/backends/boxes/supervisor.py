@@ -27,6 +27,7 @@ from pathlib import Path
 import msgspec
 
 from harness.backends.boxes import orders
+from harness.backends.boxes.assertion_files import AssertionFiles
 from harness.backends.boxes.disk.mount import mount as mount_disk
 from harness.backends.boxes.disk.server import serve
 from harness.backends.boxes.namespaces import (
@@ -68,13 +69,14 @@ from harness.backends.boxes.orders import (
     Started,
 )
 from harness.backends.boxes.private_files import mount_scratch
-from harness.backends.output import NodeOutput
+from harness.backends.output import NodeOutput, open_streams
 from harness.backends.same_code import python
 from harness.errors import HarnessFault
 from harness.ipc.children import EXIT_CRASHED as EXIT_CRASHED
 from harness.ipc.children import Children, print_to, wait_or_kill
 from harness.ipc.seq_queue import SeqQueue
 from harness.moved import keep_old_names
+from harness.record import assertions
 
 CLIENTS = "clients"
 CLOSE_S = 1.0
@@ -117,6 +119,7 @@ class _Server:
         self.outputs: dict[int, _Output] = {}
         """What nodes print, by descriptor."""
         self.channels: dict[int, _Channel] = {}
+        self.assertion_files = AssertionFiles()
         self.poll = select.poll()
 
     def run(self) -> None:
@@ -129,6 +132,7 @@ class _Server:
                     self._listen_to(self.outputs[fd])
                 elif fd == self.children.wake:
                     self._reap()
+                    self.assertion_files.serve()
                 elif fd in self.channels:
                     self._listen_to_init(fd)
                 elif fd == self.control.fileno():
@@ -240,7 +244,7 @@ class _Server:
         setup = self._setup
         place = setup.nodes[order.node]
         network = self._box(place.address)
-        outputs = [self._open_output(order, program) for program in order.programs]
+        streams = [fd for program in order.programs for fd in self._open_streams(order, program)]
         near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         near.setblocking(False)
         self.channels[near.fileno()] = _Channel(order.node, order.incarnation, near)
@@ -251,23 +255,24 @@ class _Server:
                 "node",
                 order.node,
                 order.incarnation,
-                {network, *outputs, far.fileno(), self.control.fileno()},
-                lambda: run_node(setup, order, network, outputs, self._tell, far),
+                {network, *streams, far.fileno(), self.control.fileno()},
+                lambda: run_node(setup, order, network, streams, self._tell, far),
             )
         finally:
             enter(self.processes, Space.PROCESSES)
             far.close()
-            for output in outputs:
-                os.close(output)
+            for fd in streams:
+                os.close(fd)
 
     def _revive(self, order: Revive) -> None:
         """If the node has died meanwhile, the notice of that is the answer."""
         for channel in self.channels.values():
             if (channel.node, channel.incarnation) == (order.node, order.incarnation):
-                output = self._open_output(order, order.program)
+                streams = self._open_streams(order, order.program)
                 with suppress(BrokenPipeError, ConnectionResetError):
-                    orders.send_order(channel.end, order, [output])
-                os.close(output)
+                    orders.send_order(channel.end, order, streams)
+                for fd in streams:
+                    os.close(fd)
 
     def _listen_to_init(self, fd: int) -> None:
         """It reports the end of a named program, which is passed on when its last output is in the log."""
@@ -287,16 +292,18 @@ class _Server:
         self.poll.unregister(fd)
         self.channels.pop(fd).end.close()
 
-    def _open_output(self, order: Start | Revive, program: Program) -> int:
-        """The end of a pipe that the program prints into."""
+    def _open_streams(self, order: Start | Revive, program: Program) -> list[int]:
+        """The program's standard input, output and error."""
         setup = self._setup
-        near, far = os.pipe2(os.O_CLOEXEC)
+        if file := program.environment.get(assertions.VARIABLE):
+            self.assertion_files.guard(Path(file))
+        near, far = open_streams(program.terminal)
         with suppress(PermissionError):  # its user has too many large pipes already; a small one is only slower
-            fcntl.fcntl(near, fcntl.F_SETPIPE_SZ, OUTPUT_BYTES)
+            fcntl.fcntl(near[-1], fcntl.F_SETPIPE_SZ, OUTPUT_BYTES)
         path = Path(setup.directory) / "logs" / program.log
         kept = NodeOutput(near, path, setup.log_events, setup.started_ns)
-        self.outputs[near] = _Output(order.node, order.incarnation, program.name, kept)
-        self.poll.register(near, select.POLLIN)
+        self.outputs[kept.fileno()] = _Output(order.node, order.incarnation, program.name, kept)
+        self.poll.register(kept, select.POLLIN)
         return far
 
     def _listen_to(self, output: _Output) -> bool:
@@ -318,8 +325,12 @@ class _Server:
 
     def _help(self, order: Help, queue: int) -> None:
         network = self._box(CLIENTS_ADDRESS)
+        environment = assertions.environment(Path(self._setup.directory), f"{CLIENTS}-{order.number + 1}", 1)
+        self.assertion_files.guard(Path(environment[assertions.VARIABLE]))
 
         def run() -> int:
+            os.environ.update(environment)
+            sys.stdout = os.fdopen(1, "w", buffering=1, closefd=False)
             enter(network, Space.NETWORK)
             socket.sethostname(CLIENTS)
             self._tell(Started("helper", order.number, 1))

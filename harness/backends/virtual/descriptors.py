@@ -93,7 +93,7 @@ class RandomDevice(Description):
 
 
 class Output(Description):
-    """A program's standard output and error. It is a pipe for the program, but the bytes never pass through it."""
+    """A program's standard output or error. It is a terminal or a pipe for the program, but the bytes never pass through it."""
 
     def __init__(self, take: Callable[[bytes], None]) -> None:
         self.take = take
@@ -101,6 +101,7 @@ class Output(Description):
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         data = thread.gather(spans)
         thread.machine.log_data(thread, data)
+        thread.machine.prints += 1
         self.take(data)
         return len(data)
 
@@ -362,7 +363,8 @@ def _without_descriptor(machine: Machine, kind: int, status: os.stat_result) -> 
         return PlainFile(status, machine.supervisor.real_start_ns)
     if kind == stat.S_IFCHR and os.major(status.st_rdev) == 1:
         return RandomDevice() if status.st_rdev in RANDOM_DEVICES else Description()
-    known = kind in (stat.S_IFSOCK, stat.S_IFIFO) and machine.known_files.get(status.st_ino)
+    ours = kind in (stat.S_IFSOCK, stat.S_IFIFO) or status.st_dev == machine.supervisor.terminals
+    known = ours and machine.known_files.get(status.st_ino)
     return known or (KernelSocket() if kind == stat.S_IFSOCK else Stream())
 
 

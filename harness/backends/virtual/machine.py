@@ -58,7 +58,8 @@ class Machine:
         self.stable_numbers: dict[tuple[int, int], int] = {}
         """Device and inode of a socket or pipe -> the number that the programs see instead."""
         self.refused: dict[str, int] = {}
-        """Name of a refused call -> the number of calls that the node had made when it last tried it."""
+        """Name of a refused call -> ``quiet_calls`` when the node last tried it."""
+        self.prints = 0
         self.calls = 0
         self.processor_s = 0.0
         """The real processor time of its processes that have ended."""
@@ -69,6 +70,11 @@ class Machine:
         self.hogs = 0
         self._parked: list[Thread] = []
         self._slice_ends_ns = 0
+
+    @property
+    def quiet_calls(self) -> int:
+        """How many calls the node has made, other than to print."""
+        return self.calls - self.prints
 
     def monotonic(self) -> int:
         return self.clock.monotonic(self.scheduler.now)

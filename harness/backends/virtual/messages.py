@@ -35,10 +35,11 @@ class Program(NamedTuple):
     log: str
     user: int
     group: int
+    terminal: bool = True
 
 
 class Ended(NamedTuple):
-    """The first process of a program has ended, or its last one."""
+    """The first process of a program has ended, or its last one, or one without a parent has crashed."""
 
     node: int
     program: str

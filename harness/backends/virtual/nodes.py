@@ -12,9 +12,11 @@ from typing import Any
 from msgspec.structs import replace
 
 from harness.backends.contract import CannotRun, Note
+from harness.backends.endings import BUG_LINES, exit_evidence
 from harness.backends.virtual import x86_64
 from harness.backends.virtual.launcher import USE_BOXES
 from harness.backends.virtual.messages import FOLDERS, Ended, Program
+from harness.checkers.blackbox.runtime_errors import reason
 from harness.record import assertions
 from harness.record.log_lines import last_lines
 from harness.systems.incarnation import Incarnation, incarnation, source_name
@@ -29,7 +31,8 @@ INHERITED = re.compile(
 FIXED = {"LANG": "C.UTF-8", "TZ": "UTC", "LSAN_OPTIONS": "detect_leaks=0", **x86_64.HIDE_RDRAND_FROM_OPENSSL}
 """LeakSanitizer needs ptrace for itself."""
 PATH_STEP = 1024
-SAID_LINES, BUG_LINES = 5, 100
+REASON_LINES = 2000
+"""How many of a program's last lines are searched for the reason why it ended."""
 
 
 def inherited_environment() -> dict[str, str]:
@@ -109,7 +112,9 @@ class VirtualNode:
             self._call(
                 "start",
                 self.number,
-                Program(process.name, process.command, environment, log, described.user, described.group),
+                Program(
+                    process.name, process.command, environment, log, described.user, described.group, process.terminal
+                ),
             )
         return {}
 
@@ -126,23 +131,23 @@ class VirtualNode:
         """Raises CannotRun if the program has probably ended because a call was refused."""
         part = self.parts[ended.program]
         part.alive = bool(ended.left)
-        part.exit_code = ended.code if ended.first else part.exit_code
+        part.exit_code = part.exit_code or ended.code
         if part.expected_to_die:
             if ended.left:
                 self._call("terminate", self.number, ended.program)
             return
         source = source_name(self.name, ended.program)
-        lines = last_lines(self._directory / "logs" / f"{source}.{part.starts}.log", BUG_LINES)
+        lines = last_lines(self._directory / "logs" / f"{source}.{part.starts}.log", REASON_LINES)
         if ended.refused and (ended.code or not ended.left):
-            said = f" Its last line: {lines[-1]!r:.300}." if lines else ""
+            said = f" It printed: {reason(lines)!r:.300}." if lines else ""
             raise CannotRun(
                 f"this program cannot run in virtual time: {source} exited with code {part.exit_code} right after it called "
                 f"{' and '.join(ended.refused)}, which is not simulated.{said} {USE_BOXES}"
             )
-        seen: Evidence = {"code": part.exit_code, "said": "\n".join(lines[-SAID_LINES:])}
-        admitted = [line for line in lines if self._system.bug_line and re.search(self._system.bug_line, line)]
-        seen |= ({"bug": admitted[-1]} if admitted else {}) | ({"process": ended.program} if ended.program else {})
-        if ended.left:
+        seen = exit_evidence(part.exit_code, lines[-BUG_LINES:], self._system.bug_line, ended.program)
+        if ended.left and part.exit_code:
+            self._call("kill", self.number, ended.program)
+        elif ended.left:
             note("background", (self.name,), seen | {"processes_left": ended.left})
         else:
             note("exit", (source,), seen)

@@ -32,6 +32,7 @@ def prepare(directory: Path, processors: int) -> None:
     _replace_run(directory)
     if not directory.is_relative_to("/dev/shm"):
         mount("virtual", Path("/dev/shm"), "tmpfs")
+    mount("virtual", Path("/dev/pts"), "devpts", options="newinstance,ptmxmode=666")
     if Path("/sys").is_dir():
         mount("virtual", Path("/sys"), "tmpfs", options="mode=755")
         for name, text in (host_facts.SYS | host_facts.processor_files(processors)).items():

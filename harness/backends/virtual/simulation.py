@@ -17,7 +17,8 @@ from typing import Any
 
 from harness.backends.boxes.namespaces import become_user, drop_host_capabilities
 from harness.backends.boxes.network import CLIENTS_ADDRESS
-from harness.backends.output import OutputLog
+from harness.backends.endings import CRASHES
+from harness.backends.output import OutputLog, open_streams
 from harness.backends.virtual import faults, sandbox
 from harness.backends.virtual.call_log import CallLog
 from harness.backends.virtual.calls.signals import send_signal
@@ -33,6 +34,7 @@ from harness.backends.virtual.scheduler import Scheduler
 from harness.backends.virtual.supervisor import Supervisor, processor_s
 from harness.backends.virtual.tracee import Process
 from harness.ipc.seq_queue import SeqQueue
+from harness.record import assertions
 from nemesis.draws import stream
 from nemesis.links import CLIENTS
 from nemesis.port import Evidence, Parameter
@@ -40,7 +42,7 @@ from nemesis.port import Evidence, Parameter
 CALLS_PER_TURN = (10**9, 10**9, 40, 5)
 """Each run has one of these: threads run until they wait, or are preempted after so many calls on average."""
 RECENT_CALLS = 300
-"""A program that ends within so many calls of a refused one has probably ended because of it."""
+"""A program that ends within so many calls of a refused one has probably ended because of it. Printing does not count."""
 OPEN_FILES = 16_384
 FLUSH_ROWS = 20_000
 
@@ -64,8 +66,8 @@ class Simulation:
         self.breakpoints.nodes = self.nodes
         homes = [sandbox.make_disk(machine.name) for machine in self.nodes]
         self._boxes = [sandbox.Box(*node) for node in setup.nodes]
-        self._logs: dict[tuple[Machine, str], tuple[OutputLog, int, int]] = {}
-        """Of each running program: its log, our end of its pipe, and its first process."""
+        self._logs: dict[tuple[Machine, str], tuple[OutputLog, dict[int, int], int]] = {}
+        """Of each running program: its log, our ends of its streams (by their inode numbers), and its first process."""
         self._closed_logs: list[OutputLog] = []
         self._started_ns: int | None = None
         self._undo: dict[int, list[faults.Undo]] = {}
@@ -121,7 +123,7 @@ class Simulation:
                 become_user(program.user, program.group)
 
         run = partial(os.execvpe, program.command[0], program.command, program.environment)
-        return self._spawn(machine, program.name, program.log, prepare, run)
+        return self._spawn(machine, program.name, program.log, prepare, run, program.terminal)
 
     def start_helper(self, name: str, call: bytes, line: int) -> int:
         """A copy of this process, on the clients' machine, that calls the pickled function with the queue ``line``."""
@@ -132,6 +134,7 @@ class Simulation:
             os.closerange(4, 2**31 - 1)
             self.supervisor.pages.adopt(shared=True)
             os.environ.update(self.setup.environment, PYTHONDONTWRITEBYTECODE="1")
+            os.environ[assertions.VARIABLE] = str(sandbox.ASSERTIONS / f"{name}.1.jsonl")
             sys.dont_write_bytecode = True  # the next run would import differently
             sys.stdout, sys.stderr = (os.fdopen(fd, "w", buffering=1, closefd=False) for fd in (1, 2))
 
@@ -147,19 +150,19 @@ class Simulation:
         finally:
             os.close(line)
 
-    def _spawn(self, machine: Machine, name: str, log_name: str, prepare: Any, run: Any) -> int:
-        ours, theirs = os.pipe()
+    def _spawn(self, machine: Machine, name: str, log_name: str, prepare: Any, run: Any, terminal: bool = False) -> int:
+        ours, theirs = open_streams(terminal)
         started_ns = self.scheduler.now if self._started_ns is None else self._started_ns
         events = self.setup.log_events if machine.number >= 0 else {}
         log = OutputLog(self.directory / "logs" / log_name, events, started_ns, lambda: self.scheduler.now, decimals=6)
 
-        def take(data: bytes) -> None:
-            for event in log.take(data):
+        def take(stream: int, data: bytes) -> None:
+            for event in log.take(data, stream):
                 self.scheduler.report(machine.number, f"said:{event}")
 
         def prepare_all() -> None:
             os.setpgid(0, 0)
-            for fd, source in enumerate((os.open(os.devnull, os.O_RDONLY), theirs, theirs)):
+            for fd, source in enumerate(theirs):
                 os.dup2(source, fd)
             os.umask(0o022)
             resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
@@ -168,28 +171,32 @@ class Simulation:
             )
             prepare()
 
-        machine.known_files[os.fstat(ours).st_ino] = Output(take)
+        streams = {os.fstat(far).st_ino: near for near, far in zip(ours, theirs[1:], strict=False)}
+        machine.known_files.update({inode: Output(partial(take, inode)) for inode in streams})
         process = self.supervisor.spawn(machine, name, prepare_all, run)
-        os.close(theirs)
+        for fd in theirs:
+            os.close(fd)
         if process is None:
             raise OSError(
-                f"a process for {machine.name} cannot be set up: {os.read(ours, 4096).decode(errors='replace')}"
+                f"a process for {machine.name} cannot be set up: {os.read(ours[-1], 4096).decode(errors='replace')}"
             )
-        self._logs[machine, name] = (log, ours, process.pid)
+        self._logs[machine, name] = (log, streams, process.pid)
         return process.pid
 
     def _on_end(self, process: Process, code: int) -> None:
         machine, name = process.machine, process.program
-        log, pipe, first = self._logs[machine, name]
-        left = len(self._processes(machine, name))
-        if process.pid == first or not left:
-            refused = [call for call, count in machine.refused.items() if machine.calls - count < RECENT_CALLS]
+        log, streams, first = self._logs[machine, name]
+        others = self._processes(machine, name)
+        left, in_background = len(others), process.parent is None and all(one.pid != first for one in others)
+        if process.pid == first or not left or (in_background and code in CRASHES):
+            refused = [call for call, count in machine.refused.items() if machine.quiet_calls - count < RECENT_CALLS]
             self.ended.append(Ended(machine.number, name, code, process.pid == first, left, refused))
             self.scheduler.events.append((machine.number, ""))
         if not left:
             del self._logs[machine, name]
-            machine.known_files.pop(os.fstat(pipe).st_ino)
-            os.close(pipe)
+            for inode, fd in streams.items():
+                del machine.known_files[inode]
+                os.close(fd)
             log.end()
             self._closed_logs.append(log) if self._started_ns is None else log.close()
 

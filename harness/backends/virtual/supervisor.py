@@ -62,6 +62,8 @@ class Supervisor:
         self.breakpoints = Breakpoints()
         self.real_start_ns = pages.created_ns
         """The host's wall clock when the run began. A file time after it would leak real time."""
+        self.terminals = Path("/dev/pts").stat().st_dev
+        """The device of the terminals that programs print to."""
         self.executed: dict[str, None] = {}
         """Programs and libraries that were run."""
         self.on_end: Callable[[Process, int], None] = lambda process, code: None

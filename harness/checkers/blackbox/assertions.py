@@ -13,12 +13,13 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from contextlib import suppress
 
 import msgspec
 
 from harness.checkers.case import Case, conclude
 from harness.checkers.recording import Recording, listed, shortened
-from harness.record.assertions import FOLDER, KEY, Assertion, parse, recorded_lines
+from harness.record.assertions import FOLDER, KEY, PARTS_MAX, Assertion, parse, recorded_lines, truncated
 from harness.record.log_lines import LogLine
 from harness.record.results import CheckResult, Verdict, Violation
 
@@ -32,7 +33,11 @@ Seen = tuple[Assertion, str, int, LogLine | None]
 
 
 def check(case: Case) -> CheckResult | None:
-    unreadable: list[str] = []
+    unreadable = [
+        f"{FOLDER}/{name} was opened over {PARTS_MAX:,} times and then truncated, so assertions were lost; open it for "
+        "appending"
+        for name in truncated(case.run.directory)
+    ]
     held: dict[str, int] = {}
     violations: dict[str, Violation] = {}
     names: set[str] = set()
@@ -76,6 +81,11 @@ def _assertions(case: Case, unreadable: list[str]) -> Iterator[Seen]:
                 yield one, line.source, line.incarnation, line
         except msgspec.DecodeError:
             continue  # any text may mention the key
+    for path in sorted((case.run.directory / "logs").glob("clients-*.log")):
+        for text in (text for text in path.read_bytes().splitlines() if KEY.encode() in text):
+            with suppress(msgspec.DecodeError, UnicodeDecodeError):
+                if (one := parse(text[max(0, text.find(b"{")) :])) is not None:
+                    yield one, path.stem, 1, None
 
 
 def _violation(case: Case, seen: Seen, forbidden: bool) -> Violation:
@@ -84,8 +94,10 @@ def _violation(case: Case, seen: Seen, forbidden: bool) -> Violation:
     where = f" at {location['file']}:{location.get('begin_line', 0)}" if location.get("file") else ""
     details = f", with {shortened(json.dumps(one.details, ensure_ascii=False), 200)}" if one.details else ""
     what = "was reached" if forbidden else "was false"
-    text = f"`{shortened(one.name)}`{where} {what} on {name} (incarnation {incarnation}){details}"
+    client = name.startswith("clients-") and name not in case.roster.names
+    who = "in a client" if client else f"on {name} (incarnation {incarnation})"
+    text = f"`{shortened(one.name)}`{where} {what} {who}{details}"
     rule = "assertion/unreachable" if forbidden else "assertion/always"
     violation = Recording(case).violation(text, *([line] if line else []), rule=rule, anomaly="Failed assertion")
     facts = {"assertion": one.name, "incarnation": incarnation, "location": location, "details": one.details}
-    return msgspec.structs.replace(violation, agents=(name,), details=facts)
+    return msgspec.structs.replace(violation, agents=() if client else (name,), details=facts)

@@ -5,7 +5,7 @@ or fail to start once while faults are active. `System.expected_errors` excuses 
 
 Rules
 -----
-* crash/panic: no node prints a panic, a fatal runtime error, or an uncaught programming error that ends a thread.
+* crash/panic: no node prints a panic, a fatal runtime error, or an uncaught programming error that ends a thread or task.
 * crash/assertion: no node prints a failed assertion.
 * crash/sanitizer: no node prints a report of a sanitizer or race detector.
 * crash/unprovoked: no node exits with an error or dies of a signal that the harness did not send.
@@ -34,7 +34,6 @@ START_NS = 10_000_000_000
 _DELIBERATE = (0, -signal.SIGTERM, -signal.SIGKILL, 128 + signal.SIGTERM, 128 + signal.SIGKILL)
 """A clean shutdown, or the work of somebody else, such as the kernel when memory runs out."""
 _REASON_NS = 1_000_000_000
-_REASONS = (re.compile(r"\w(Exception|Error): "), re.compile(r"(?i)\b(fatal|panic|error)\b"), re.compile(r"\S"))
 _MEMORY_ERRORS = (-signal.SIGSEGV, 128 + signal.SIGSEGV)
 
 
@@ -137,11 +136,10 @@ def _how(one: Exit) -> str:
 
 
 def _reason(case: Case, one: Exit) -> str:
-    """The last exception that the process printed, or else its last error, or else its last line."""
     recent = [
         line.text
         for line in case.logs.lines
         if line.source == one.node and -_REASON_NS <= line.time_ns - one.time_ns <= 1_000_000
     ] or one.output.strip().splitlines()
-    reason = next((text for pattern in _REASONS for text in reversed(recent) if pattern.search(text)), "")
-    return f" after printing `{shortened(reason.strip(), 200)}`" if reason else ""
+    reason = runtime_errors.reason(recent)
+    return f" after printing `{shortened(reason, 200)}`" if reason else ""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from harness.record.log_lines import LogFile, LogLine
 
@@ -24,6 +24,8 @@ SIGNATURES: tuple[tuple[str, str, str], ...] = (
     (ASSERTION, "TRAP: ", r"^TRAP: "),  # PostgreSQL
     (ASSERTION, "Invariant failure", r'"msg":"Invariant failure"'),  # MongoDB
     (PANIC, "panic", r"^panic: |\bhttp2?: panic serving |^thread (?:'.*'|\d+) .*panic(ked at|:) "),  # Go, Rust, Zig
+    (PANIC, "panicked at ", r"^panicked at .*:\d+:\d+"),  # Rust, from a program's own panic hook
+    (PANIC, "Segmentation fault", r"(^|: line \d+: +\d+ )Segmentation fault( |$)"),  # a shell whose child crashed
     (PANIC, "fatal error", r"^fatal error: |^# A fatal error has been detected by the Java Runtime"),  # Go, JVM
     (PANIC, "Exception in thread", rf'^Exception in thread ".*" \S*({_JAVA_BUGS})'),
     (PANIC, "Fatal Python error", r"^Fatal Python error: "),
@@ -35,29 +37,65 @@ SIGNATURES: tuple[tuple[str, str, str], ...] = (
     (PANIC, "by signal", r"crashed by signal: \d+|was terminated by signal (6|11): "),  # Redis, PostgreSQL
 )
 """(kind, text that a file must contain for the pattern to be tried, pattern of a line)"""
-_PYTHON_THREAD = re.compile(r"^Exception in thread .*:$")
+_PYTHON_HANDLERS = (
+    "Exception in thread ",
+    "Exception ignored in thread started by",
+    "exception was never retrieved",  # an asyncio task or future
+    "Exception in callback ",
+    "Unhandled exception in client_connected_cb",
+    "Fatal error: protocol.",
+    "Exception occurred during processing of request",  # socketserver
+    "Process Process-",  # multiprocessing
+)
+"""What Python prints before the traceback of an exception that ends a thread, a task, a handler or a worker."""
 _PYTHON_BUG = re.compile(r"^(Attribute|Type|Key|Index|Name|UnboundLocal|ZeroDivision|Recursion)Error\b")
-_TRACEBACK_LINES = 200
+_PYTHON_EXCEPTION = re.compile(r"^[A-Za-z_][\w.]*(: |$)")
+_PYTHON_CHAIN = ("During handling of the above", "The above exception was the direct cause")
+_TRACEBACK_LINES, _HEADER_LINES = 200, 6
+_REASONS = tuple(
+    re.compile(pattern)
+    for pattern in (
+        "|".join(pattern for _, _, pattern in SIGNATURES),
+        r"\w(Exception|Error): ",
+        r"""\b(FATAL|PANIC|CRITICAL|ERROR)\b|(?i:\b(fatal|panic|error)[:\]]|level"?[=:]"?(fatal|panic|error))""",
+        r"(?i)\b(fatal|panic|error)\b",
+        r"\S",
+    )
+)
+"""From the most to the least certain sign that a line says why a program stopped."""
 
 
 def reports(file: LogFile) -> Iterator[tuple[str, int]]:
     """(kind, position in ``file.lines``) of each line that reports a bug, in order."""
     patterns = [(kind, re.compile(pattern)) for kind, hint, pattern in SIGNATURES if hint in file.text]
-    threads = "Exception in thread" in file.text
-    if not patterns and not threads:
+    handlers = [text for text in _PYTHON_HANDLERS if text in file.text]
+    if not patterns and not handlers:
         return
     for place, line in enumerate(file.lines):
         if kind := next((kind for kind, pattern in patterns if pattern.search(line.text)), ""):
             yield kind, place
-        elif threads and _PYTHON_THREAD.match(line.text):
+        elif any(text in line.text for text in handlers):
             yield from _python_bug(file.lines, place)
 
 
 def _python_bug(lines: list[LogLine], start: int) -> Iterator[tuple[str, int]]:
     """A thread that dies of a broken connection is ordinary under faults; one that dies of a programming error is not."""
-    for place in range(start + 1, min(len(lines), start + _TRACEBACK_LINES)):
-        text = lines[place].text
-        if not text.startswith((" ", "Traceback")):
-            if _PYTHON_BUG.match(text):
-                yield PANIC, place
+    texts = [line.text for line in lines[start : start + _TRACEBACK_LINES]]
+    first = next(
+        (place for place, text in enumerate(texts[:_HEADER_LINES]) if text.startswith("Traceback")), len(texts)
+    )
+    for place in range(first, len(texts)):
+        chained = any(text.startswith(_PYTHON_CHAIN) for text in texts[place + 1 : place + 3])
+        if texts[place - 1].startswith(" ") and _PYTHON_EXCEPTION.match(texts[place]) and not chained:
+            if _PYTHON_BUG.match(texts[place]):
+                yield PANIC, start + place
             return
+
+
+def reason(lines: Sequence[str]) -> str:
+    """The line that most likely says why a program stopped, with the next one if it ends in a colon."""
+    for pattern in _REASONS:
+        for place in reversed(range(len(lines))):
+            if pattern.search(lines[place]):
+                return " ".join(one.strip() for one in lines[place : place + 1 + lines[place].endswith(":")])
+    return ""

@@ -8,6 +8,7 @@ import select
 import socket
 import stat
 from itertools import count
+from pathlib import Path
 from typing import NamedTuple
 
 from harness.backends.boxes.disk.volume import Inode
@@ -15,11 +16,14 @@ from harness.backends.virtual import host_facts
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import UNSEEN, Result
 from harness.backends.virtual.disk import Disk
+from harness.backends.virtual.messages import FOLDERS
 from harness.backends.virtual.tracee import RESTART, Thread, Waiting, signed
 from harness.backends.virtual.waiting import RETRY_NS, SIGNALLED, sleep_until
+from harness.record import assertions
 
 AT_CWD = -100
 PRIVATE = (b"/run", b"/tmp", b"/var", b"/dev/shm")
+_ASSERTIONS = bytes(FOLDERS / assertions.FOLDER) + b"/"
 _EXCHANGE = 2
 _LINKS_MAX = 40
 
@@ -129,6 +133,8 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
         return _open_text(thread, text, flags)
     if not flags & (os.O_NONBLOCK | os.O_RDWR | os.O_PATH | os.O_EXCL) and _is_named_pipe(thread, directory, path):
         return _open_named_pipe(thread, reach(thread, directory, path), flags)
+    if path.startswith(_ASSERTIONS) and flags & os.O_CREAT and not flags & os.O_APPEND:
+        assertions.move_aside(Path(os.fsdecode(path)))
     if not flags & (os.O_CREAT | os.O_TRUNC) or disk is None:
         return UNSEEN
     place = locate(thread, directory, path, follow=not flags & (os.O_NOFOLLOW | os.O_EXCL))

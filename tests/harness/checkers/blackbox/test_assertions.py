@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.record.assertions import VARIABLE, environment
+from harness.record.assertions import PARTS_MAX, SHARED, VARIABLE, environment, part
 from harness.record.results import Verdict
 from tests.harness.checkers.blackbox.recordings import Run
 
@@ -50,6 +50,21 @@ def test_sometimes_needs_to_hold_in_one_incarnation_only(tmp_path: Path) -> None
     write(run, line("sometimes", condition=True))
     write(run, line("sometimes"), incarnation=2)
     assert run.check("assertions").stats["reached"] == {"sometimes: m": 1}
+
+
+@pytest.mark.parametrize(("start", "verdict"), [(SHARED, Verdict.PASS), (b"", Verdict.INCONCLUSIVE)])
+def test_a_shared_file_that_was_truncated_is_not_a_pass(tmp_path: Path, start: bytes, verdict: Verdict) -> None:
+    run = Run(tmp_path)
+    path = Path(environment(run.directory, "n2", 1)[VARIABLE])
+    part(path, PARTS_MAX).touch()
+    path.write_bytes(start + line("always", condition=True).encode())
+    assert run.check("assertions").verdict is verdict
+
+
+def test_an_assertion_that_a_client_prints_counts(tmp_path: Path) -> None:
+    run = Run(tmp_path)
+    (tmp_path / "logs" / "clients-2.log").write_text(line("always"))
+    assert run.rules("assertions") == ["assertion/always"]
 
 
 def test_a_printed_assertion_has_a_time(tmp_path: Path) -> None:

@@ -7,6 +7,9 @@ import pytest
 from tests.harness.checkers.blackbox.recordings import Run
 
 THREAD = 'Exception in thread Thread-1 (run):\nTraceback (most recent call last):\n  File "a.py", line 1, in run\n'
+TRACEBACK = THREAD.partition("\n")[2]
+TASK = f"ERROR:asyncio:Task exception was never retrieved\nfuture: <Task finished name='Task-2'>\n{TRACEBACK}"
+CHAINED = f"\n\nDuring handling of the above exception, another exception occurred:\n\n{TRACEBACK}"
 ASAN = "==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x602"
 
 
@@ -19,6 +22,13 @@ ASAN = "==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x602"
         ('Exception in thread "main" java.lang.ArrayIndexOutOfBoundsException: 3', "panic"),
         ("terminate called after throwing an instance of 'std::out_of_range'", "panic"),
         (THREAD + "AttributeError: 'NoneType' object has no attribute 'send'", "panic"),
+        (TASK + "KeyError: 'peer'", "panic"),
+        (f"Exception in callback tick()\nhandle: <TimerHandle>\n{TRACEBACK}TypeError: no", "panic"),
+        (f"{THREAD}OSError: down{CHAINED}NameError: name 'retry' is not defined", "panic"),
+        ("panicked at src/net.rs:25:8:\nno key", "panic"),
+        ("start.sh: line 3:    12 Segmentation fault      ./server", "panic"),
+        (TASK + "ConnectionRefusedError: [Errno 111]", None),
+        (f"{THREAD}KeyError: 'n2'{CHAINED}ConnectionError: no link to n2", None),
         ("db: log.c:12: append: Assertion `index > 0' failed.", "assertion"),
         ("F0102 10:00:00.1 7 log.cc:9] Check failed: a == b", "assertion"),
         ("AssertionError: term went back", "assertion"),
@@ -60,6 +70,21 @@ def test_which_exits_are_bugs(tmp_path: Path, fault: str, target: str, text: str
     run.log(4.2, "n1", text)
     run.note(4.3, "exit", "n1", code=code, said=text)
     assert run.rules("crashes") == rules
+
+
+@pytest.mark.parametrize(
+    ("before", "cause", "after"),
+    [
+        ("ERROR peer is down", "FATAL cannot open the log:\nbad magic", "Please report this error to us."),
+        ("starting", "Error: the key is too short", "If this error persists, see the manual."),
+        ("starting", "an error has occurred", "bye"),
+    ],
+)
+def test_a_crash_quotes_its_cause_and_not_the_advice(tmp_path: Path, before: str, cause: str, after: str) -> None:
+    run = Run(tmp_path)
+    run.log(4.2, "n1", f"{before}\n{cause}\n\n{after}")
+    run.note(4.3, "exit", "n1", code=1)
+    assert f"`{' '.join(cause.splitlines())}`" in run.violation("crashes").sentence
 
 
 def test_an_io_error_excuses_only_the_incarnation_that_saw_it(tmp_path: Path) -> None:

@@ -1,0 +1,48 @@
+"""Gives every process that opens its node's assertion file a file of its own, so that it cannot truncate another's.
+
+The supervisor holds a read lease (``F_SETLEASE``) on an empty file. The kernel then suspends a process that opens the file for
+writing and sends SIGIO. The supervisor moves the file aside, puts a new one in its place and lets the process continue. A named
+pipe would be simpler, but the Go SDK gives up if it cannot truncate its file.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import signal
+from contextlib import suppress
+from pathlib import Path
+
+from harness.record import assertions
+
+
+class AssertionFiles:
+    """For a process that has a wake-up descriptor for signals. Call ``serve`` whenever that becomes readable."""
+
+    def __init__(self) -> None:
+        self._leases: dict[Path, tuple[int, int]] = {}
+        """Path -> the descriptor that holds the lease, and how often the file has been opened."""
+        signal.signal(signal.SIGIO, lambda *_: None)
+
+    def guard(self, path: Path, opened: int = 0) -> None:
+        fresh = path.with_suffix(".new")
+        if opened < assertions.PARTS_MAX:
+            fd = os.open(fresh, os.O_RDONLY | os.O_CREAT | os.O_CLOEXEC, 0o666)
+            try:
+                fcntl.fcntl(fd, fcntl.F_SETLEASE, fcntl.F_RDLCK)
+                self._leases[path] = (fd, opened)
+            except OSError:  # a file system without leases, such as NFS
+                os.close(fd)
+        else:
+            fresh.write_bytes(assertions.SHARED)
+        fresh.replace(path)
+
+    def serve(self) -> None:
+        for path, (fd, opened) in list(self._leases.items()):
+            if fcntl.fcntl(fd, fcntl.F_GETLEASE) != fcntl.F_RDLCK:
+                del self._leases[path]
+                with suppress(OSError):
+                    os.link(path, assertions.part(path, opened + 1))
+                    self.guard(path, opened + 1)
+                    fcntl.fcntl(fd, fcntl.F_SETLEASE, fcntl.F_UNLCK)
+                os.close(fd)

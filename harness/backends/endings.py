@@ -1,0 +1,26 @@
+"""When a program counts as ended, and what the run records about its end. Shared by boxes and virtual time.
+
+A program whose first process exits with code 0 has gone into the background and lives as long as any of its processes. If
+the first process fails, or a process in the background crashes, the backend kills the others, as an init system would.
+"""
+
+from __future__ import annotations
+
+import re
+import signal
+
+from nemesis.port import Evidence
+
+SAID_LINES = 5
+"""How many of a program's last lines are recorded with its exit."""
+BUG_LINES = 100
+"""How many are searched for the system's ``bug_line``, which a stack trace may follow."""
+CRASHES = frozenset(-one for one in (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGILL, signal.SIGFPE))
+"""The exit codes of processes that crashed."""
+
+
+def exit_evidence(code: int | None, lines: list[str], bug_line: str, process: str) -> Evidence:
+    """``lines``: the last ``BUG_LINES`` of the program's output. ``process``: its name, if the node runs several."""
+    evidence: Evidence = {"code": code, "said": "\n".join(lines[-SAID_LINES:])}
+    admitted = [line for line in lines if bug_line and re.search(bug_line, line)]
+    return evidence | ({"bug": admitted[-1]} if admitted else {}) | ({"process": process} if process else {})

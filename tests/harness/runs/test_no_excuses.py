@@ -1,0 +1,98 @@
+"""No crash, failed assertion or logged conflict is lost on its way from the program to the verdict, on either backend."""
+
+import json
+
+import pytest
+
+from harness.backends.contract import CannotRun
+from tests.harness.runs.habits import BACKENDS, results_of, violations
+
+pytestmark = pytest.mark.parametrize("backend", BACKENDS)
+HELPER = "if not os.fork(): time.sleep(1000)\n"
+DAEMON = "if os.fork(): os._exit(0)\n"
+AGREEMENT = r"agreement = {'slot': r'slot (?P<key>\d+) holds (?P<value>.*)'}"
+
+
+def assertion(condition):
+    fields = {"assert_type": "always", "condition": condition, "message": f"is {condition}"}
+    return repr(json.dumps({"antithesis_assert": fields}) + "\n")
+
+
+@pytest.mark.parametrize(
+    ("start", "end", "how"),
+    [
+        (HELPER, "os.kill(os.getpid(), 11)", "died of SIGSEGV"),
+        (DAEMON + HELPER, "os.abort()", "died of SIGABRT"),
+        (DAEMON, "os._exit(3)", "exited with code 3"),
+    ],
+    ids=["with a helper", "daemon with a helper", "daemon"],
+)
+def test_other_processes_do_not_excuse_a_crash(tmp_path, backend, start, end, how):
+    found = violations(results_of(tmp_path, backend, f"{start}after_first_write()\n{end}"))
+    assert how in found["crash/unprovoked"]
+
+
+def test_assertions_survive_a_child_that_truncates_the_file_and_those_of_clients_count(tmp_path, backend):
+    server = f"""
+def record(line):
+    fd = os.open(os.environ["ANTITHESIS_SDK_LOCAL_OUTPUT"], os.O_RDWR | os.O_CREAT)
+    os.ftruncate(fd, 0)
+    os.write(fd, line.encode())
+record({assertion(False)})
+if not os.fork():
+    record({assertion(True)})
+    os._exit(0)
+os.wait()
+serve()
+"""
+    line = assertion(False).replace("is False", "of the client")
+    client = f"def close(self): print({line}, file=open(os.environ['ANTITHESIS_SDK_LOCAL_OUTPUT'], 'a'))"
+    check = next(one for one in results_of(tmp_path, backend, server, client=client).checks if one.name == "assertions")
+    assert {one.details["assertion"]: one.agents for one in check.violations} == {
+        "is False": ("n1",),
+        "of the client": (),
+    }
+    assert check.stats["reached"] == {"always: is True": 1}
+
+
+def test_lines_that_c_would_buffer_are_checked(tmp_path, backend):
+    server = "import ctypes\nfor value in b'a', b'b': ctypes.CDLL(None).printf(b'slot 1 holds %s\\n', value)\nserve()"
+    assert "agreement/two-values" in violations(results_of(tmp_path, backend, server, AGREEMENT))
+
+
+def test_lines_of_threads_and_streams_do_not_mix_and_input_stays_open(tmp_path, backend, monkeypatch):
+    monkeypatch.setenv("PYTHONUNBUFFERED", "1")
+    server = """
+def repeat(*words, **options):
+    for _ in range(300):
+        print(*words, **options)
+        time.sleep(0.0001)
+os.write(1, b"slot 1 holds ")
+os.write(2, b"a warning\\n")
+os.write(1, b"this value\\n")
+_thread.start_new_thread(repeat, ("another", "line"))
+_thread.start_new_thread(serve, ())
+repeat("slot", 1, "holds", "this", "value")
+input()
+"""
+    results = results_of(tmp_path, backend, server, AGREEMENT)
+    assert results.verdict == "PASS", results.sentence
+
+
+def test_a_system_can_do_without_a_terminal(tmp_path, backend):
+    server = "assert not os.isatty(1) and os.environ['PYTHONUNBUFFERED']\nserve()"
+    assert results_of(tmp_path, backend, server, "terminal = False").verdict == "PASS"
+
+
+def test_a_long_stack_trace_does_not_hide_a_refused_call(tmp_path, backend):
+    if backend != "virtual":
+        pytest.skip("boxes refuse no call")
+    server = """
+import ctypes
+ctypes.CDLL(None).syscall(425, 1, 0)
+for line in [b"fatal error: no ring\\n"] + [b"frame\\n"] * 1000:
+    os.write(2, line)
+os._exit(2)
+"""
+    with pytest.raises(CannotRun, match=r"io_uring_setup.*no ring.*torture run"):
+        results_of(tmp_path, backend, server)
