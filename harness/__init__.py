@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from harness.api.running import run, simulate
     from harness.checkers.checker import Checker, Inconclusive
     from harness.errors import HarnessFault, UserError
+    from harness.systems.image import Image
     from harness.systems.system import Refused, System
     from harness.workloads.workload import Workload
     from nemesis.faults import Fault
@@ -28,6 +29,7 @@ __all__ = [
     "Checker",
     "Fault",
     "HarnessFault",
+    "Image",
     "Inconclusive",
     "Interrupted",
     "Plan",
@@ -48,6 +50,7 @@ _HOMES = {
     "harness.api.running": ("run", "simulate"),
     "harness.checkers.checker": ("Checker", "Inconclusive"),
     "harness.errors": ("HarnessFault", "UserError"),
+    "harness.systems.image": ("Image",),
     "harness.systems.system": ("Refused", "System"),
     "harness.workloads.workload": ("Workload",),
     "nemesis.faults": ("Fault",),

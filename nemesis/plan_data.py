@@ -54,6 +54,8 @@ class SystemUsed(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     """The settings that differ from the system's defaults, from ``--set NAME=VALUE``."""
     pickled: str = ""
     """The system object itself, if it was passed to the Python API and has no file that could stand for it."""
+    images: dict[str, str] = {}
+    """The name of each container image -> its digest. The plan runs only these images."""
 
 
 class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

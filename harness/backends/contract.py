@@ -175,6 +175,9 @@ class BlackBoxBackend(Backend, Protocol):
     def processes(self, name: str) -> list[int]:
         """The process ids of a node's program; empty if they cannot be inspected."""
 
+    def written_to_image(self, name: str) -> list[str]:
+        """For a node that runs in an image: files that it has written outside its volumes."""
+
     def listening(self, name: str) -> list[tuple[str, int]]:
         """The addresses and ports on which a node accepts TCP connections."""
 

@@ -21,7 +21,7 @@ from harness.backends.output import FIRST_BYTES
 from harness.errors import UserError
 from harness.record import assertions
 from harness.record.log_lines import last_lines
-from harness.systems.hooks import SETUP_IS_WRONG, near_misses
+from harness.systems.hooks import SETUP_IS_WRONG, images_of, near_misses
 from harness.systems.system import System
 from nemesis.port import Evidence
 
@@ -36,6 +36,7 @@ ERROR = re.compile(
 )
 INFO = re.compile(r'\b(INFO|DEBUG|NOTICE)\b| [DIN] \| |"s":"[ID]\d?"|"level":"(info|debug)"')
 REFUSES_ROOT = re.compile(r'as (the )?(root|superuser)|"root" execution', re.IGNORECASE)
+CHANGES_USER = re.compile(r"chown|setgroups|set(res|e)?[ug]id|switching to|su-exec|gosu|setpriv", re.IGNORECASE)
 ERROR_LINES = 200
 """How much of the end of a log is searched for an error."""
 REPORT_S = 5.0
@@ -141,6 +142,10 @@ class SetUp:
     def _advice(self, said: str) -> str:
         if REFUSES_ROOT.search(said) and not self.system.refuses_root:
             return "\n  if it refuses to run as root, add refuses_root = True to the class"
+        if CHANGES_USER.search(said) and images_of(self.system):
+            return (
+                '\n  a node has only one user, so start as the one that the program switches to: Image(…, user="NAME")'
+            )
         if "read-only file system" in said.lower() and self.system.isolated:
             return "\n  with isolated = True it can write only to node.folder, /tmp, /var, /run, /dev/shm and its home"
         return self._install(said).replace("; ", "\n  ") if self.ended else ""
@@ -172,7 +177,12 @@ class SetUp:
             counts = self.world.disk_counts(node.name)
             if counts is None:
                 continue
-            elsewhere = [] if counts["writes"] else written_elsewhere(self.world.processes(node.name), node.folder)
+            if counts["writes"]:
+                elsewhere = []
+            elif node.role in images_of(self.system):
+                elsewhere = self.world.written_to_image(node.name)
+            else:
+                elsewhere = written_elsewhere(self.world.processes(node.name), node.folder)
             elsewhere = [file for file in elsewhere if Path(file).parent.name != assertions.FOLDER]
             found[node.name] = {"writes": counts["writes"], "syncs": counts["syncs"], "writes_elsewhere": elsewhere}
             if expired := counts.get("holds_expired"):

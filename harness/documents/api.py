@@ -16,6 +16,7 @@ from harness.runs.result import RunResult
 from harness.search.replay import ReplayResult
 from harness.search.shrink import ShrinkResult
 from harness.search.tally import CampaignResult
+from harness.systems.image import Image
 from harness.systems.system import Node, System
 
 INTRODUCTION = """\
@@ -70,6 +71,7 @@ trust, as you would any Python file.
 """
 CLASSES = {
     "System": "How your nodes start and how clients talk to them. See [your system](../your-system.md).",
+    "Image": "A container image, with the options that `docker run` would get.",
     "Refused": "Raise it in a client if the operation certainly had no effect.",
     "Workload": "What clients do, and the model that checks it. See [workloads](../workloads.md).",
     "Checker": "Your own check of a run. Its method `check(run)` gets a `Recording`, described below.",
@@ -81,7 +83,7 @@ CLASSES = {
     "Interrupted": "A `KeyboardInterrupt`, raised after Ctrl-C. Its `result` is what was done and saved by then.",
 }
 FUNCTIONS = ("run", "simulate", "replay", "shrink", "check")
-RECORDS = (Node, RunResult, CampaignResult, ReplayResult, ShrinkResult, Recording, Op, InjectedFault, LogLine)
+RECORDS = (Node, Image, RunResult, CampaignResult, ReplayResult, ShrinkResult, Recording, Op, InjectedFault, LogLine)
 
 
 def document() -> str:
@@ -94,7 +96,7 @@ def document() -> str:
         markdown(("option", "meaning"), options),
         "## Classes",
         markdown(("name", "purpose"), ((f"`{name}`", about) for name, about in CLASSES.items())),
-        "## System\n\nDerive your class from `System`. Only `command` and `connect` are required.",
+        "## System\n\nDerive your class from `System`. It needs `command` or `image`, and `connect` or `client_command`.",
         markdown(("attribute", "default", "meaning"), _attributes(System)),
         markdown(("method", "meaning"), _methods(System)),
         *(f"## {kind.__name__}\n\n{markdown(('member', 'meaning'), _members(kind))}" for kind in RECORDS),

@@ -18,6 +18,7 @@ from harness.runs.digests import note_digests
 from harness.runs.run import Run
 from harness.runs.scheduling import must_know_targets, unavailable_kinds
 from harness.systems import declared
+from harness.systems.container import image_digests
 from harness.systems.hooks import has_hook
 from harness.systems.resolve import system_of, system_used
 from harness.workloads.catalogue import choose_workload, find_workload
@@ -62,7 +63,7 @@ class BlackBoxProcedure:
 
     @staticmethod
     def validate(plan: Plan) -> None:
-        system_of(plan)
+        image_digests(system_used(plan), system_of(plan))
 
     def keeps(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
         if self._run.phase == "start" and kind in ("exit", "background"):

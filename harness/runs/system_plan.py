@@ -9,6 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import UserError
+from harness.systems.container import image_digests
 from harness.systems.find import load, must_have_packages, named, parse_settings
 from harness.systems.hooks import default_nodes, node_roles
 from harness.systems.system import System
@@ -71,6 +72,7 @@ def base_plan(asked: Asked) -> Plan:
     used = system_used(asked)
     system = load(used)
     must_have_packages(system)
+    used = replace(used, images=image_digests(used, system))
     if named_workload := with_options(asked.workload or used.workload, asked.keys, asked.mix):
         if not named_workload.startswith("@"):
             find_workload(named_workload)

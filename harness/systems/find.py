@@ -145,6 +145,12 @@ def file_of(system: System) -> str:
     return str(names.get(_NAMED_AS) or names.get("__file__"))
 
 
+def folder_of(system: System) -> Path:
+    """The directory to which the system's paths are relative: that of its file if it exists here, else the current one."""
+    file = getattr(sys.modules.get(type(system).__module__), "__file__", None)
+    return Path(file).absolute().parent if file and Path(file).parent.is_dir() else Path.cwd()
+
+
 def _must_be_setting(system: str, settings: dict[str, tuple[str, ...]], name: str, value: str) -> None:
     if name not in settings:
         there_are = f"it has {', '.join(settings)}" if settings else "it has none"
@@ -270,7 +276,7 @@ def _must_be_complete(class_: type[System], file: Path) -> None:
             raise SystemMistake(
                 f"{place}: {class_.__name__}.{name} is not a known attribute or method; did you mean {near[0]}?"
             )
-    replaced = {"command": has_hook(class_, "processes"), "connect": "connect_cluster" in own}
+    replaced = {"command": has_hook(class_, "processes") or "image" in own, "connect": "connect_cluster" in own}
     for name in MUST_SAY:
         if getattr(class_, name) is getattr(System, name) and not replaced[name]:
             what = {"command": "how a node starts", "connect": "how a client connects"}[name]

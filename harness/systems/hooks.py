@@ -8,11 +8,15 @@ from __future__ import annotations
 
 import difflib
 import inspect
-from collections.abc import Iterator
+import os
+from collections.abc import Iterator, Mapping
 from types import CodeType
 from typing import Any
 
+import msgspec
+
 from harness.errors import UserError
+from harness.systems.image import Image
 from harness.systems.system import Cluster, Node, System
 
 CALLED_ONCE = ("setup", "prepare")
@@ -50,6 +54,17 @@ def roles_of(system: System) -> dict[str, int]:
     return roles if isinstance(roles, dict) and all(type(n) is int and n > 0 for n in roles.values()) else {}
 
 
+def images_of(system: System) -> dict[str, Image]:
+    """Role -> image, for the roles that have one. The role of a system without ``roles`` is the empty string."""
+    chosen: Any = system.image
+    by_role = chosen if isinstance(chosen, Mapping) else dict.fromkeys(roles_of(system) or [""], chosen)
+    return {
+        role: one if isinstance(one, Image) else Image(os.fspath(one))
+        for role, one in by_role.items()
+        if one and isinstance(one, Image | str | os.PathLike)
+    }
+
+
 def default_nodes(system: System) -> int:
     return sum(roles_of(system).values()) or system.nodes
 
@@ -84,6 +99,15 @@ def malformed(system: System) -> Iterator[str]:
     for role in wanted:
         if role not in roles_of(system):
             yield f"client_roles names {role!r}, but the roles are: {', '.join(roles_of(system)) or 'none'}"
+    if "image" in unused and system.image and not images_of(system):
+        yield 'image must be a name such as "my-store.tar", an Image, or a dict from roles to these'
+    for role, image in images_of(system).items():
+        if role not in (roles_of(system) or [""]):
+            yield f"image names the role {role!r}, but the roles are: {', '.join(roles_of(system)) or 'none'}"
+        try:
+            msgspec.convert(msgspec.structs.asdict(image), Image)
+        except msgspec.ValidationError as error:
+            yield f"image: {error}"
 
 
 def near_misses(system: System) -> Iterator[str]:

@@ -10,8 +10,10 @@ from typing import Any
 
 import msgspec
 
+from harness.images.root import Root
+from harness.systems.container import Container
 from harness.systems.find import SystemMistake, blamed
-from harness.systems.hooks import has_hook, node_roles
+from harness.systems.hooks import has_hook, images_of, node_roles
 from harness.systems.programs import search_path
 from harness.systems.system import Cluster, Node, System
 from nemesis.checks import is_name
@@ -45,6 +47,8 @@ class Incarnation(msgspec.Struct, frozen=True):
     """Who the processes appear to be. The node's files appear to be theirs."""
     isolated: bool
     """The node may change nothing on the host."""
+    root: Root | None = None
+    """Set if it runs in an image."""
 
 
 def make_cluster(system: System, names: Sequence[str], address: Callable[[int], str], data: Path) -> Cluster:
@@ -56,26 +60,38 @@ def make_cluster(system: System, names: Sequence[str], address: Callable[[int], 
 
 
 def incarnation(
-    system: System, node: Node, cluster: Cluster, *, empty_disk: bool, inherited: Mapping[str, str] = os.environ
+    system: System,
+    node: Node,
+    cluster: Cluster,
+    *,
+    empty_disk: bool,
+    inherited: Mapping[str, str] = os.environ,
+    container: Container | None = None,
 ) -> Incarnation:
     """Set ``node.incarnation`` and ``node.upgrades`` first. ``empty_disk``: at the first start, and after a wipe.
-    ``inherited``: the variables that it gets besides the system's own. Raises SystemMistake."""
+    ``inherited``: the variables that it gets besides the system's own and its image's. Raises UserError."""
     with blamed(system):
         commands = _commands(system, node, cluster)
         own = {name: str(value) for name, value in system.environment(node, cluster).items()}
         files = dict(system.files(node, cluster)) if empty_disk else {}
         before = system.prepare(node, cluster) if empty_disk and has_hook(system, "prepare") else []
+    environment = {name: value for name, value in inherited.items() if name.lower() not in PROXIES}
+    environment.pop("PYTHONUNBUFFERED", None)
+    environment |= ON_TERMINAL if system.terminal else ON_PIPE
+    environment |= (container.environment if container else {"PATH": search_path()}) | own
+    if container is not None:
+        commands = {name: container.command(words, environment["PATH"]) for name, words in commands.items()}
     first = next(iter(commands))
     commands[first] += system.arguments
     if before:
         script = "".join(f"{shlex.join(_words(system, 'each command of prepare()', one))} && " for one in before)
         commands[first] = ("sh", "-c", f'{{ {script}:; }} </dev/null >&2 && exec "$@"', "prepare", *commands[first])
-    environment = {name: value for name, value in inherited.items() if name.lower() not in PROXIES}
-    environment.pop("PYTHONUNBUFFERED", None)
-    environment |= (ON_TERMINAL if system.terminal else ON_PIPE) | {"PATH": search_path()} | own
     user, group = (NOBODY, NOBODY) if system.refuses_root and os.getuid() == 0 else (os.getuid(), os.getgid())
     processes = tuple(Process(name, command, environment, system.terminal) for name, command in commands.items())
-    return Incarnation(processes, files, user, group, system.isolated is True)
+    if container is None:
+        return Incarnation(processes, files, user, group, system.isolated is True)
+    user, group = (NOBODY, NOBODY) if system.refuses_root and not container.user else (container.user, container.group)
+    return Incarnation(processes, files, user, group, True, container.root)
 
 
 def process_names(system: System, cluster: Cluster) -> dict[str, tuple[str, ...]]:
@@ -94,8 +110,10 @@ def source_name(node: str, process: str) -> str:
 
 
 def _commands(system: System, node: Node, cluster: Cluster) -> dict[str, tuple[str, ...]]:
+    """An empty command stands for the image's own."""
     if not has_hook(system, "processes"):
-        return {"": _words(system, "command()", system.command(node, cluster))}
+        words = [] if type(system).command is System.command else system.command(node, cluster)
+        return {"": () if words == [] and node.role in images_of(system) else _words(system, "command()", words)}
     named = system.processes(node, cluster)
     if not isinstance(named, Mapping) or not named or not all(_is_process_name(name) for name in named):
         raise SystemMistake(

@@ -21,13 +21,14 @@ Every other method has a default. ``docs/your-system.md`` is the manual.
 from __future__ import annotations
 
 import typing
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 from typing import ClassVar
 
 import msgspec
 
 from harness.systems.awaiting import awaited
+from harness.systems.image import Image
 
 
 class Node(msgspec.Struct, frozen=True, eq=False):
@@ -92,6 +93,10 @@ class System:
     """
     client_roles: ClassVar[tuple[str, ...]] = ()
     """The roles that clients connect to; by default all. ``ready`` and the final reads use only these nodes."""
+    image: str | Image | Mapping[str, str | Image] = ""
+    """The container image that the nodes run in, or role -> image: a ``docker save`` archive, an OCI layout or a root
+    directory, relative to the system file; or a name for docker, podman or skopeo to fetch.
+    """
     isolated: ClassVar[bool] = False
     """Full isolation: a node can change nothing on the host. Otherwise only /tmp, /var, /run and /dev/shm are private."""
     refuses_root: ClassVar[bool] = False
@@ -173,7 +178,7 @@ class System:
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         """The command line that starts this node. It is called before every start, and the program must stay in the
-        foreground.
+        foreground. With an ``image``, the default is its ``Entrypoint`` and ``Cmd``.
         """
         raise NotImplementedError
 

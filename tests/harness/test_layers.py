@@ -36,7 +36,7 @@ LAYERS = (
     {"harness.examples"},
     {"harness.workloads", "harness.systems"},
     {"harness.maelstrom"},
-    {"harness.own_files", "harness.lines"},
+    {"harness.own_files", "harness.lines", "harness.images"},
     {"harness.errors"},
     {"nemesis", "paxos_impl"},
     {"harness.ipc", "harness.moved"},

@@ -10,6 +10,7 @@ from typing import Any, Self
 import msgspec
 
 from harness.backends.boxes.cluster import BoxedCluster, unsupported
+from harness.backends.boxes.image_root import written_to_image
 from harness.backends.contract import BlackBoxBackend, Note, WatchedEvent
 from harness.backends.leaders import Leaders
 from harness.backends.set_up import listening
@@ -108,6 +109,9 @@ class BoxesBackend(WithLoad, BoxedCluster):
         """Those of a node's program."""
         victims = [member.victim for member in self._members if member.name == name and member.victim is not None]
         return [process.pid for victim in victims for process in victim.members()]
+
+    def written_to_image(self, name: str) -> list[str]:
+        return written_to_image(self._root_pid(), self._folders.scratch / name)
 
     def listening(self, name: str) -> list[tuple[str, int]]:
         return next((places for pid in self.processes(name) if (places := listening(pid))), [])

@@ -58,6 +58,8 @@ from harness.backends.with_load import Helper
 from harness.errors import UserError
 from harness.ipc.seq_queue import SeqQueue
 from harness.record import assertions
+from harness.systems.container import containers, hostnames
+from harness.systems.hooks import images_of
 from harness.systems.incarnation import make_cluster, source_name
 from harness.systems.system import Node, System
 from nemesis.faults import DISK_COUNTERS, KINDS, Parameter, beyond_disks, steps_as
@@ -91,7 +93,7 @@ class BoxedCluster(RealTimeBackend[BoxedNode]):
         names = members(plan.cluster)
         if len(names) > NODES_MAX:
             raise BackendError(f"{len(names)} nodes are too many: boxes support at most {NODES_MAX}")
-        self._folders = Folders(self.data, own_disks=not abilities().disks)
+        self._folders = Folders(self.data, own_disks=not abilities().disks, images=bool(images_of(system)))
         self.cluster = make_cluster(system, [name for name, _ in names], node_address, self._folders.seen)
         nodes = [
             BoxedNode(role, node, system, self.cluster, directory.resolve())
@@ -122,7 +124,11 @@ class BoxedCluster(RealTimeBackend[BoxedNode]):
         logs.mkdir(parents=True, exist_ok=True)
         (self.directory / assertions.FOLDER).mkdir(exist_ok=True)
         self._folders.make([member.name for member in self._members])
+        in_images = containers(self.plan, self.system, self.cluster)
         for member in self._members:
+            member.container = in_images.get(member.name)
+            if member.container:
+                member.container.root.fill(self._folders.backing(member.name))
             write_files(self._folders.backing(member.name), member.describe(empty_disk=True).files)
         ends = [SeqQueue.pair()]
         self._line = Line(ends[0][0])
@@ -151,6 +157,7 @@ class BoxedCluster(RealTimeBackend[BoxedNode]):
                     folder=str(member.node.folder),
                     backing=str(self._folders.backing(member.name)),
                     scratch=str(self._folders.scratch / member.name),
+                    hostnames=hostnames(self.system, member.node),
                 )
                 for member in self._members
             ),

@@ -16,14 +16,14 @@ class Folders:
     System files put ``node.folder`` into configuration files and shell commands without quoting it. So if the path of ``data``
     has spaces or other special characters, the nodes see their folders in a temporary directory instead."""
 
-    def __init__(self, data: Path, own_disks: bool) -> None:
-        """``own_disks``: each folder is the mount point of a disk of ours."""
+    def __init__(self, data: Path, own_disks: bool, images: bool = False) -> None:
+        """``own_disks``: each folder is the mount point of a disk of ours. ``images``: nodes run in images, where the path
+        of ``data`` could collide with a volume."""
         self.data = data
         self._own_disks = own_disks
         self._names: list[str] = []
-        self.seen = (
-            data if PLAIN_PATH.fullmatch(str(data)) else Path(tempfile.mkdtemp(prefix="torture-", dir="/tmp")).resolve()
-        )
+        in_place = PLAIN_PATH.fullmatch(str(data)) and not images
+        self.seen = data if in_place else Path(tempfile.mkdtemp(prefix="torture-", dir="/tmp")).resolve()
         """The parent of every ``node.folder``."""
         self.scratch = data / ".scratch"
         """A mount point for what the nodes write to private directories."""

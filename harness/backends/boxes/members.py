@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from harness.backends.boxes.disk.control import DiskControl
+from harness.backends.boxes.image_root import ASSERTIONS
 from harness.backends.boxes.orders import Program, Revive, Start
 from harness.backends.boxes.private_files import boot_id
 from harness.backends.contract import CannotRun
 from harness.backends.real_time import Member
 from harness.errors import UserError
 from harness.record import assertions
+from harness.systems.container import Container
 from harness.systems.incarnation import Incarnation, Process, incarnation, source_name
 from harness.systems.system import Cluster, Node, System
 from nemesis.faults.disks import Conditions
@@ -35,6 +38,7 @@ class BoxedNode(Member):
         self._system, self._cluster, self._directory = system, cluster, directory
         self.processes: dict[str, NamedProcess] = {}
         """Empty if the system has a single ``command``."""
+        self.container: Container | None = None
         self.failure = ""
         """Why its program could not be started."""
         self.disk: DiskControl | None = None
@@ -64,7 +68,15 @@ class BoxedNode(Member):
     def describe(self, empty_disk: bool) -> Incarnation:
         """Raises CannotRun, which ends the run as the user's mistake also in the middle of a fault."""
         try:
-            return incarnation(self._system, self.node, self._cluster, empty_disk=empty_disk)
+            inherited = {} if self.container else os.environ
+            return incarnation(
+                self._system,
+                self.node,
+                self._cluster,
+                empty_disk=empty_disk,
+                inherited=inherited,
+                container=self.container,
+            )
         except UserError as error:
             raise CannotRun(str(error)) from error
 
@@ -74,13 +86,14 @@ class BoxedNode(Member):
         self.node = replace(self.node, incarnation=self.incarnation)
         described = self.describe(empty_disk=self.wiped or self.incarnation == 1)
         files = described.files if self.wiped else {}
-        self.wiped, self.failure = False, ""
+        wiped, self.wiped, self.failure = self.wiped, False, ""
         named = [process.name for process in described.processes if process.name]
         self.processes = {name: self.processes.get(name) or NamedProcess(self.id, name) for name in named}
         programs = tuple(map(self._program, described.processes))
         boot = boot_id(seed, self.name, self.boots)
+        account = (described.user, described.group)
         return Start(
-            self.id, self.incarnation, programs, files, described.user, described.group, boot, described.isolated
+            self.id, self.incarnation, programs, files, *account, boot, described.isolated, described.root, wiped
         )
 
     def revive_orders(self) -> list[Revive]:
@@ -95,6 +108,8 @@ class BoxedNode(Member):
             self.processes[process.name].kept_down = False
         source, start = source_name(self.name, process.name), self.part(process.name).incarnation
         environment = process.environment | assertions.environment(self._directory, source, start)
+        if self.container:
+            environment[assertions.VARIABLE] = str(ASSERTIONS / Path(environment[assertions.VARIABLE]).name)
         return Program(process.name, process.command, environment, self.log(process.name).name, process.terminal)
 
 

@@ -23,6 +23,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from harness.backends.boxes import orders
+from harness.backends.boxes.image_root import ASSERTIONS, enter_image, mount_volumes
 from harness.backends.boxes.namespaces import (
     Mount,
     Space,
@@ -36,9 +37,10 @@ from harness.backends.boxes.namespaces import (
 )
 from harness.backends.boxes.orders import Ended, Exited, Failed, Notice, Program, Revive, Setup, Start, Started
 from harness.backends.boxes.private_files import boot_id, make_private
-from harness.backends.boxes.sync_calls import forward_syncs
+from harness.backends.boxes.sync_calls import forward_syncs, sync_disk
 from harness.backends.endings import CRASHES
 from harness.moved import keep_old_names
+from harness.record import assertions
 
 CANNOT_RUN = 127
 """Exit code of a program that could not be run, as in a shell."""
@@ -77,7 +79,7 @@ def _make_machine(setup: Setup, order: Start, network: int) -> None:
     folder = Path(place.folder)
     unshare(Space.MOUNTS | Space.HOST_NAME | Space.IPC)
     enter(network, Space.NETWORK)
-    socket.sethostname(place.name)
+    socket.sethostname(order.root.hostname if order.root else place.name)
     mount_processes()
     shared = [folder, *map(Path, setup.shared)]
     for other in (Path(one.folder) for one in setup.nodes if one is not place):
@@ -85,9 +87,19 @@ def _make_machine(setup: Setup, order: Start, network: int) -> None:
             shared.append(other)
         elif setup.disks:
             unmount(other)
-    make_private(Path(place.scratch), shared, order.boot_id, order.isolated)
+    if order.root is None:
+        make_private(Path(place.scratch), shared, order.boot_id, order.isolated)
+        os.chdir(folder)
+    else:
+        if order.wiped:
+            order.root.fill(folder)
+            sync_disk(disk := os.open(folder, os.O_RDONLY))
+            os.close(disk)
+        directory = Path(setup.directory)
+        inside = {folder: folder, ASSERTIONS: directory / assertions.FOLDER}
+        enter_image(order.root, Path(place.scratch), inside, order.boot_id, (directory / "hosts").read_text())
+        mount_volumes(order.root, folder)
     write_files(folder, order.files)
-    os.chdir(folder)
     if setup.disks and setup.sync_calls:
         forward_syncs(folder)
 
@@ -228,7 +240,8 @@ def _become(order: Start, program: Program, streams: Sequence[int]) -> str:
     try:
         os.execvpe(name, program.command, program.environment)
     except FileNotFoundError:
-        return f"the program {name!r} was not found"
+        loader = ", or the image lacks its interpreter or dynamic loader" if order.root else ""
+        return f"the program {name!r} was not found{loader}"
     except (OSError, ValueError) as error:
         return f"the program {name!r} cannot be run: {getattr(error, 'strerror', error)}"
 

@@ -12,6 +12,8 @@ from typing import Literal
 
 import msgspec
 
+from harness.images.root import Root
+
 MESSAGE_BYTES_MAX = 1 << 16
 """Longer orders come in a file of their own, as the last descriptor, behind the message LONG."""
 LONG = b"long"
@@ -32,6 +34,8 @@ class Place(msgspec.Struct, frozen=True):
     """Where the bytes of that disk are kept."""
     scratch: str
     """Where what it writes into /tmp and the like is kept."""
+    hostnames: tuple[str, ...] = ()
+    """Further names that resolve to its address."""
 
 
 class Setup(msgspec.Struct, frozen=True, tag=True):
@@ -84,6 +88,10 @@ class Start(msgspec.Struct, frozen=True, tag=True):
     group: int
     boot_id: str
     isolated: bool
+    root: Root | None = None
+    """Set if it runs in an image."""
+    wiped: bool = False
+    """Its disk has been emptied since the last start."""
 
     @property
     def command(self) -> tuple[str, ...]:

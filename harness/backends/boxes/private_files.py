@@ -62,15 +62,12 @@ def make_private(scratch: Path, shared: Sequence[Path], boot: str, isolated: boo
     resolved directories that stay real and writable, such as its data folder. They are never examined, so they may be on a disk
     that does not answer. ``boot``: its boot id. Mount ``/proc`` before this call, and change directory after it.
     """
-    volatile = scratch / f"boot-{boot}"
-    for earlier in set(scratch.glob("boot-*")) - {volatile}:
-        shutil.rmtree(earlier)
-    volatile.mkdir(parents=True, exist_ok=True)
+    volatile = volatile_directory(scratch, boot)
     mounts = {path: kind for path, kind in _mounts().items() if not _within(path, [scratch.parent, *shared])}
     with ExitStack() as stack:
 
         def pin(path: Path) -> Path:
-            return stack.enter_context(_pinned(path))
+            return stack.enter_context(pinned(path))
 
         places = {path: pin(path) for path in _places(isolated)}
         sources = {path: pin(path) for path in shared}
@@ -82,12 +79,21 @@ def make_private(scratch: Path, shared: Sequence[Path], boot: str, isolated: boo
             cover = _Cover(until_reboot if in_memory else lasting, mounts, [scratch.parent, *shared])
             cover.directory(path, source, required=path != _home())
         for path, source in sources.items():
-            _bind(source, path)
+            bind(source, path)
             if isolated:
                 set_read_only(path, False)
         if BOOT_ID.exists():
             (until_reboot / "boot_id").write_text(boot + "\n")
-            _bind(until_reboot / "boot_id", BOOT_ID)
+            bind(until_reboot / "boot_id", BOOT_ID)
+
+
+def volatile_directory(scratch: Path, boot: str) -> Path:
+    """The directory for files that last until the next boot. Those of earlier boots are removed."""
+    volatile = scratch / f"boot-{boot}"
+    for earlier in set(scratch.glob("boot-*")) - {volatile}:
+        shutil.rmtree(earlier)
+    volatile.mkdir(parents=True, exist_ok=True)
+    return volatile
 
 
 def _home() -> Path | None:
@@ -108,9 +114,19 @@ def _protect_host(scratch: Path, devices: Path) -> None:
     set_read_only(Path("/"), True, recursive=True)
     set_read_only(scratch.parent, False)
     set_read_only(Path("/proc"), False)
+    protect_kernel_settings()
+    make_devices(devices)
+    bind(devices, Path("/dev"))
+
+
+def protect_kernel_settings() -> None:
     for path in map(Path, KERNEL_SETTINGS):
         if path.exists():
             _bind_read_only(path, path)
+
+
+def make_devices(devices: Path) -> None:
+    """Fill a directory with the harmless entries of /dev."""
     if not devices.exists():
         for name in ("shm", "pts"):
             (devices / name).mkdir(parents=True)
@@ -119,9 +135,8 @@ def _protect_host(scratch: Path, devices: Path) -> None:
     for name in DEVICES:
         if Path("/dev", name).exists():
             (devices / name).touch()
-            _bind(Path("/dev", name), devices / name)
+            bind(Path("/dev", name), devices / name)
     mount("devpts", devices / "pts", "devpts", options="newinstance,ptmxmode=666")
-    _bind(devices, Path("/dev"))
 
 
 class _Cover:
@@ -137,7 +152,7 @@ class _Cover:
         below = [other for other in self._mounts if path in other.parents]
         own = self._scratch / hashlib.sha256(os.fsencode(path)).hexdigest()[:16]
         try:
-            _overlay(path, source, own)
+            overlay(path, source, own)
         except OSError as error:
             entries = _entries(source) if below else None
             if entries is not None and (required or len(entries) <= ENTRIES_MAX):
@@ -154,7 +169,7 @@ class _Cover:
     def _entry(self, path: Path, host_path: Path) -> None:
         with ExitStack() as stack:
             try:
-                source = stack.enter_context(_pinned(host_path))
+                source = stack.enter_context(pinned(host_path))
             except (FileNotFoundError, PermissionError):
                 return  # removed meanwhile, or as unreachable for the node as it is for us
             with suppress(FileNotFoundError):  # the same, a moment later: the node then sees an empty entry of its own
@@ -166,7 +181,7 @@ class _Cover:
     def _rebuild(self, path: Path, source: Path, rebuilt: Path, entries: list[os.DirEntry[str]]) -> None:
         """Put a directory of ours in its place, with a copy or a mount for each entry. Sockets and pipes are left out."""
         first_time = _make_like(rebuilt, source)
-        _bind(rebuilt, path)
+        bind(rebuilt, path)
         for entry in entries:
             target = path / entry.name
             if entry.is_dir(follow_symlinks=False):
@@ -189,7 +204,7 @@ class _Cover:
             self._entry(target, source)
 
 
-def _overlay(path: Path, source: Path, own: Path) -> None:
+def overlay(path: Path, source: Path, own: Path) -> None:
     """Paths in the options are pinned ones, so commas and colons in the real ones do no harm."""
     _make_like(own / "written", source)
     (own / "work").mkdir(exist_ok=True)
@@ -225,17 +240,17 @@ def _can_be_copied(file: Path) -> bool:
     return file.stat().st_size <= COPY_BYTES_MAX and os.access(file, os.R_OK)
 
 
-def _bind(source: Path, target: Path) -> None:
+def bind(source: Path, target: Path) -> None:
     mount(str(source), target, flags=Mount.BIND | Mount.RECURSIVE)
 
 
 def _bind_read_only(source: Path, target: Path) -> None:
-    _bind(source, target)
+    bind(source, target)
     set_read_only(target, True, recursive=True)
 
 
 @contextmanager
-def _pinned(path: Path) -> Iterator[Path]:
+def pinned(path: Path) -> Iterator[Path]:
     """A path that leads to the same place whatever is mounted over it later. Asks nothing of the file system there."""
     fd = os.open(path, os.O_PATH | os.O_NOFOLLOW)
     try:

@@ -212,7 +212,7 @@ class _Server:
 
     def _write_hosts(self, setup: Setup) -> None:
         lines = ["127.0.0.1 localhost", "::1 localhost ip6-localhost ip6-loopback", f"{CLIENTS_ADDRESS} {CLIENTS}"]
-        lines += [f"{place.address} {place.name}" for place in setup.nodes]
+        lines += [" ".join((place.address, place.name, *place.hostnames)) for place in setup.nodes]
         path = Path(setup.directory) / "hosts"
         path.write_text("\n".join(lines) + "\n")
         if Path("/etc/hosts").exists():

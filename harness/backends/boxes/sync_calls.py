@@ -70,16 +70,16 @@ def _serve(listener: int, disk: int) -> None:
             received = fcntl.ioctl(listener, _RECEIVE, bytes(_NOTIFICATION.size))
             id_, pid, _, call, _, _, fd, *_ = _NOTIFICATION.unpack(received)
             if call == sync:
-                _sync(disk)
+                sync_disk(disk)
                 response = _RESPONSE.pack(id_, 0, 0, 0)  # sync(2) reports no errors
             elif _is_elsewhere(pid, fd & 0xFFFFFFFF, disk):
                 response = _RESPONSE.pack(id_, 0, 0, _CONTINUE)
             else:
-                response = _RESPONSE.pack(id_, 0, -_sync(disk), 0)
+                response = _RESPONSE.pack(id_, 0, -sync_disk(disk), 0)
             fcntl.ioctl(listener, _SEND, response)
 
 
-def _sync(disk: int) -> int:
+def sync_disk(disk: int) -> int:
     """Returns the error number, or 0."""
     _libc.syncfs(disk)  # writes back shared mappings
     try:

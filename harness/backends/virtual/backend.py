@@ -18,6 +18,7 @@ from typing import Any, Self
 
 import msgspec
 
+from harness.backends.boxes.image_root import written_to_image
 from harness.backends.boxes.network import node_address
 from harness.backends.contract import BackendError, BlackBoxBackend, Note, WatchedEvent
 from harness.backends.leaders import Leaders
@@ -25,7 +26,7 @@ from harness.backends.virtual.code_sites import CodeSites
 from harness.backends.virtual.fingerprint import hashes
 from harness.backends.virtual.inspection import INSPECTION, Frozen, describe_frozen
 from harness.backends.virtual.launcher import Tracer
-from harness.backends.virtual.messages import BOOT_NS, FOLDERS, Setup
+from harness.backends.virtual.messages import BOOT_NS, FOLDERS, SCRATCH, Setup
 from harness.backends.virtual.nodes import VirtualNode
 from harness.backends.virtual.support import must_be_supported
 from harness.backends.with_load import Helper, WithLoad, reports_of
@@ -34,6 +35,7 @@ from harness.errors import UserError
 from harness.ipc.seq_queue import SeqQueue
 from harness.lines.own_code import OwnCode
 from harness.record import assertions
+from harness.systems.container import containers, hostnames
 from harness.systems.incarnation import make_cluster
 from harness.systems.resolve import system_of
 from harness.systems.system import replaces_nodes
@@ -98,13 +100,20 @@ class VirtualBackend(WithLoad):
             raise UserError(f"--trace {unknown.pop()}: no such node; this run has {', '.join(self._roles)} and clients")
         for name in ("logs", assertions.FOLDER):
             (self.directory / name).mkdir(parents=True, exist_ok=True)
+        in_images = containers(self.plan, self.system, self.cluster)
+        if in_images:
+            raise UserError("images cannot run in virtual time yet; use torture run")
+        for node in self._nodes:
+            node.container = in_images.get(node.name)
         self._tracer = Tracer(tuple(self.system.packages))
         self._tracer.answer = self._code.answer
         nodes = tuple((node.name, node.address) for node in self.cluster.nodes)
         events, trace = dict(self.system.log_events), self._inspection.trace
         setup = Setup(self.plan.seed, str(self.directory), str(Path.cwd()), nodes, events, dict(os.environ), trace)
         until_load = msgspec.structs.replace(self.plan.virtual, split_share=0.0, socket_buffer_bytes=0)
-        self._tracer.begin(setup._replace(virtual=until_load))
+        roots = {name: container.root for name, container in in_images.items()}
+        names = {node.name: hostnames(self.system, node) for node in self.cluster.nodes}
+        self._tracer.begin(setup._replace(virtual=until_load, roots=roots, hostnames=names))
         for name, seen in self.restart([node.number for node in self._nodes]).items():
             if "error" in seen:
                 raise BackendError(f"{name} did not start: {seen['error']}")
@@ -281,6 +290,9 @@ class VirtualBackend(WithLoad):
 
     def processes(self, name: str) -> list[int]:
         return []
+
+    def written_to_image(self, name: str) -> list[str]:
+        return written_to_image(self._tracer.pid if self._tracer else None, SCRATCH / name)
 
     def listening(self, name: str) -> list[tuple[str, int]]:
         return list(self._call("listening", list(self._roles).index(name)))

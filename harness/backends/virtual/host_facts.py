@@ -130,13 +130,18 @@ def _processors(count: int) -> str:
 
 
 def _hosts(thread: Thread) -> str:
-    nodes = "".join(f"{address} {machine.name}\n" for address, machine in thread.machine.network.machines.items())
+    nodes = "".join(
+        " ".join((address, machine.name, *machine.hostnames)) + "\n"
+        for address, machine in thread.machine.network.machines.items()
+    )
     return f"127.0.0.1 localhost\n::1 localhost ip6-localhost\n{nodes}"
 
 
 _COMPUTED: dict[str, Callable[[Thread], str]] = {
     "/etc/hosts": _hosts,
-    "/etc/hostname": lambda thread: f"{thread.machine.name}\n",
+    "/etc/hostname": lambda thread: (
+        f"{thread.machine.image.hostname if thread.machine.image else thread.machine.name}\n"
+    ),
     "/proc/cpuinfo": lambda thread: _processors(thread.machine.virtual.processors),
     "/proc/stat": _statistics,
     str(BOOT_ID): lambda thread: (

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from harness.backends.virtual.network import Network
     from harness.backends.virtual.scheduler import Scheduler
     from harness.backends.virtual.supervisor import Supervisor
+    from harness.images.root import Root
 
 TIME_SLICE_NS = 3_000_000
 """What a busy loop that shares the node's core runs for, before the node's turn."""
@@ -30,16 +31,19 @@ class Machine:
         self, number: int, name: str, address: str, supervisor: Supervisor, network: Network, virtual: Virtual
     ) -> None:
         self.number = number
-        self.name = name
+        self.name: str = name
         self.address = address
         self.supervisor = supervisor
         self.scheduler: Scheduler = supervisor.scheduler
         self.network = network
-        self.virtual = virtual
+        self.virtual: Virtual = virtual
         self.clock = NodeClock(date_ns(virtual.start_date))
         self.entropy: Random = self.scheduler.stream(f"{name}/entropy")
         self.draw = self.scheduler.stream(f"{name}/timing").random
         self.disk: Disk | None = None
+        self.image: Root | None = None
+        """Set if its programs run in a container image, so that their paths are not the host's."""
+        self.hostnames: tuple[str, ...] = ()
         self.processes: list[Process] = []
         self.powered = True
         self.boots: int = 0

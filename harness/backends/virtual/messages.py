@@ -5,12 +5,14 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from harness.images.root import Root
 from nemesis.plan_data import Virtual
 
 BOOT_NS = 1000 * 10**9
 """The monotonic clock at the start of a run."""
 FOLDERS = Path("/run/torture")
 """The nodes' folders are directly below it, in every run."""
+SCRATCH = FOLDERS / ".scratch"
 
 
 class Setup(NamedTuple):
@@ -26,6 +28,10 @@ class Setup(NamedTuple):
     """Machines whose system calls are printed."""
     virtual: Virtual = Virtual(split_share=0.05)
     """The plan's. The default is for programs that run without a plan."""
+    roots: dict[str, Root] = {}  # noqa: RUF012
+    """By name, for the nodes that run in an image."""
+    hostnames: dict[str, tuple[str, ...]] = {}  # noqa: RUF012
+    """Further names of nodes."""
 
 
 class Program(NamedTuple):

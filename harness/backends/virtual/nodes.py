@@ -19,6 +19,7 @@ from harness.backends.virtual.messages import FOLDERS, Ended, Program
 from harness.checkers.blackbox.runtime_errors import reason
 from harness.record import assertions
 from harness.record.log_lines import last_lines
+from harness.systems.container import Container
 from harness.systems.incarnation import Incarnation, incarnation, source_name
 from harness.systems.system import Cluster, Node, System
 from nemesis.faults.disks import Conditions
@@ -61,6 +62,7 @@ class VirtualNode:
     def __init__(self, node: Node, system: System, cluster: Cluster, directory: Path, call: Callable[..., Any]) -> None:
         self.node, self.name, self.number = node, node.name, node.number
         self._system, self._cluster, self._directory, self._call = system, cluster, directory, call
+        self.container: Container | None = None
         self.parts: dict[str, Part] = {}
         self.incarnations = 0
         self.wiped = self.stopping = False
@@ -77,15 +79,18 @@ class VirtualNode:
         return [part for name, part in self.parts.items() if process in ("", name)]
 
     def _described(self, empty_disk: bool) -> Incarnation:
+        inherited = FIXED if self.container else inherited_environment()
         return incarnation(
-            self._system, self.node, self._cluster, empty_disk=empty_disk, inherited=inherited_environment()
+            self._system, self.node, self._cluster, empty_disk=empty_disk, inherited=inherited, container=self.container
         )
 
     def start(self) -> Evidence:
         """A new incarnation."""
         self.incarnations += 1
         self.node = replace(self.node, incarnation=self.incarnations)
-        described = self._described(self.wiped or self.incarnations == 1)
+        described = self._described(empty_disk := self.wiped or self.incarnations == 1)
+        if empty_disk and self.container:
+            self._call("fill_volumes", self.number)
         self.wiped = self.stopping = False
         self._call("change_disk", self.number, "put_files", described.files)
         self.parts = {process.name: self.parts.get(process.name) or Part() for process in described.processes}
@@ -99,7 +104,8 @@ class VirtualNode:
     def _start_parts(self, described: Incarnation, names: list[str]) -> Evidence:
         for process in (one for one in described.processes if one.name in names):
             first = process.command[0]
-            if ("/" not in first or first[0] == "/") and not shutil.which(first, path=process.environment["PATH"]):
+            on_host = not self.container and ("/" not in first or first[0] == "/")
+            if on_host and not shutil.which(first, path=process.environment["PATH"]):
                 return {"error": f"the program {first!r} was not found"}
             part, source = self.parts[process.name], source_name(self.name, process.name)
             part.starts += 1
@@ -108,7 +114,8 @@ class VirtualNode:
             environment = process.environment | {assertions.VARIABLE: str(FOLDERS / assertions.FOLDER / file.name)}
             environment["PATH"] = _padded(environment["PATH"])
             log = f"{source}.{part.starts}.log"
-            self.named_files |= dict.fromkeys(part for word in process.command for part in re.split("[=:]", word))
+            if not self.container:
+                self.named_files |= dict.fromkeys(part for word in process.command for part in re.split("[=:]", word))
             self._call(
                 "start",
                 self.number,

@@ -11,16 +11,17 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from harness.backends.boxes.image_root import enter_image, mount_volumes
 from harness.backends.boxes.namespaces import Mount, Space, enter, mount, unshare
 from harness.backends.boxes.network import DEVICE, make_box
 from harness.backends.boxes.private_files import VOLATILE, make_private, mount_scratch
 from harness.backends.virtual import host_facts
-from harness.backends.virtual.messages import FOLDERS
+from harness.backends.virtual.messages import FOLDERS, SCRATCH
+from harness.images.root import Root
 from harness.record import assertions
 
 CLOCK = FOLDERS / ".clock" / "pages"
 ASSERTIONS = FOLDERS / assertions.FOLDER
-_SCRATCH = FOLDERS / ".scratch"
 _GET_FLAGS, _RUNNING = 0x8913, 0x40
 _NAMESPACES = {"net": Space.NETWORK, "uts": Space.HOST_NAME, "ipc": Space.IPC, "mnt": Space.MOUNTS}
 
@@ -38,10 +39,10 @@ def prepare(directory: Path, processors: int) -> None:
         for name, text in (host_facts.SYS | host_facts.processor_files(processors)).items():
             Path("/sys", name).parent.mkdir(parents=True, exist_ok=True)
             Path("/sys", name).write_text(text)
-    for path in (CLOCK.parent, ASSERTIONS, _SCRATCH):
+    for path in (CLOCK.parent, ASSERTIONS, SCRATCH):
         path.mkdir(parents=True)
     mount(str(directory / assertions.FOLDER), ASSERTIONS, flags=Mount.BIND)
-    mount_scratch(_SCRATCH)
+    mount_scratch(SCRATCH)
 
 
 def _replace_run(directory: Path) -> None:
@@ -79,26 +80,30 @@ def show_disk(name: str) -> None:
 
 
 def _home(name: str) -> Path:
-    return _SCRATCH / f"{name}.disk"
+    return SCRATCH / f"{name}.disk"
 
 
 class Box:
     """The namespaces of one node. No packet passes its network interface, which only shows the node's address."""
 
-    def __init__(self, name: str, address: str) -> None:
+    def __init__(self, name: str, address: str, image: Root | None = None) -> None:
         """Call it after ``make_disk``, and before ``show_disk`` for any node."""
-        self.name = name
+        self.name, self._image = name, image
         self._namespaces = {"net": make_box(address)}
         with _returning():
             enter(self._namespaces["net"], Space.NETWORK)
             self.interfaces = socket.socket(socket.AF_INET, socket.SOCK_DGRAM).detach()
             _settle_interface(self.interfaces)
             unshare(Space.MOUNTS | Space.HOST_NAME | Space.IPC)
-            socket.sethostname(name)
+            socket.sethostname(image.hostname if image else name)
             self._namespaces |= {kind: os.open(f"/proc/self/ns/{kind}", os.O_RDONLY) for kind in ("uts", "ipc", "mnt")}
             mount(str(_home(name) / "files"), FOLDERS / name, flags=Mount.BIND)
-            make_private(_SCRATCH / name, [FOLDERS / name, CLOCK.parent, ASSERTIONS], "", isolated=True)
-            _hide_leftovers()
+            shared = [FOLDERS / name, CLOCK.parent, ASSERTIONS]
+            if image is None:
+                make_private(SCRATCH / name, shared, "", isolated=True)
+                _hide_leftovers()
+            else:  # the tracer supplies the text of /etc/hosts
+                enter_image(image, SCRATCH / name, {path: path for path in shared}, "", "127.0.0.1 localhost\n")
             self._root = os.open("/", os.O_PATH)
         self._at_boot = set(self._volatile_files())
 
@@ -126,6 +131,9 @@ class Box:
         for name, space in _NAMESPACES.items():
             enter(self._namespaces[name], space)
         os.chdir(FOLDERS / self.name)
+        if self._image is not None:
+            unshare(Space.MOUNTS)
+            mount_volumes(self._image, FOLDERS / self.name)
 
 
 def _settle_interface(any_socket: int) -> None:

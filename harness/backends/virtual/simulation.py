@@ -26,6 +26,7 @@ from harness.backends.virtual.clock import ClockPages
 from harness.backends.virtual.debugging import CallPrinter, freeze
 from harness.backends.virtual.descriptors import Output
 from harness.backends.virtual.disk import Disk
+from harness.backends.virtual.in_image import fill_volumes
 from harness.backends.virtual.instructions import Instructions
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.messages import FOLDERS, Ended, Program, Setup
@@ -65,7 +66,7 @@ class Simulation:
         self.breakpoints = self.supervisor.breakpoints
         self.breakpoints.nodes = self.nodes
         homes = [sandbox.make_disk(machine.name) for machine in self.nodes]
-        self._boxes = [sandbox.Box(*node) for node in setup.nodes]
+        self._boxes = [sandbox.Box(name, address, setup.roots.get(name)) for name, address in setup.nodes]
         self._logs: dict[tuple[Machine, str], tuple[OutputLog, dict[int, int], int]] = {}
         """Of each running program: its log, our ends of its streams (by their inode numbers), and its first process."""
         self._closed_logs: list[OutputLog] = []
@@ -84,6 +85,7 @@ class Simulation:
 
     def _add_machine(self, number: int, name: str, address: str) -> Machine:
         machine = Machine(number, name, address, self.supervisor, self.network, self.setup.virtual)
+        machine.image, machine.hostnames = self.setup.roots.get(name), self.setup.hostnames.get(name, ())
         self.network.machines[address] = machine
         return machine
 
@@ -107,6 +109,10 @@ class Simulation:
             log.started_ns = self._started_ns
 
     # -- programs
+
+    def fill_volumes(self, node: int) -> None:
+        if (image := self.nodes[node].image) is not None:
+            fill_volumes(image, self.disk(node))
 
     def start(self, node: int, program: Program) -> int:
         """Returns the process id, or 0 if it has ended at once."""

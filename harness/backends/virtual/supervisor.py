@@ -234,7 +234,7 @@ class Supervisor:
         if len(process.threads) > 1:
             fds = sorted(map(int, os.listdir(f"/proc/{process.threads[0].tid}/fd")))  # noqa: PTH208
             process.last_files = [ours for fd in fds if (ours := process.borrow(fd)) >= 0]
-        if process.machine.number >= 0 or process.parent is not None:
+        if not process.machine.image and (process.machine.number >= 0 or process.parent is not None):
             for line in Path(f"/proc/{process.threads[0].tid}/maps").read_bytes().splitlines():
                 if b" r-xp " in line and b"/" in line:
                     self.executed[os.fsdecode(line[line.index(b"/") :])] = None

@@ -37,7 +37,7 @@ def check(case: Case) -> CheckResult:
         name, files = next(iter(elsewhere.items()))
         text = (
             f"{name} writes to {files[0]} but not to node.folder, so power loss cannot affect it; point its data "
-            "directory at node.folder"
+            "directory at node.folder, or in an image make that directory a volume"
         )
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats, ABOUT)
     return CheckResult(NAME, Verdict.PASS, "; ".join(remarks) or "clients are served", (), stats, ABOUT)

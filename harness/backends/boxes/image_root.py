@@ -1,0 +1,104 @@
+"""The file system of a node that runs in a container image. Like ``private_files``, it needs only namespaces.
+
+The root is an overlay of the unpacked image, and the node's changes stay in its scratch directory until the run ends. Of the
+host, the node sees only ``/proc``, ``/sys``, a few devices, and the directories that it is given.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from pathlib import Path
+
+from harness.backends.boxes.namespaces import mount, set_read_only
+from harness.backends.boxes.private_files import (
+    BOOT_ID,
+    bind,
+    make_devices,
+    overlay,
+    pinned,
+    protect_kernel_settings,
+    volatile_directory,
+)
+from harness.images.layers import resolve_in
+from harness.images.root import Root
+from harness.record import assertions
+
+ASSERTIONS = Path("/run/torture", assertions.FOLDER)
+"""Where a node sees the run's folder of assertions."""
+NOT_DATA = ("etc", "tmp", "run", "dev", "var/log", "var/run", "var/tmp", "var/cache")
+"""Files that a node creates here do not suggest that it keeps its data outside the disk."""
+_MOVE = 8192
+
+
+def enter_image(root: Root, scratch: Path, shared: Mapping[Path, Path], boot: str, hosts: str) -> None:
+    """Make the image the root of the caller's mount namespace, which must be its own. Raises OSError.
+
+    ``shared``: path in the image -> writable directory of the host. ``hosts``: the text of /etc/hosts.
+    """
+    volatile, top = volatile_directory(scratch, boot), scratch / "root"
+    top.mkdir(exist_ok=True)
+
+    def directory(path: Path | str) -> Path:
+        (place := resolve_in(top, str(path))).mkdir(parents=True, exist_ok=True)
+        return place
+
+    with pinned(Path(root.files)) as files, pinned(scratch) as lasting, pinned(volatile) as until_reboot:
+        overlay(top, files, lasting / "layer")
+        with pinned(run if (run := resolve_in(files.readlink(), "/run")).is_dir() else directory("/run")) as lower:
+            overlay(directory("/run"), lower, until_reboot / "run")
+    protect_kernel_settings()
+    (volatile / "boot_id").write_text(boot + "\n")
+    if BOOT_ID.exists():
+        bind(volatile / "boot_id", BOOT_ID)
+    make_devices(scratch / "dev")
+    (volatile / "shm").mkdir(exist_ok=True)
+    kernel = {"/proc": Path("/proc"), "/sys": Path("/sys"), "/dev": scratch / "dev", "/dev/shm": volatile / "shm"}
+    for path, source in kernel.items():
+        bind(source, directory(path))
+    set_read_only(directory("/sys"), True, recursive=True)
+    directory("/tmp").chmod(0o1777)
+    texts = {"hosts": hosts, "hostname": f"{root.hostname}\n", "resolv.conf": "nameserver 127.0.0.1\n"}
+    for name, text in texts.items():
+        (directory("/etc") / name).unlink(missing_ok=True)
+        (directory("/etc") / name).write_text(text)
+    for path in (*root.volumes, root.working_directory):
+        directory(path)
+    for inside, source in shared.items():
+        bind(source, directory(inside))
+    for number, host_path in enumerate(root.mounts.values()):  # ``mount_volumes`` moves them above the volumes
+        bind(Path(host_path), _mount_point(directory("/dev") / f".mount-{number}", Path(host_path)))
+    os.chdir(top)
+    mount(".", Path("/"), flags=_MOVE)
+    os.chroot(".")
+
+
+def mount_volumes(root: Root, folder: Path) -> None:
+    """After ``enter_image``, at each start: a power cut replaces the directories of the disk. Raises OSError."""
+    for volume, place in root.volumes.items():
+        bind(folder / place, Path(volume))
+    for number, path in sorted(enumerate(root.mounts), key=lambda mount: mount[1]):
+        source = Path(f"/dev/.mount-{number}")
+        bind(source, _mount_point(Path(path), source))
+        set_read_only(Path(path).resolve(), True, recursive=True)
+    Path(root.working_directory).mkdir(parents=True, exist_ok=True)
+    os.chdir(root.working_directory)
+
+
+def _mount_point(path: Path, like: Path) -> Path:
+    if not path.exists():
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.mkdir() if like.is_dir() else path.touch()
+    return path
+
+
+def written_to_image(pid: int | None, scratch: Path) -> list[str]:
+    """Some files that a node has written outside its disk and its temporary directories. Power cuts do not affect them.
+    ``pid``: a process that sees ``scratch``."""
+    changes, found = Path(f"/proc/{pid}/root{scratch}/layer/written"), list[str]()
+    for directory, below, names in os.walk(changes):
+        here = Path(directory).relative_to(changes)
+        below[:] = sorted(name for name in below if str(here / name) not in NOT_DATA and name != "__pycache__")
+        files = (Path(directory, name) for name in sorted(names) if not name.endswith(".pid"))
+        found += (f"/{here / file.name}" for file in files if os.path.isfile(file) and not file.is_symlink())  # noqa: PTH113
+    return found[:10]

@@ -1,0 +1,1 @@
+"""Container images: reading, fetching and unpacking them without root or a container engine. See ``docs/images.md``."""

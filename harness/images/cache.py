@@ -1,0 +1,175 @@
+"""The cache of unpacked images, in ``$XDG_CACHE_HOME/paxos-torture/images``.
+
+DIGEST/root/         the files; nodes see them through an overlay and never change them
+DIGEST/config.json   how to run the image; its modification time is the last use
+known/KEY            the digest of a file, directory or name that was read before
+incoming/            the image that is being unpacked, under the lock
+"""
+
+from __future__ import annotations
+
+import fcntl
+import functools
+import hashlib
+import os
+import re
+import shutil
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+
+from harness.images import fetch
+from harness.images.formats import Config, has_manifest, open_image, walk
+from harness.images.layers import ImageError
+
+CACHE_BYTES_MAX = 20 << 30
+IN_USE_S = 6 * 3600
+"""An image that was used this recently is never evicted, because a run may still have it mounted."""
+DIGEST = re.compile(r"sha256:([0-9a-f]{64})")
+FILE_NAME = re.compile(r"[./~].*|[^:]*\.(tar|tgz|gz|xz|bz2|zst|oci)(:.*)?|.*/")
+"""A missing file with such a name is an error, and is never looked for in a registry."""
+REGISTRY_NAME = re.compile(r"\w[\w.:/@+-]*")
+
+
+class Unpacked(NamedTuple):
+    digest: str
+    root: Path
+    config: Config
+
+
+def cached(digest: str) -> Unpacked | None:
+    if (match := DIGEST.fullmatch(digest)) is None:
+        return None
+    entry = _cache() / match[1]
+    try:
+        config = msgspec.json.decode((entry / "config.json").read_bytes(), type=Config)
+        os.utime(entry / "config.json")
+    except (OSError, msgspec.DecodeError):
+        return None
+    return Unpacked(digest, entry / "root", config) if (entry / "root").is_dir() else None
+
+
+def obtain(name: str, folder: Path) -> Unpacked:
+    """The image that the name now refers to, unpacked. Paths are relative to ``folder``. Raises ImageError."""
+    try:
+        if found := local_image(name, folder):
+            return _from_path(*found)
+        if FILE_NAME.fullmatch(name) or not REGISTRY_NAME.fullmatch(name):
+            raise ImageError(f"{folder / name} does not exist; create it with `docker save -o FILE IMAGE`")
+        return _fetched(name, folder, _cache())
+    except ImageError as error:
+        raise ImageError(f"image {name}: {error}") from None
+    except OSError as error:
+        raise ImageError(f"image {name}: it cannot be unpacked into {_cache()}: {error}") from None
+    except Exception as error:  # tarfile, the decompressors and JSON of the wrong shape raise many kinds
+        raise ImageError(
+            f"image {name}: it is damaged or incomplete ({type(error).__name__}: {error!s:.300})"
+        ) from None
+
+
+def local_image(name: str, folder: Path) -> tuple[Path, str] | None:
+    """The path and the tag, if the name is ``PATH`` or ``PATH:TAG``."""
+    whole, (path, _, tag) = folder / os.path.expanduser(name), os.path.expanduser(name).partition(":")  # noqa: PTH111
+    if whole.is_file() or whole.is_dir():
+        return whole, ""
+    is_image = (folder / path).is_dir() or FILE_NAME.fullmatch(path)  # in `etcd:3`, ./etcd may be the program
+    return (folder / path, tag) if is_image and has_manifest(folder / path) else None
+
+
+def _from_path(path: Path, tag: str) -> Unpacked:
+    entries = walk(path) if path.is_dir() else [(path, path.stat())]
+    key = ascii((str(path.resolve()), tag, [(one.name, s.st_ino, s.st_size, s.st_ctime_ns) for one, s in entries]))
+    if (known := _known(key)) is None:
+        with _incoming() as incoming:
+            known = _remember(key, _known(key) or _unpack(path, tag, incoming))
+    return known
+
+
+@functools.cache
+def _fetched(name: str, folder: Path, cache: Path) -> Unpacked:
+    """Asks the tools once in each process, so that all runs of a campaign use the same image."""
+    failures = []
+    for tool in fetch.tools_for(name):
+        version = fetch.version(tool, name, folder)
+        if version and (known := _known(f"{tool} {name} {version}")):
+            return known
+        with _incoming() as incoming:
+            try:
+                fetch.save(tool, name, folder, incoming / "image.tar", pull=not version)
+            except ImageError as error:
+                failures.append(f"\n  {error}")
+                continue
+            unpacked = _unpack(incoming / "image.tar", "", incoming)
+            return _remember(f"{tool} {name} {version or fetch.version(tool, name, folder)}", unpacked)
+    why = "".join(failures) or " install docker, podman or skopeo, or name an archive from `docker save`"
+    raise ImageError(f"there is no such file in {folder}, and it could not be fetched:{why}")
+
+
+def _unpack(path: Path, tag: str, incoming: Path) -> Unpacked:
+    with open_image(path, tag) as source:
+        if (known := cached(source.digest)) is not None:
+            return known
+        entry, final = incoming / "entry", _cache() / source.digest.removeprefix("sha256:")
+        (entry / "root").mkdir(parents=True)
+        (entry / "root").chmod(0o755)
+        source.unpack(entry / "root")
+    (entry / "size").write_text(str(sum(status.st_size for _, status in walk(entry))))
+    (entry / "config.json").write_bytes(msgspec.json.encode(source.config))
+    shutil.rmtree(final, ignore_errors=True)
+    entry.rename(final)
+    _evict(incoming)
+    return Unpacked(source.digest, final / "root", source.config)
+
+
+def _evict(incoming: Path) -> None:
+    """Remove the least recently used images beyond the size of the cache."""
+    total = 0
+    for config in sorted(_cache().glob("*/config.json"), key=lambda path: -path.stat().st_mtime):
+        with suppress(OSError, ValueError):
+            total += int(config.with_name("size").read_text())
+            if total > CACHE_BYTES_MAX and config.stat().st_mtime < time.time() - IN_USE_S:
+                config.parent.rename(incoming / config.parent.name)
+
+
+def _known_file(key: str) -> Path:
+    return _cache() / "known" / hashlib.sha256(key.encode(errors="replace")).hexdigest()
+
+
+def _known(key: str) -> Unpacked | None:
+    return cached(_known_file(key).read_text()) if _known_file(key).exists() else None
+
+
+def _remember(key: str, unpacked: Unpacked) -> Unpacked:
+    _known_file(key).parent.mkdir(exist_ok=True)
+    _known_file(key).write_text(unpacked.digest)
+    return unpacked
+
+
+@contextmanager
+def _incoming() -> Iterator[Path]:
+    """Lock the cache and yield an empty directory, which is removed afterwards."""
+    incoming = _cache() / "incoming"
+    with (_cache() / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        shutil.rmtree(incoming, ignore_errors=True)
+        incoming.mkdir()
+        try:
+            yield incoming
+        finally:
+            shutil.rmtree(incoming, ignore_errors=True)
+
+
+def _cache() -> Path:
+    """A user without a writable home directory, as in many CI containers, gets a directory below /tmp."""
+    usual = Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "paxos-torture", "images")  # noqa: PTH111
+    for path in (usual, Path(tempfile.gettempdir(), f"paxos-torture-images-{os.getuid()}")):
+        with suppress(OSError):
+            path.mkdir(0o700, parents=True, exist_ok=True)
+            if path.lstat().st_uid == os.getuid():
+                return path.resolve()
+    raise ImageError(f"{usual} cannot be created; set XDG_CACHE_HOME to a directory that you own")

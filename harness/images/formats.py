@@ -1,0 +1,204 @@
+"""The forms in which an image arrives: a ``docker save`` archive, an OCI layout (plain or in a tar file), or a directory."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import platform
+import posixpath
+import shutil
+import stat
+import tarfile
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from typing import IO, Any, NamedTuple
+
+import msgspec
+
+from harness.images.layers import DEPTH_MAX, METADATA_BYTES_MAX, Budget, Header, ImageError, apply_layer, resolve_in
+
+ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
+KERNEL_DIRECTORIES = ("dev", "proc", "sys")
+
+
+class Config(msgspec.Struct, frozen=True, rename="pascal"):
+    """How an image wants to be run, as in the OCI image specification."""
+
+    user: str | None = None
+    env: list[str] | None = None
+    entrypoint: list[str] | None = None
+    cmd: list[str] | None = None
+    working_dir: str | None = None
+    volumes: dict[str, Any] | None = None
+
+
+class Source(NamedTuple):
+    digest: str
+    """The image ID, which is the digest of its configuration. For a directory, a digest of its files."""
+    config: Config
+    unpack: Callable[[Path], None]
+    """Fills an empty directory."""
+
+
+def has_manifest(path: Path) -> bool:
+    """Whether the path is an archive or a layout, and not a root directory."""
+    return path.is_file() or (path / "oci-layout").is_file() or _is_extracted_archive(path)
+
+
+def _is_extracted_archive(path: Path) -> bool:
+    return (path / "manifest.json").is_file() and (path / "repositories").is_file()
+
+
+@contextmanager
+def open_image(path: Path, tag: str) -> Iterator[Source]:
+    """``tag``: selects one of several images; may be empty."""
+    if not has_manifest(path):
+        yield _directory(path)
+    elif path.is_dir():
+        yield _Manifests(lambda name: resolve_in(path, name).open("rb"), _size(path)).source(tag)
+    else:
+        try:
+            archive = tarfile.open(path, tarinfo=Header)  # noqa: SIM115
+        except tarfile.ReadError:
+            raise ImageError("it is not a tar archive; create one with `docker save -o FILE IMAGE`") from None
+        with archive:
+            budget, members = Budget(path.stat().st_size), {}
+            for member in archive:
+                budget.charge(member.size)
+                members[posixpath.normpath(member.name)] = member
+            yield _Manifests(partial(_open_member, archive, members), path.stat().st_size).source(tag)
+
+
+def _open_member(archive: tarfile.TarFile, members: dict[str, tarfile.TarInfo], name: str) -> IO[bytes]:
+    if (member := members.get(posixpath.normpath(name))) is None or (file := archive.extractfile(member)) is None:
+        raise FileNotFoundError(f"{name!r} is missing")
+    return file
+
+
+class _Manifests:
+    def __init__(self, open_file: Callable[[str], IO[bytes]], size: int) -> None:
+        self._open, self._size = open_file, size
+
+    def source(self, tag: str) -> Source:
+        config_name, layers = self._docker(tag) if self._has("manifest.json") else self._oci(tag)
+        text = self._read(config_name)
+        image = msgspec.json.decode(text)
+        if (built_for := image.get("architecture") or ARCHITECTURE) != ARCHITECTURE:
+            raise ImageError(f"it was built for {built_for}; build it with --platform linux/{ARCHITECTURE}")
+        digests = image["rootfs"]["diff_ids"] or []
+        if len(digests) != len(layers):
+            raise ImageError(f"it has {len(layers)} layers, but its configuration lists {len(digests)}")
+        config = msgspec.convert(image.get("config") or {}, Config)
+        return Source(f"sha256:{hashlib.sha256(text).hexdigest()}", config, partial(self._unpack, layers, digests))
+
+    def _unpack(self, layers: list[str], digests: list[str], root: Path) -> None:
+        budget = Budget(self._size)
+        for name, digest in zip(layers, digests, strict=True):
+            with self._open(name) as layer:
+                if apply_layer(layer, root, budget) != digest:
+                    raise ImageError(f"it is damaged: its layer {name!r} does not match the digest {digest!r}")
+
+    def _docker(self, tag: str) -> tuple[str, list[str]]:
+        chosen = _choose([(one.get("RepoTags") or [], one) for one in self._json("manifest.json")], tag)
+        return chosen["Config"], chosen["Layers"] or []
+
+    def _oci(self, tag: str) -> tuple[str, list[str]]:
+        if not self._has("index.json"):
+            raise ImageError(
+                "it has neither manifest.json nor index.json, so it is not an image; create one with `docker save`, "
+                "or unpack the output of `docker export` into a directory and name that"
+            )
+        manifest = self._json("index.json")
+        for _ in range(4):  # an index may point to an index of platforms
+            if "manifests" not in manifest:
+                break
+            entries = manifest["manifests"] or []
+            ours = [one for one in entries if one.get("platform", {}).get("architecture") in (None, ARCHITECTURE)]
+            tagged = [([one.get("annotations", {}).get("org.opencontainers.image.ref.name", "")], one) for one in ours]
+            manifest, tag = self._json(_blob(_choose(tagged, tag))), ""
+        return _blob(manifest["config"]), [_blob(layer) for layer in manifest["layers"] or []]
+
+    def _has(self, name: str) -> bool:
+        try:
+            self._open(name).close()
+        except FileNotFoundError:
+            return False
+        return True
+
+    def _read(self, name: str) -> bytes:
+        with self._open(name) as file:
+            text = file.read(METADATA_BYTES_MAX + 1)
+        if len(text) > METADATA_BYTES_MAX:
+            raise ImageError(f"its file {name!r} is larger than the limit of {METADATA_BYTES_MAX >> 20} MB")
+        return text
+
+    def _json(self, name: str) -> Any:
+        return msgspec.json.decode(self._read(name))
+
+
+def _blob(descriptor: dict[str, Any]) -> str:
+    return "blobs/" + str(descriptor["digest"]).replace(":", "/")
+
+
+def _choose(images: list[tuple[list[str], Any]], tag: str) -> Any:
+    """``images``: each with its names."""
+    found = [
+        one for names, one in images if not tag or any(f"/{name}".endswith((f"/{tag}", f":{tag}")) for name in names)
+    ]
+    if found and all(one.get("digest", one) == found[0].get("digest", found[0]) for one in found):
+        return found[0]
+    if not images:
+        raise ImageError(f"it holds no image for linux/{ARCHITECTURE}")
+    tags = ", ".join(repr(name) for names, _ in images for name in names if name) or "no tags"
+    raise ImageError(
+        f"{'it has no single image with that tag' if tag else 'choose one of its images with PATH:TAG'}; it has {tags}"
+    )
+
+
+def walk(root: Path) -> Iterator[tuple[Path, os.stat_result]]:
+    """The directories, files and links below ``root``, in a fixed order and within the size limit."""
+    budget, waiting = Budget(), [root]
+    while waiting:
+        for path in sorted(waiting.pop().iterdir()):
+            status = path.lstat()
+            if len(path.parts) > DEPTH_MAX:
+                raise ImageError(f"it is nested more than {DEPTH_MAX} directories deep")
+            if stat.S_IFMT(status.st_mode) in (stat.S_IFDIR, stat.S_IFREG, stat.S_IFLNK):
+                budget.charge(status.st_size)
+                yield path, status
+            if stat.S_ISDIR(status.st_mode) and not (path.parent == root and path.name in KERNEL_DIRECTORIES):
+                waiting.append(path)
+
+
+def _size(directory: Path) -> int:
+    return sum(status.st_size for _, status in walk(directory))
+
+
+def _directory(root: Path) -> Source:
+    """A root directory, or a runtime bundle as ``umoci unpack`` writes it."""
+    config = Config()
+    if (root / "config.json").is_file() and (root / "rootfs").is_dir():
+        process = msgspec.json.decode((root / "config.json").read_bytes())["process"]
+        user = "{uid}:{gid}".format_map({"uid": 0, "gid": 0} | process.get("user", {}))
+        named = {"User": user, "Env": process.get("env"), "Cmd": process.get("args"), "WorkingDir": process.get("cwd")}
+        root, config = root / "rootfs", msgspec.convert(named, Config)
+    entries, digest = list(walk(root)), hashlib.sha256(msgspec.json.encode(config))
+    for path, status in entries:
+        content = str(path.readlink()) if stat.S_ISLNK(status.st_mode) else ""
+        if stat.S_ISREG(status.st_mode):
+            with path.open("rb") as file:
+                content = hashlib.file_digest(file, "sha256").hexdigest()
+        kind = stat.S_IFMT(status.st_mode) | status.st_mode & stat.S_IXUSR  # the other bits depend on the umask
+        digest.update(ascii((str(path.relative_to(root)), kind, content)).encode())
+
+    def copy(target: Path) -> None:
+        for path, status in entries:
+            new = target / path.relative_to(root)
+            new.mkdir() if stat.S_ISDIR(status.st_mode) else shutil.copyfile(path, new, follow_symlinks=False)
+            if not stat.S_ISLNK(status.st_mode):
+                new.chmod(status.st_mode & 0o1777 | (0o700 if stat.S_ISDIR(status.st_mode) else 0o600))
+                os.utime(new, ns=(status.st_mtime_ns, status.st_mtime_ns))
+
+    return Source(f"sha256:{digest.hexdigest()}", config, copy)

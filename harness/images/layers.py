@@ -1,0 +1,195 @@
+"""Apply an image's layers to a directory.
+
+Layers are untrusted. Every path is resolved as if the directory were the root, so no entry, link or whiteout reaches a file
+outside it. Owners, set-id bits, extended attributes and device nodes are dropped.
+"""
+
+from __future__ import annotations
+
+import errno
+import gzip
+import hashlib
+import os
+import posixpath
+import shutil
+import tarfile
+from pathlib import Path
+from typing import IO, Any, Self
+
+from harness.errors import UserError
+
+LIMIT_VARIABLE = "TORTURE_IMAGE_GB"
+LIMIT_GB = 8
+ENTRY_BYTES = 16 << 10
+"""Each entry counts as at least this size, which limits an image to 65,536 entries per GB."""
+EXPANSION_MAX, EXPANSION_FREE_BYTES = 200, 256 << 20
+"""An archive may expand by this factor, or to this size."""
+METADATA_BYTES_MAX = 4 << 20
+DEPTH_MAX, LINKS_MAX = 200, 40
+WHITEOUT, OPAQUE = ".wh.", ".wh..wh..opq"
+CHUNK_BYTES = 1 << 20
+
+
+class ImageError(UserError):
+    """An image cannot be found, read or unpacked."""
+
+
+class Budget:
+    """How much an image may still unpack. Sizes are charged before anything is read or written."""
+
+    def __init__(self, archive_bytes: int | None = None) -> None:
+        self._left, self._limit = LIMIT_GB << 30, f"{LIMIT_GB} GB"
+        if chosen := os.environ.get(LIMIT_VARIABLE):
+            try:
+                self._left, self._limit = int(float(chosen) * 2**30), f"{chosen} GB"
+            except (ValueError, OverflowError):
+                raise ImageError(f"{LIMIT_VARIABLE}={chosen} is not a number of gigabytes") from None
+        elif archive_bytes is not None and archive_bytes * EXPANSION_MAX < self._left:
+            self._left = max(EXPANSION_FREE_BYTES, archive_bytes * EXPANSION_MAX)
+            self._limit = f"{self._left >> 20} MB for an archive of {archive_bytes:,} bytes"
+
+    def charge(self, size: int) -> None:
+        self._left -= max(size, ENTRY_BYTES)
+        if self._left < 0:
+            raise ImageError(
+                f"it is too large: unpacked, it exceeds the limit of {self._limit} (each file counts as at least "
+                f"{ENTRY_BYTES >> 10} KB); to allow more, set {LIMIT_VARIABLE} to a number of gigabytes"
+            )
+
+
+class Header(tarfile.TarInfo):
+    """``tarfile`` reads long names and extended headers into memory, whatever size they declare."""
+
+    @classmethod
+    def frombuf(cls, buf: bytes | bytearray, encoding: str, errors: str) -> Self:
+        header = super().frombuf(buf, encoding, errors)
+        if header.size < 0 or (header.type in b"xgXLK" and header.size > METADATA_BYTES_MAX):
+            raise ImageError(f"it has a tar header that declares {header.size:,} bytes")
+        return header
+
+
+def resolve_in(root: Path, path: str) -> Path:
+    """Where ``path`` leads for a process whose root directory is ``root``. It need not exist. Raises OSError."""
+    waiting, here, links = path.split("/")[::-1], root, 0
+    while waiting:
+        name = waiting.pop()
+        if name == "..":
+            here = here if here == root else here.parent
+        elif (entry := here / name).is_symlink() and name not in ("", "."):
+            if (links := links + 1) > LINKS_MAX:
+                raise OSError(errno.ELOOP, os.strerror(errno.ELOOP), path)
+            target = str(entry.readlink())
+            waiting += target.split("/")[::-1]
+            here = root if target.startswith("/") else here
+        else:
+            here = entry
+    return here
+
+
+def apply_layer(layer: IO[bytes], root: Path, budget: Budget) -> str:
+    """``layer``: a seekable tar file, which may be compressed. Returns the digest of the uncompressed bytes."""
+    stream, writer = _Hashing(_decompressed(layer)), _Writer(root)
+    with tarfile.open(fileobj=stream, mode="r|", tarinfo=Header, bufsize=1 << 16) as archive:  # type: ignore[call-overload]
+        for member in archive:
+            budget.charge(member.size)
+            writer.add(member, archive)
+    while padding := stream.read(CHUNK_BYTES):
+        budget.charge(len(padding))
+    return f"sha256:{stream.hash.hexdigest()}"
+
+
+def _decompressed(layer: IO[bytes]) -> Any:
+    magic = layer.read(4)
+    layer.seek(0)
+    if magic == b"\x28\xb5\x2f\xfd":
+        import zstandard
+
+        return zstandard.ZstdDecompressor().stream_reader(layer, read_across_frames=True)
+    return gzip.open(layer) if magic.startswith(b"\x1f\x8b") else layer
+
+
+class _Hashing:
+    def __init__(self, stream: IO[bytes]) -> None:
+        self._stream = stream
+        self.hash = hashlib.sha256()
+
+    def read(self, size: int) -> bytes:
+        data = self._stream.read(size)
+        self.hash.update(data)
+        return data
+
+
+class _Writer:
+    """Writes the entries of one layer."""
+
+    def __init__(self, root: Path) -> None:
+        self._root = root
+        self._added = {root}
+        """Whiteouts apply only to earlier layers."""
+
+    def add(self, member: tarfile.TarInfo, archive: tarfile.TarFile) -> None:
+        path = self._place(member.name)
+        if path == self._root:
+            return
+        if path.name == OPAQUE:
+            self._make_parents(path)
+            self._hide(path.parent)
+        elif path.name.startswith(WHITEOUT):
+            if (name := path.name.removeprefix(WHITEOUT)) in ("", ".", ".."):
+                raise ImageError(f"its entry {member.name!r} is not a valid whiteout")
+            self._hide(path.with_name(name))
+        else:
+            self._make_parents(path)
+            self._added.add(path)
+            if not (member.isdir() and _is_directory(path)):
+                _remove(path)
+            self._create(path, member, archive)
+
+    def _place(self, name: str) -> Path:
+        """Follows links in all components but the last."""
+        clean = posixpath.normpath(name.lstrip("/"))
+        if clean.partition("/")[0] == "..":
+            raise ImageError(f"its entry {name!r} leads outside the image")
+        parent, base = posixpath.split(clean)
+        path = resolve_in(self._root, parent) / base
+        if len(path.parts) > DEPTH_MAX:
+            raise ImageError(f"its entry {name!r:.200} is nested more than {DEPTH_MAX} directories deep")
+        return path
+
+    def _make_parents(self, path: Path) -> None:
+        if path.parent not in self._added:
+            self._make_parents(path.parent)
+            path.parent.mkdir(0o755, exist_ok=True)
+            self._added.add(path.parent)
+
+    def _create(self, path: Path, member: tarfile.TarInfo, archive: tarfile.TarFile) -> None:
+        if member.isdir():
+            path.mkdir(exist_ok=True)
+            path.chmod(member.mode & 0o1777 | 0o700)
+        elif member.issym():
+            path.symlink_to(member.linkname)
+        elif member.islnk():
+            os.link(self._place(member.linkname), path, follow_symlinks=False)
+        elif member.isreg() and (content := archive.extractfile(member)) is not None:
+            with path.open("xb") as file:
+                shutil.copyfileobj(content, file, CHUNK_BYTES)
+            path.chmod(member.mode & 0o777 | 0o600)
+            os.utime(path, (member.mtime, member.mtime))
+
+    def _hide(self, path: Path) -> None:
+        if path not in self._added:
+            _remove(path)
+        elif _is_directory(path):
+            for child in list(path.iterdir()):
+                self._hide(child)
+
+
+def _is_directory(path: Path) -> bool:
+    return not path.is_symlink() and path.is_dir()
+
+
+def _remove(path: Path) -> None:
+    if _is_directory(path):
+        shutil.rmtree(path)
+    elif os.path.lexists(path):
+        path.unlink()

@@ -1,0 +1,30 @@
+"""What a backend needs to build the file system of a node from an unpacked image."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import msgspec
+
+from harness.images.layers import resolve_in
+
+
+class Root(msgspec.Struct, frozen=True):
+    """The file system of a node that runs in an image."""
+
+    files: str
+    """The unpacked image."""
+    volumes: dict[str, str]
+    """Directory in the image -> directory relative to the node's folder."""
+    mounts: dict[str, str]
+    """Path in the image -> path on the host."""
+    working_directory: str
+    hostname: str
+
+    def fill(self, folder: Path) -> None:
+        """Give the volumes on an empty disk the content that the image has at their paths, as Docker does."""
+        for volume, place in self.volumes.items():
+            (folder / place).mkdir(parents=True, exist_ok=True)
+            if (content := resolve_in(Path(self.files), volume)).is_dir():
+                shutil.copytree(content, folder / place, symlinks=True, dirs_exist_ok=True)

@@ -1,0 +1,133 @@
+"""What a node gets from its image: a root directory, a command, an environment and a user."""
+
+from __future__ import annotations
+
+import os
+import posixpath
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path, PurePosixPath
+
+from harness.images.cache import Unpacked, cached, obtain
+from harness.images.layers import ImageError, resolve_in
+from harness.images.root import Root
+from harness.systems.find import folder_of
+from harness.systems.hooks import images_of
+from harness.systems.system import Cluster, Node, System
+from nemesis.plan import Plan, SystemUsed
+
+DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+SCRATCH_VOLUMES = ("/tmp", "/run", "/var/run", "/dev/shm")
+"""Images declare these as volumes for speed, not to keep data."""
+RESERVED = ("/proc", "/sys", "/dev", "/tmp/torture", "/run/torture")
+
+
+def image_digests(used: SystemUsed, system: System) -> dict[str, str]:
+    """Image name -> digest. Afterwards all of them are in the cache. Raises ImageError."""
+    return {image.name: _unpacked(image.name, used.images, system).digest for image in images_of(system).values()}
+
+
+def _unpacked(name: str, digests: dict[str, str], system: System) -> Unpacked:
+    wanted = digests.get(name, "")
+    found = cached(wanted) or obtain(name, folder_of(system))
+    if wanted and found.digest != wanted:
+        raise ImageError(
+            f"image {name}: the plan was recorded with {wanted}, but this image is {found.digest}; provide the recorded "
+            "image, or try the plan on this one with `torture run --plan PLAN --system FILE`"
+        )
+    return found
+
+
+def hostnames(system: System, node: Node) -> tuple[str, ...]:
+    """The names of a node in addition to ``node.name``."""
+    return tuple(image.hostnames) if (image := images_of(system).get(node.role)) else ()
+
+
+def containers(plan: Plan, system: System, cluster: Cluster) -> dict[str, Container]:
+    """By node name, for the nodes that run in an image. Raises ImageError."""
+    digests, nodes = (
+        plan.system.images if plan.system else {},
+        [one for one in cluster.nodes if one.role in images_of(system)],
+    )
+    return {node.name: Container(digests, system, node, cluster) for node in nodes}
+
+
+class Container:
+    def __init__(self, digests: dict[str, str], system: System, node: Node, cluster: Cluster) -> None:
+        image = images_of(system)[node.role]
+        _, self._files, config = _unpacked(image.name, digests, system)
+        self._name, self._folder = image.name, str(node.folder)
+        own_entrypoint = image.entrypoint is not None
+        self._entrypoint = tuple(filter(None, (image.entrypoint if own_entrypoint else config.entrypoint) or ()))
+        self._cmd = tuple((image.cmd if image.cmd is not None or own_entrypoint else config.cmd) or ())
+        self.user, self.group, home = self._account(image.user or config.user or "0")
+        shared = {name for other in cluster.nodes if other != node for name in hostnames(system, other)}
+        hostname = next((name for name in image.hostnames[:1] if name not in shared), node.name)
+        self.environment = {"PATH": DEFAULT_PATH, "HOME": home, "HOSTNAME": hostname}
+        self.environment |= dict(one.partition("=")[::2] for one in config.env or () if one.find("=") > 0) | image.env
+        declared = [path for path in config.volumes or () if _absolute(path) not in SCRATCH_VOLUMES]
+        volumes = self._volumes([*(declared if image.volumes is None else image.volumes), *image.more_volumes])
+        folder = folder_of(system)
+        mounts = {
+            _absolute(path): str((folder / source).expanduser().resolve()) for path, source in image.mounts.items()
+        }
+        if missing := [source for source in mounts.values() if not Path(source).exists()]:
+            raise ImageError(f"image {self._name}: its mounts name {missing[0]}, which does not exist")
+        directory = _absolute(image.working_dir or config.working_dir or "/")
+        self.root = Root(str(self._files), volumes, mounts, directory, hostname)
+
+    def _volumes(self, paths: Sequence[str]) -> dict[str, str]:
+        """A single volume is the node's folder. Several are directories in it."""
+        real = {"/" / resolve_in(self._files, path).relative_to(self._files) for path in paths}
+        for path in real:
+            if any(path.is_relative_to(one) or Path(one).is_relative_to(path) for one in RESERVED):
+                raise ImageError(f"image {self._name}: {path} cannot be a volume; name the program's data directory")
+        outer = sorted(str(path) for path in real if real.isdisjoint(path.parents))
+        return {path: path.lstrip("/") if len(outer) > 1 else "." for path in outer}
+
+    def _account(self, account: str) -> tuple[int, int, str]:
+        """The user id, group id and home directory for ``USER`` or ``USER:GROUP``."""
+        user, _, group = account.partition(":")
+        entry = self._entry("passwd", user) or [user, "", "0" if user == "root" else user, "0", "", "/"]
+        group = (
+            (self._entry("group", group) or [group, "", "0" if group == "root" else group])[2] if group else entry[3]
+        )
+        if not (entry[2].isdecimal() and group.isdecimal()):
+            raise ImageError(f"image {self._name}: its /etc/passwd and /etc/group do not list the user {account!r}")
+        return int(entry[2]), int(group), entry[5] or "/"
+
+    def _entry(self, table: str, key: str) -> list[str] | None:
+        with suppress(OSError):
+            for line in resolve_in(self._files, f"/etc/{table}").read_text(errors="replace").splitlines():
+                fields = [*line.split(":"), *[""] * 6]
+                if key and key in (fields[0], fields[2]):
+                    return fields
+        return None
+
+    def command(self, words: Sequence[str], search_path: str) -> tuple[str, ...]:
+        """The complete command for what the system's ``command`` returned. Words that do not begin with a program
+        replace ``Cmd``, and so are arguments of the entrypoint."""
+        if not words or not self._has_program(words[0], search_path):
+            words = (*self._entrypoint, *(words or self._cmd))
+        if not words:
+            raise ImageError(
+                f"image {self._name}: it has no Entrypoint or Cmd; add the method command(self, node, cluster)"
+            )
+        if not self._has_program(words[0], search_path):
+            where = "" if "/" in words[0] else f" on its PATH ({search_path})"
+            raise ImageError(f"image {self._name}: it has no program {words[0]!r}{where}")
+        return tuple(words)
+
+    def _has_program(self, name: str, search_path: str) -> bool:
+        for directory in [""] if "/" in name else search_path.split(":"):
+            path = PurePosixPath(posixpath.normpath(posixpath.join(self.root.working_directory, directory, name)))
+            mounted = [Path(to, path.relative_to(at)) for at, to in self.root.mounts.items() if path.is_relative_to(at)]
+            with suppress(OSError, ValueError):
+                file = mounted[-1] if mounted else resolve_in(self._files, str(path))
+                if path.is_relative_to(self._folder) or (file.is_file() and os.access(file, os.X_OK)):
+                    return True
+        return False
+
+
+def _absolute(path: str) -> str:
+    return posixpath.normpath("/" + path.lstrip("/"))

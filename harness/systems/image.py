@@ -1,0 +1,35 @@
+"""``Image``: a container image with the options that ``docker run`` would get."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Annotated
+
+import msgspec
+
+HOSTNAME = r"^[A-Za-z0-9_][A-Za-z0-9_.-]{0,62}\Z"
+
+
+class Image(msgspec.Struct, frozen=True):
+    """Use it instead of a plain name in ``System.image`` to override the image's own configuration."""
+
+    name: str
+    """An archive, an OCI layout or a root directory, relative to the system file; or a name to fetch."""
+    volumes: Sequence[str] | None = None
+    """The directories that are on the simulated disk, instead of the image's ``Volumes``."""
+    user: str | None = None
+    """Instead of ``User``: a name or number, optionally with ``:GROUP``."""
+    working_dir: str | None = None
+    """Instead of ``WorkingDir``."""
+    entrypoint: Sequence[str] | None = None
+    """Instead of ``Entrypoint``. It also clears the image's ``Cmd``."""
+    cmd: Sequence[str] | None = None
+    """Instead of ``Cmd``."""
+    env: dict[str, str] = {}
+    """Variables to add to ``Env``."""
+    mounts: dict[str, str] = {}
+    """Path in the image -> a file or directory, relative to the system file, that appears there read-only."""
+    hostnames: Sequence[Annotated[str, msgspec.Meta(pattern=HOSTNAME)]] = ()
+    """Further names of the node, which resolve on all nodes and clients. The first is its host name, unless nodes share it."""
+    more_volumes: Sequence[str] = ()
+    """Directories that are on the simulated disk in addition to the image's ``Volumes``."""
