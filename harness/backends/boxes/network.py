@@ -31,7 +31,6 @@ MTU_BYTES = 65_000
 QUEUE_PACKETS = 10_000
 """Packets that wait for the switch; the kernel's 500 would lose some on a busy machine."""
 
-_MAC = b"\x02torch"
 _DETOUR_TABLE, _BACK_PRIORITY, _DETOUR_PRIORITY = 77, 10, 20
 _TUNSETIFF, _IFF_TUN, _IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
 _SET_ADDRESS, _SET_NETMASK, _SET_MTU, _SET_FLAGS = 0x8916, 0x891C, 0x8922, 0x8914
@@ -40,6 +39,11 @@ _UP, _NO_QUESTIONS = 0x1 | 0x40, 0x80
 
 def node_address(number: int) -> str:
     return f"{NETWORK}.{number + 1}"
+
+
+def mac_address(address: str) -> bytes:
+    """A locally administered one that contains the IP address. Programs derive node ids from it."""
+    return b"\x02\x00" + socket.inet_aton(address)
 
 
 def make_hub() -> int:
@@ -76,7 +80,7 @@ def make_box(address: str) -> int:
         _switch_on("lo")
         enter(hub, Space.NETWORK)
         cable = _cable(address)
-        netlink.make_cable(cable, DEVICE, box, _MAC, MTU_BYTES)
+        netlink.make_cable(cable, DEVICE, box, mac_address(address), MTU_BYTES)
         _switch_on(cable, _NO_QUESTIONS)
         netlink.add_route(address, 32, cable)
         enter(box, Space.NETWORK)

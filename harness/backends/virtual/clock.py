@@ -76,6 +76,7 @@ class ClockPages:
         self._patch_offset = min(entries)
         self._patch = bytes(patched[min(entries) : max(entries) + len(jump)])
         path.write_bytes(code.ljust(2 * PAGE, b"\0"))
+        path.chmod(0o666)  # a program may drop its privileges before it calls exec
         self.created_ns = path.stat().st_ctime_ns
         with path.open("r+b") as file:
             self.words = memoryview(mmap.mmap(file.fileno(), 2 * PAGE))[PAGE:].cast("q")

@@ -322,6 +322,10 @@ class Queue(Emulated):
             os.close(ours)
             self._tokens = 0
 
+    def clear(self, thread: Thread, fd: int) -> None:
+        self.items.clear()
+        self.taken(thread, fd)
+
     def until_item(self, thread: Thread, fd: int, flags: int) -> Waiting:
         """Returns None when there is an item, and otherwise the error with which the call ends."""
         if not self.items and not self.blocks(thread, fd, flags):

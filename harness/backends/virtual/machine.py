@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING
 from zlib import crc32
@@ -38,6 +39,8 @@ class Machine:
         self.network = network
         self.virtual: Virtual = virtual
         self.clock = NodeClock(date_ns(virtual.start_date))
+        self.clock_watchers: dict[object, Callable[[], None]] = {}
+        """Armed timers, and what each does when the clock jumps or changes its rate."""
         self.entropy: Random = self.scheduler.stream(f"{name}/entropy")
         self.draw = self.scheduler.stream(f"{name}/timing").random
         self.disk: Disk | None = None
@@ -102,6 +105,8 @@ class Machine:
         for thread in self.threads():
             if thread.waits:
                 self.scheduler.set_timer(thread)
+        for watcher in list(self.clock_watchers.values()):
+            watcher()
 
     def holds_back(self, thread: Thread, new_turn: bool = True) -> bool:
         """Whether the thread must not run now. If so, it is parked until ``hindrance_changed``."""

@@ -16,6 +16,8 @@ from harness.backends.virtual.messages import BOOT_NS
 from harness.backends.virtual.tracee import Process, Thread, Waiting
 from harness.backends.virtual.x86_64 import NUMBERS
 
+CALL_NS = 2_000
+"""The virtual time that a system call takes. Computing takes none."""
 FOREVER_NS = 10**18
 """A deadline later than this is not worth a timer."""
 YIELD_NS, LONGEST_YIELD_NS = 2_000, 2_000_000

@@ -44,7 +44,8 @@ CALLS_PER_TURN = (10**9, 10**9, 40, 5)
 """Each run has one of these: threads run until they wait, or are preempted after so many calls on average."""
 RECENT_CALLS = 300
 """A program that ends within so many calls of a refused one has probably ended because of it. Printing does not count."""
-OPEN_FILES = 16_384
+OPEN_FILES, MOST_OPEN_FILES = 16_384, 65_536
+"""The soft and the hard limit. Some programs call close for every possible descriptor."""
 FLUSH_ROWS = 20_000
 
 
@@ -172,9 +173,8 @@ class Simulation:
                 os.dup2(source, fd)
             os.umask(0o022)
             resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-            resource.setrlimit(
-                resource.RLIMIT_NOFILE, (min(OPEN_FILES, resource.getrlimit(resource.RLIMIT_NOFILE)[1]),) * 2
-            )
+            most = min(MOST_OPEN_FILES, resource.getrlimit(resource.RLIMIT_NOFILE)[1])
+            resource.setrlimit(resource.RLIMIT_NOFILE, (min(OPEN_FILES, most), most))
             prepare()
 
         streams = {os.fstat(far).st_ino: near for near, far in zip(ours, theirs[1:], strict=False)}

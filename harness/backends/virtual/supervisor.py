@@ -19,20 +19,19 @@ from harness.backends.virtual.breakpoints import TRAPPED, Breakpoints
 from harness.backends.virtual.call_log import NO_RESULT, CallLog
 from harness.backends.virtual.calls import FILTER, HANDLERS, refuse
 from harness.backends.virtual.calls.futexes import wake_all_shared
-from harness.backends.virtual.calls.signals import send_signal, signal_sent
+from harness.backends.virtual.calls.processes import notify_family
+from harness.backends.virtual.calls.signals import report_state
 from harness.backends.virtual.clock import ClockPages
 from harness.backends.virtual.descriptors import UNSEEN, Description, describe
 from harness.backends.virtual.instructions import Instructions, native_function
 from harness.backends.virtual.machine import Machine
-from harness.backends.virtual.scheduler import Scheduler
+from harness.backends.virtual.scheduler import CALL_NS, Scheduler
 from harness.backends.virtual.seccomp import CONTINUE, EMPTY, NOTIFICATION, RECEIVE, RESPONSE, SEND, interruptible_ioctl
 from harness.backends.virtual.tracee import ALL_CHILDREN, CONT, Process, Thread, Waiting, bit, ptrace
 from harness.backends.virtual.waiting import IGNORED_BY_DEFAULT
 from harness.backends.virtual.watchdog import Watchdog
 from harness.backends.virtual.x86_64 import MONOTONIC_OFFSET, NOW, SLICE_END, WALL_OFFSET
 
-CALL_NS = 2_000
-"""The virtual time that a system call takes. Computing takes none."""
 SLICE_NS = 100_000
 """A thread that only reads the clock for so long is made to yield."""
 CALLS_BEFORE_YIELD, UNSEEN_BEFORE_YIELD = 500, 50_000
@@ -66,6 +65,8 @@ class Supervisor:
         """The device of the terminals that programs print to."""
         self.executed: dict[str, None] = {}
         """Programs and libraries that were run."""
+        self.owners: dict[int, Machine] = {}
+        """The machine of every process id that has been used."""
         self.on_end: Callable[[Process, int], None] = lambda process, code: None
         self.tracer: Callable[[Thread, tuple[int, ...], Any], None] | None = None
         self._clock_of: Machine | None = None
@@ -156,21 +157,13 @@ class Supervisor:
         machine.processor_s += processor_s(resource.RUSAGE_CHILDREN) - before_s
         code = os.waitstatus_to_exitcode(status)
         self.log.rows.append(call_log.ROW.pack(self.scheduler.now, machine.number, process.pid, call_log.EXIT, code))
-        self._tell_relatives(process, code)
+        self._notify_relatives(process)
         self.on_end(process, code)
 
-    def _tell_relatives(self, process: Process, code: int) -> None:
+    def _notify_relatives(self, process: Process) -> None:
         self._release_vfork_parent(process)
         wake_all_shared(process.machine)
-        if (parent := process.parent) is not None and parent.threads:
-            signal_sent(parent, signal.SIGCHLD, process.pid, code)
-            for thread in parent.threads:
-                if x86_64.NAMES.get(thread.number) in ("wait4", "waitid"):
-                    self.scheduler.wake(thread)
-        for child in [one for one in process.machine.processes if one.parent is process]:
-            child.parent = None
-            if child.parent_death_signal:
-                send_signal(child, child.parent_death_signal)
+        notify_family(process)
 
     def _forget(self, thread: Thread) -> None:
         thread.alive = False
@@ -222,7 +215,7 @@ class Supervisor:
         process.memory = os.open(f"/proc/{process.pid}/mem", os.O_RDWR)
         ptrace(tracee.SYSCALL, thread.tid, None, None)
         os.waitpid(thread.tid, ALL_CHILDREN)
-        self.pages.install(thread, self._until_stop, self.instructions.traps_cpuid)
+        self.pages.install(thread, self.until_stop, self.instructions.traps_cpuid)
         go_runtime.prepare(thread)
         self.breakpoints.executed(process)
         self._release_vfork_parent(process)
@@ -375,7 +368,7 @@ class Supervisor:
                 if error.errno not in (errno.EINTR, errno.ENOENT):
                     raise
 
-    def _until_stop(self, thread: Thread) -> int:
+    def until_stop(self, thread: Thread) -> int:
         while not (stop := self._wait(thread)):
             thread.notification = NOTIFICATION.unpack(self._received)[0]
             thread.respond(None)
@@ -419,6 +412,7 @@ class Supervisor:
             return
         elif number in STOPPING:
             thread.process.stopped = True
+            report_state(thread.process, os.WUNTRACED, number)
             machine.hindrance_changed()
             self.scheduler.runnable.append(thread)
             yield

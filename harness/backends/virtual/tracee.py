@@ -75,6 +75,7 @@ class Process:
         self.parent = parent
         self.program = program
         """Name of the node's program that this process is, or descends from."""
+        machine.supervisor.owners[pid] = machine
         self.threads: list[Thread] = []
         self.handle = os.pidfd_open(pid)
         self.memory = os.open(f"/proc/{pid}/mem", os.O_RDWR)
@@ -88,6 +89,9 @@ class Process:
         self.aio_contexts: dict[int, Any] = {}
         self.stopped = False
         """By SIGSTOP from another process of the node."""
+        self.unreported = (0, 0)
+        """WUNTRACED or WCONTINUED and the signal, until the parent has waited for that change."""
+        self.nice: int = 0 if parent is None else parent.nice
         self.parent_death_signal = 0
         self.vfork_parent: Thread | None = None
         self.handlers: dict[int, Callable[..., Any]] = {} if parent is None else parent.handlers
@@ -238,8 +242,12 @@ class Thread:
         """Have the kernel execute the call now, and return its result. The thread is then in a ptrace stop.
 
         The call cannot block: it sees the pending interrupt, and returns one of ``WOULD_BLOCK`` instead."""
+        return self.stop_with(None)
+
+    def stop_with(self, result: int | None) -> int:
+        """Answer the notification, and leave the thread in a ptrace stop. Returns the result of the call."""
         self.interrupt()
-        self.respond(None)
+        self.respond(result)
         os.waitpid(self.tid, ALL_CHILDREN)
         self.load_registers()
         return int(self.registers[RESULT])

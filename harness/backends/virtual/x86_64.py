@@ -98,6 +98,9 @@ def clock_functions() -> dict[str, bytes]:
     wall = b"\x48\x03\x41\x10"  # add rax, [rcx + WALL_OFFSET]
     # Skips the next 4 bytes unless edi is CLOCK_REALTIME, CLOCK_REALTIME_COARSE or CLOCK_TAI.
     if_wall_clock = b"\x85\xff\x74\x0a\x83\xff\x05\x74\x05\x83\xff\x0b\x75\x04"
+    # Makes the system call if edi is a clock of processor time (2, 3 or negative) or invalid (above 11).
+    if_other_clock = b"\x83\xff\x0b\x77\x08\x8d\x47\xfe\x83\xf8\x01\x77\x08"
+    if_other_clock += b"\xb8" + struct.pack("I", NUMBERS["clock_gettime"]) + SYSCALL + b"\xc3"
     return_zero = b"\x31\xc0\xc3"
 
     def divide(by: int) -> bytes:  # rax, rdx = divmod(rax, by)
@@ -112,7 +115,7 @@ def clock_functions() -> dict[str, bytes]:
     store_at_rsi, store_at_rdi = b"\x48\x89\x06\x48\x89\x56\x08", b"\x48\x89\x07\x48\x89\x57\x08"  # rax, then rdx
     return {
         "tick": b"\x50\x51\x41\x53" + read + b"\x41\x5b\x59\x58\xc3",  # saves rax, rcx and r11
-        "clock_gettime": read + if_wall_clock + wall + divide(10**9) + store_at_rsi + return_zero,
+        "clock_gettime": if_other_clock + read + if_wall_clock + wall + divide(10**9) + store_at_rsi + return_zero,
         "gettimeofday": read + wall + divide(1000) + divide(10**6) + if_rdi(store_at_rdi) + return_zero,
         "time": read + wall + divide(10**9) + if_rdi(b"\x48\x89\x07") + b"\xc3",
         "getcpu": if_rdi(b"\xc7\x07\0\0\0\0") + if_rsi(b"\xc7\x06\0\0\0\0") + return_zero,

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import errno
 import os
+import signal
+import struct
 
 from harness.backends.virtual.calls.refusal import refuse
+from harness.backends.virtual.calls.signals import send_signal, signal_sent, wake_waiting_parents
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import UNSEEN, Result
 from harness.backends.virtual.scheduler import YIELD_NS
 from harness.backends.virtual.seccomp import When
-from harness.backends.virtual.tracee import WOULD_BLOCK, Thread, Waiting, signed
+from harness.backends.virtual.tracee import WOULD_BLOCK, Process, Thread, Waiting, signed
 from harness.backends.virtual.waiting import retry_in_kernel, takes_signal
 from harness.backends.virtual.x86_64 import NOW, NUMBERS, SLICE_END
 
@@ -48,9 +51,48 @@ def execute(thread: Thread, *_: int) -> Result:
     return 0
 
 
+def notify_family(process: Process) -> None:
+    """The process has ended: signal its parent, and follow its children to their new one."""
+    machine = process.machine
+    if (parent := process.parent) is not None and parent.threads:
+        signal_sent(parent, signal.SIGCHLD)
+    wake_waiting_parents(machine)
+    for child in [one for one in machine.processes if one.parent is process]:
+        if child.threads:
+            adopter = int(child.threads[0].proc_file("stat").rpartition(b")")[2].split()[1])  # a subreaper, or init
+            child.parent = next((one for one in machine.processes if one.pid == adopter), None)
+            child.signal_files += process.signal_files  # a daemon may open one before it forks
+        if child.parent_death_signal:
+            send_signal(child, child.parent_death_signal)
+
+
+def _stopped_or_continued(thread: Thread, pid: int, options: int) -> Process | None:
+    """``pid``: as for waitpid."""
+    for child in thread.machine.processes:
+        if (
+            child.parent is thread.process
+            and child.unreported[0] & options
+            and pid in (-1, child.pid, -os.getpgid(child.pid))
+        ):
+            return child
+    return None
+
+
 @handles("wait4", "waitid")
 def wait_for_child(thread: Thread, a: int, b: int, c: int, d: int, e: int, _: int) -> Waiting:
-    info, usage = (0, d) if thread.number == NUMBERS["wait4"] else (c, e)
+    if thread.number == NUMBERS["wait4"]:
+        pid, options, info, usage = signed(a), c, 0, d
+    else:
+        pid, options, info, usage = {os.P_ALL: -1, os.P_PID: signed(b), os.P_PGID: -signed(b)}.get(a, 0), d, c, e
+    if child := _stopped_or_continued(thread, pid, options):
+        stopped, number = child.unreported[0] == os.WUNTRACED, child.unreported[1]
+        child.unreported = child.unreported if options & os.WNOWAIT else (0, 0)
+        if info:
+            code = os.CLD_STOPPED if stopped else os.CLD_CONTINUED
+            thread.write(info, struct.pack("i4xi4xi4xi", signal.SIGCHLD, code, child.pid, number))
+        elif b and thread.number == NUMBERS["wait4"]:
+            thread.write_int(b, number << 8 | 0x7F if stopped else 0xFFFF)
+        return child.pid if thread.number == NUMBERS["wait4"] else 0
     result = thread.perform()
     if result >= 0 and usage:
         thread.write(usage, bytes(RUSAGE_BYTES))
@@ -106,16 +148,24 @@ def retry_with_timeout(thread: Thread, id_: int, operations: int, count: int, ti
 
 
 @handles("sched_getscheduler")
-def tell_policy(thread: Thread, *_: int) -> Result:
+def get_policy(thread: Thread, *_: int) -> Result:
     return os.SCHED_OTHER
 
 
 @handles("getpriority")
-def tell_priority(thread: Thread, *_: int) -> Result:
-    return _NICE_ZERO
+def get_priority(thread: Thread, *_: int) -> Result:
+    return _NICE_ZERO - thread.process.nice
 
 
-@handles("sched_setaffinity", "sched_setscheduler", "sched_setparam", "sched_setattr", "setpriority")
+@handles("setpriority")
+def set_priority(thread: Thread, which: int, who: int, nice: int, *_: int) -> Result:
+    """It is only remembered."""
+    if signed(who) in (0, thread.process.pid):
+        thread.process.nice = min(max(signed(nice), -20), 19)
+    return 0
+
+
+@handles("sched_setaffinity", "sched_setscheduler", "sched_setparam", "sched_setattr")
 def ignore(thread: Thread, *_: int) -> Result:
     """The simulation has a scheduler of its own."""
     return 0

@@ -9,76 +9,119 @@ import struct
 
 from harness.backends.virtual.calls.polling import read_mask
 from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.descriptors import Queue, Result, describe, total
+from harness.backends.virtual.descriptors import Queue, Result, describe
+from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.seccomp import libc
-from harness.backends.virtual.tracee import RESTART_UNLESS_HANDLED, Process, Spans, Thread, Waiting, bit, signed
+from harness.backends.virtual.tracee import (
+    RESTART_ALWAYS,
+    RESTART_UNLESS_HANDLED,
+    Process,
+    Spans,
+    Thread,
+    Waiting,
+    bit,
+    signed,
+)
 from harness.backends.virtual.waiting import announce_signal, sleep_until, takes_signal
 from harness.backends.virtual.x86_64 import NUMBERS
 
-_SIGNALFD_INFO = struct.Struct("I4xiI24xi84x")
-"""Number, code, sender and status."""
-_TIMER_INFO = struct.Struct("i4xi4xiiq96x")
-"""Number, code, timer, overrun and value."""
-_FROM_TIMER, _CHILD_EXITED, _CHILD_KILLED = -2, 1, 2
+_INFO, _FILE_INFO = struct.Struct("iii4xiiq96x"), struct.Struct("iiiii4xi4xi4xiiq72x")
+"""siginfo_t: number, error, code, sender or timer, user or overrun, value or status. signalfd_siginfo has a field for each."""
+_FROM_TIMER = -2
 
 
 class SignalFile(Queue):
-    """signalfd(2). The kernel's own cannot be used: it is readable only for the process whose signal is pending."""
+    """signalfd(2). The kernel's own is readable only for the process whose signal is pending, so the tracer could not wait for
+    it. The signals stay in the kernel's queue, and an item only says that one may be there."""
 
     mask = 0
 
+    def watch(self, thread: Thread) -> None:
+        if self not in thread.process.signal_files:
+            thread.process.signal_files.append(self)
+
+    def refresh(self, thread: Thread, fd: int) -> bool:
+        """Make it readable if and only if a signal is pending for the thread."""
+        pending = bool(thread.signal_state().pending & self.mask)
+        if not pending:
+            self.clear(thread, fd)
+        elif not self.items:
+            self.put(None)
+        return pending
+
     def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Waiting:
-        if (error := (yield from self.until_item(thread, fd, 0))) is not None:
-            return error
-        count = min(len(self.items), total(spans) // _SIGNALFD_INFO.size)
-        data = b"".join(_SIGNALFD_INFO.pack(*self.items.popleft()) for _ in range(count))
-        self.taken(thread, fd)
-        return thread.scatter(spans, data) or -errno.EINVAL
+        address, size = spans[0]
+        if size < _INFO.size:
+            return -errno.EINVAL
+        self.watch(thread)
+        while not self.refresh(thread, fd):
+            if (error := (yield from self.until_item(thread, fd, 0))) is not None:
+                return error
+        if takes_signal(thread):
+            return RESTART_ALWAYS
+        thread.write(address, bytes(_INFO.size))  # a bad address must fail while the call can still be answered
+        thread.stop_with(0)
+        done = 0
+        while self.refresh(thread, fd) and done + _INFO.size <= size:
+            self._dequeue(thread, address + done)
+            done += _INFO.size
+        thread.set_result(done)
+        return done
+
+    def _dequeue(self, thread: Thread, address: int) -> None:
+        thread.write(address, struct.pack("Q16x", self.mask))  # the set, and a timeout of zero
+        thread.inject(thread.machine.supervisor.until_stop, [("rt_sigtimedwait", address, address, address + 8, 8)])
+        number, error, code, first, second, value = _INFO.unpack(thread.read(address, _INFO.size))
+        ids = (0, 0, first, second) if code == _FROM_TIMER else (first, second, 0, 0)
+        rest = (signed(value), 0, 0) if number == signal.SIGCHLD else (0, signed(value), value)
+        thread.write(address, _FILE_INFO.pack(number, error, code, *ids, *rest))
 
 
-def _queue_in_file(process: Process, number: int, sender: int, exit_code: int | None = None) -> bool:
-    for file in process.signal_files:
-        if file.end is not None and file.mask & bit(number) & process.threads[0].signal_state().blocked:
-            if number >= signal.SIGRTMIN or all(item[0] != number for item in file.items):
-                code = 0 if exit_code is None else _CHILD_EXITED if exit_code >= 0 else _CHILD_KILLED
-                file.put((number, code, sender, abs(exit_code or 0)))
-            return True
-    return False
-
-
-def signal_sent(
-    process: Process, number: int, sender: int, exit_code: int | None = None, to: Thread | None = None
-) -> None:
+def signal_sent(process: Process, number: int, to: Thread | None = None) -> None:
     """The kernel has queued a signal for the process."""
     if number == signal.SIGCONT and process.stopped:
         process.stopped = False
         process.machine.hindrance_changed()
-    _queue_in_file(process, number, sender, exit_code)
+        report_state(process, os.WCONTINUED, number)
+    for file in process.signal_files:
+        if file.mask & bit(number) & (to or process.threads[0]).signal_state().blocked:
+            file.put(None)
     announce_signal(process, number, to)
+
+
+def report_state(process: Process, option: int, number: int) -> None:
+    """A signal has stopped or continued the process. The kernel does not know, because the tracer holds its threads."""
+    process.unreported = (option, number)
+    wake_waiting_parents(process.machine)
+
+
+def wake_waiting_parents(machine: Machine) -> None:
+    for thread in machine.threads():
+        if thread.number in (NUMBERS["wait4"], NUMBERS["waitid"]):
+            machine.scheduler.wake(thread)
 
 
 def send_signal(process: Process, number: int) -> None:
     """From the tracer."""
     if number == signal.SIGKILL:
         process.machine.supervisor.kill(process)
-    elif process.threads and not _queue_in_file(process, number, 0):
+    elif process.threads:
         os.kill(process.pid, number)
-        signal_sent(process, number, 0)
+        signal_sent(process, number)
 
 
-def send_timer_signal(process: Process, number: int, tid: int, timer: int, value: int) -> None:
-    """From a POSIX timer, to one thread or with ``tid`` 0 to the process."""
+def send_timer_signal(process: Process, number: int, tid: int, timer: int, value: int) -> bool:
+    """From a POSIX timer, to one thread or with ``tid`` 0 to the process. Returns False if the last one is still pending."""
     target = next((thread for thread in process.threads if thread.tid == tid), None)
-    if (tid and target is None) or _queue_in_file(process, number, 0):
-        return
-    if (target or process.threads[0]).signal_state().pending & bit(number):
-        return
-    info = _TIMER_INFO.pack(number, _FROM_TIMER, timer, 0, value)
+    if (tid and target is None) or (target or process.threads[0]).signal_state().pending & bit(number):
+        return False
+    info = _INFO.pack(number, 0, _FROM_TIMER, timer, 0, value)
     if tid:
         libc.syscall(NUMBERS["rt_tgsigqueueinfo"], process.pid, tid, number, info)
     else:
         libc.syscall(NUMBERS["rt_sigqueueinfo"], process.pid, number, info)
-    announce_signal(process, number, target)
+    signal_sent(process, number, target)
+    return True
 
 
 def _send(thread: Thread, targets: list[Process], number: int, to: Thread | None = None) -> Result:
@@ -90,11 +133,9 @@ def _send(thread: Thread, targets: list[Process], number: int, to: Thread | None
         for process in sorted(targets, key=lambda one: one is thread.process):
             send_signal(process, number)
         return 0
-    if len(targets) == 1 and _queue_in_file(targets[0], number, thread.process.pid):
-        return 0
     if (result := thread.perform()) == 0:
         for process in targets:
-            signal_sent(process, number, thread.process.pid, to=to)
+            signal_sent(process, number, to)
     return result
 
 
@@ -103,13 +144,20 @@ def kill(thread: Thread, pid: int, number: int, *_: int) -> Result:
     """Processes of other nodes do not exist."""
     pid, processes = signed(pid), thread.machine.processes
     if pid == -1:
-        for process in [one for one in processes if one is not thread.process and signed(number)]:
+        others = [one for one in processes if one is not thread.process]
+        for process in others if signed(number) else ():
             send_signal(process, signed(number))
+        return 0 if others else -errno.ESRCH
+    if pid == 1:  # the tracer plays init, which ignores signals
         return 0
     if pid > 0:
-        return _send(thread, [one for one in processes if one.pid == pid], signed(number))
-    group = -pid or os.getpgid(thread.process.pid)
-    return _send(thread, [one for one in processes if os.getpgid(one.pid) == group], signed(number))
+        targets = [one for one in processes if one.pid == pid or any(other.tid == pid for other in one.threads)]
+    else:
+        group = -pid or os.getpgid(thread.process.pid)
+        targets = [one for one in processes if os.getpgid(one.pid) == group]
+    if not targets and thread.machine.supervisor.owners.get(abs(pid)) is thread.machine:
+        return None  # only the kernel knows whether a zombie is left
+    return _send(thread, targets, signed(number))
 
 
 @handles("tkill")
@@ -159,11 +207,12 @@ def make_signal_file(thread: Thread, fd: int, mask: int, size: int, flags: int, 
     if not isinstance(file, SignalFile):
         return -errno.EINVAL
     file.mask = read_mask(thread, mask) or 0
-    if signed(fd) != -1:
-        return signed(fd)
-    fd = file.hand_over(thread, flags if thread.number == NUMBERS["signalfd4"] else 0)
-    thread.process.signal_files.append(file)
-    pending = thread.signal_state().pending & file.mask
-    for number in [one for one in range(1, signal.SIGRTMAX + 1) if pending & bit(one)]:
-        _queue_in_file(thread.process, number, 0)
+    fd = (
+        file.hand_over(thread, flags if thread.number == NUMBERS["signalfd4"] else 0)
+        if signed(fd) == -1
+        else signed(fd)
+    )
+    if fd >= 0:
+        file.watch(thread)
+        file.refresh(thread, fd)
     return fd

@@ -11,20 +11,36 @@ from functools import partial
 from harness.backends.virtual.calls.signals import send_signal, send_timer_signal
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.clock import WALL_CLOCKS
-from harness.backends.virtual.descriptors import Queue, Result, describe
+from harness.backends.virtual.descriptors import Queue, Result, describe, total
 from harness.backends.virtual.machine import Machine
+from harness.backends.virtual.scheduler import CALL_NS
 from harness.backends.virtual.tracee import Spans, Thread, Waiting, signed
 from harness.backends.virtual.waiting import TIMED_OUT, sleep_until
+from harness.backends.virtual.x86_64 import NUMBERS
 
 SLACK_NS, LONGEST_SLACK_NS = 50_000, 10_000_000
 """A sleep lasts longer than asked for: by Linux's timer slack, and by more for a thread that polls with short sleeps."""
 NAP_NS = 1_000_000
 SHORTEST_INTERVAL_NS = 50_000
-ABSOLUTE = 1
+ABSOLUTE, _CANCEL_ON_SET = 1, 2
 _NOTIFY_NONE, _NOTIFY_THREAD = 1, 4
 
 
+def processor_ns(machine: Machine) -> int:
+    """Computing takes no virtual time, so the processor time of every process and thread is that of the node's calls."""
+    return machine.calls * CALL_NS
+
+
+def _counts_processor_time(clock: int) -> bool:
+    return signed(clock) < 0 or signed(clock) in (2, 3)
+
+
 def _reading(machine: Machine, clock: int) -> int:
+    """Raises OSError."""
+    if signed(clock) > max(WALL_CLOCKS):
+        raise OSError(errno.EINVAL, "no such clock")
+    if _counts_processor_time(clock):
+        return processor_ns(machine)
     return machine.wall() if signed(clock) in WALL_CLOCKS else machine.monotonic()
 
 
@@ -56,9 +72,19 @@ def read_seconds(thread: Thread, address: int, *_: int) -> Result:
     return seconds
 
 
-@handles("settimeofday", "clock_settime", "adjtimex", "clock_adjtime")
+@handles("settimeofday", "clock_settime")
 def set_clock(thread: Thread, *_: int) -> Result:
     return -errno.EPERM
+
+
+@handles("adjtimex", "clock_adjtime")
+def adjust_clock(thread: Thread, first: int, second: int, *_: int) -> Result:
+    """Programs may only ask. The answer is that the clock is synchronized, without error."""
+    address = first if thread.number == NUMBERS["adjtimex"] else second
+    if thread.read_int(address):
+        return -errno.EPERM
+    thread.write(address, struct.pack("72x3q112x", *divmod(thread.machine.wall() // 1000, 10**6), 10_000))
+    return 0
 
 
 @handles("nanosleep")
@@ -78,6 +104,7 @@ def sleep(thread: Thread, duration: int, remaining: int, *_: int) -> Waiting:
 
 @handles("clock_nanosleep")
 def sleep_on_clock(thread: Thread, clock: int, flags: int, time: int, remaining: int, *_: int) -> Waiting:
+    _reading(thread.machine, clock)
     if not flags & ABSOLUTE:
         return (yield from sleep(thread, time, remaining))
     outcome = yield from sleep_until(thread, thread.read_ns(time) + SLACK_NS, signed(clock) in WALL_CLOCKS)
@@ -85,35 +112,52 @@ def sleep_on_clock(thread: Thread, clock: int, flags: int, time: int, remaining:
 
 
 class Timer:
-    """Calls ``expire`` when the node's monotonic clock reaches the deadline, for as long as ``alive`` says so."""
+    """Calls ``expire`` with the number of periods that have passed, for as long as ``alive`` says so."""
 
-    def __init__(self, machine: Machine, clock: int, expire: Callable[[], None], alive: Callable[[], object]) -> None:
+    def __init__(
+        self, machine: Machine, clock: int, expire: Callable[[int], object], alive: Callable[[], object]
+    ) -> None:
+        _reading(machine, clock)
         self.machine, self.clock, self.expire, self.alive = machine, clock, expire, alive
-        self.deadline = self.interval_ns = self._generation = 0
+        self.deadline = self.interval_ns = self.overruns = self._generation = 0
+        self.follows_wall = False
+        """The deadline is a reading of the wall clock, and not of the monotonic one."""
+        self.on_jump: Callable[[], None] | None = None
+
+    def _now_ns(self) -> int:
+        return self.machine.wall() if self.follows_wall else self.machine.monotonic()
 
     def set(self, value_ns: int, interval_ns: int, absolute: bool = False) -> None:
-        self._generation += 1
-        self.interval_ns, self.deadline = interval_ns, 0
-        if value_ns:
-            self.deadline = max(
-                1, self.machine.monotonic() + value_ns - (_reading(self.machine, self.clock) if absolute else 0)
-            )
-            self._schedule()
+        self.follows_wall = absolute and signed(self.clock) in WALL_CLOCKS
+        self.interval_ns, self.deadline = interval_ns, value_ns and value_ns + (0 if absolute else self._now_ns())
+        self._schedule()
 
-    def _schedule(self) -> None:
-        self.machine.scheduler.at(self.machine.clock.reaches(self.deadline), self._check, self._generation)
+    def _schedule(self, earliest_ns: int = 0) -> None:
+        self._generation += 1
+        self.machine.clock_watchers.pop(self, None)
+        if self.deadline and not _counts_processor_time(self.clock):
+            self.machine.clock_watchers[self] = partial(self._clock_changed, self.machine.clock.wall_offset_ns)
+            due_ns = max(self.machine.clock.reaches(self.deadline, self.follows_wall), earliest_ns)
+            self.machine.scheduler.at(due_ns, self._check, self._generation)
+
+    def _clock_changed(self, offset_before_ns: int) -> None:
+        if self.on_jump is not None and self.machine.clock.wall_offset_ns != offset_before_ns:
+            self.on_jump()
+        self._schedule()
 
     def _check(self, generation: int) -> None:
-        if generation != self._generation or not self.alive():
+        if generation != self._generation:
             return
-        if (now_ns := self.machine.monotonic()) >= self.deadline:
-            self.deadline = self.interval_ns and max(self.deadline + self.interval_ns, now_ns + SHORTEST_INTERVAL_NS)
-            self.expire()
-        if self.deadline:
-            self._schedule()
+        if not self.alive():
+            self.deadline = 0
+        elif (late_ns := self._now_ns() - self.deadline) >= 0:
+            periods = 1 + (self.interval_ns and late_ns // self.interval_ns)
+            self.deadline = self.interval_ns and self.deadline + periods * self.interval_ns
+            self.expire(periods)
+        self._schedule(self.machine.scheduler.now + SHORTEST_INTERVAL_NS)
 
     def remaining_ns(self) -> int:
-        return self.deadline and max(1000, self.deadline - self.machine.monotonic())
+        return self.deadline and max(1000, self.deadline - self._now_ns())
 
     def exchange(self, thread: Thread, new: int, old: int, flags: int = 0, unit_ns: int = 1) -> int:
         """Store the setting at ``old`` and take that at ``new``; either may be 0. Both are an interval and a value."""
@@ -129,9 +173,12 @@ class Timer:
 def _interval_timer(thread: Thread, which: int) -> Timer:
     """Computing takes no virtual time, so the timers of processor time never expire."""
     process, which = thread.process, signed(which)
+    if not 0 <= which <= 2:
+        raise OSError(errno.EINVAL, "no such timer")
     if -1 - which not in process.timers:
-        expire = partial(send_signal, process, signal.SIGALRM)
-        process.timers[-1 - which] = Timer(thread.machine, 1, expire, lambda: not which and process.threads)
+        process.timers[-1 - which] = Timer(
+            thread.machine, 2 if which else 1, lambda _: send_signal(process, signal.SIGALRM), lambda: process.threads
+        )
     timer: Timer = process.timers[-1 - which]
     return timer
 
@@ -139,7 +186,7 @@ def _interval_timer(thread: Thread, which: int) -> Timer:
 @handles("alarm")
 def alarm(thread: Thread, seconds: int, *_: int) -> Result:
     timer = _interval_timer(thread, 0)
-    remaining_s = -(-timer.remaining_ns() // 10**9)
+    remaining_s = timer.deadline and max(1, round(timer.remaining_ns() / 10**9))
     timer.set((seconds & 0xFFFFFFFF) * 10**9, 0)
     return remaining_s
 
@@ -159,11 +206,15 @@ def create_timer(thread: Thread, clock: int, event: int, id_at: int, *_: int) ->
     process = thread.process
     id_ = max([-1, *process.timers]) + 1
     value, number, notify, tid = struct.unpack("qiii", thread.read(event, 20)) if event else (id_, signal.SIGALRM, 0, 0)
-    expire = partial(send_timer_signal, process, number, tid if notify == _NOTIFY_THREAD else 0, id_, value)
-    runs = signed(clock) >= 0 and signed(clock) not in (2, 3) and notify != _NOTIFY_NONE
-    timer = process.timers[id_] = Timer(
-        thread.machine, clock, expire, lambda: runs and process.timers.get(id_) is timer
-    )
+    if notify != _NOTIFY_NONE and not 0 < number <= signal.SIGRTMAX:
+        return -errno.EINVAL
+
+    def expire(periods: int) -> None:
+        if notify != _NOTIFY_NONE:
+            sent = send_timer_signal(process, number, tid if notify == _NOTIFY_THREAD else 0, id_, value)
+            timer.overruns = periods - 1 if sent else timer.overruns + periods
+
+    timer = process.timers[id_] = Timer(thread.machine, clock, expire, lambda: process.timers.get(id_) is timer)
     thread.write_int(id_at, id_)
     return 0
 
@@ -181,7 +232,7 @@ def get_timer(thread: Thread, id_: int, old: int, *_: int) -> Result:
 
 @handles("timer_getoverrun")
 def get_overrun(thread: Thread, id_: int, *_: int) -> Result:
-    return set_timer(thread, id_, 0, 0, 0)
+    return set_timer(thread, id_, 0, 0, 0) or min(thread.process.timers[signed(id_)].overruns, 2**31 - 1)
 
 
 @handles("timer_delete")
@@ -190,20 +241,20 @@ def delete_timer(thread: Thread, id_: int, *_: int) -> Result:
 
 
 class TimerFile(Queue):
+    """Each item is a number of periods, or None after a jump of the clock that the program wants to know about."""
+
     def __init__(self, machine: Machine, clock: int) -> None:
         super().__init__(machine)
-        self.timer = Timer(machine, clock, partial(self.put, None), lambda: self.end)
+        self.timer = Timer(machine, clock, self.put, lambda: self.end)
 
     def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Waiting:
+        if total(spans) < 8:
+            return -errno.EINVAL
         if (error := (yield from self.until_item(thread, fd, 0))) is not None:
             return error
-        return thread.scatter(spans, struct.pack("Q", self.clear(thread, fd)))
-
-    def clear(self, thread: Thread, fd: int) -> int:
-        count = len(self.items)
-        self.items.clear()
-        self.taken(thread, fd)
-        return count
+        periods = list(self.items)
+        self.clear(thread, fd)
+        return -errno.ECANCELED if None in periods else thread.scatter(spans, struct.pack("Q", sum(periods)))
 
 
 @handles("timerfd_create")
@@ -218,6 +269,8 @@ def set_timer_file(thread: Thread, fd: int, flags: int, new: int, old: int, *_: 
         return -errno.EINVAL
     if new:
         file.clear(thread, fd)
+        cancels = flags & ABSOLUTE and flags & _CANCEL_ON_SET and signed(file.timer.clock) in WALL_CLOCKS
+        file.timer.on_jump = partial(file.put, None) if cancels else None
     return file.timer.exchange(thread, new, old, flags)
 
 

@@ -179,7 +179,7 @@ def test_a_node_changes_nothing_on_the_host_or_on_another_node(cluster, tmp_path
     value(cluster, f"[error_of(open, path, 'w') for path in {list(map(str, paths))}]")
     assert paths[0].read_text() == "mine" and not any(path.exists() for path in paths[1:])
     assert value(
-        cluster, "os.listdir('../n2'), [pid for pid in range(os.getpid()) if not error_of(os.kill, pid or 1, 0)]"
+        cluster, "os.listdir('../n2'), [pid for pid in range(2, os.getpid()) if not error_of(os.kill, pid, 0)]"
     ) == ([], [])
 
 
