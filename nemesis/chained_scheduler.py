@@ -8,6 +8,7 @@
 * Three events are derived here. ``failover``: a node other than the last known leader leads. ``fault:NAME``: a fault with that
   name has begun. ``served``: a write succeeded. The clients' counts are sampled on a fixed grid, so a deterministic backend
   repeats the run however it is stepped.
+* A ``verify`` step is active until its verification is over. It is not a fault, so its rows in the record are notes.
 """
 
 from __future__ import annotations
@@ -19,10 +20,12 @@ from nemesis import aliases
 from nemesis.draws import stream
 from nemesis.faults import Fault
 from nemesis.faults.clients import ClientHost
+from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, Plan
-from nemesis.port import World
-from nemesis.scheduler import BEGIN, END, Record, Scheduler
+from nemesis.port import Evidence, World
+from nemesis.scheduler import BEGIN, END, Edge, Record, Scheduler
 from nemesis.triggers import FAILOVER, FAULT, SERVED, Triggers, event_of
+from nemesis.verification import Verification
 
 GRID_NS = 50 * MILLISECOND
 REPORTED_NS = 150 * MILLISECOND
@@ -37,7 +40,11 @@ def successes(totals: Mapping[str, int]) -> int:
 
 class ChainedScheduler(Scheduler):
     def __init__(self, plan: Plan, world: World, record: Record) -> None:
-        super().__init__(plan, world, record)
+        super().__init__(plan, world, self._record_row)
+        self._write = record
+        self.verification = Verification(self.nodes, plan.settle_ns)
+        self._verifying: int | None = None
+        """The index of the active ``verify`` step."""
         self._endings = Triggers({}, {view.id: view.name for view in world.agents()})
         self._windows: list[tuple[int, int, int]] = []
         """(time, BIND or ARM or EXPIRE, index of the fault)"""
@@ -66,7 +73,7 @@ class ChainedScheduler(Scheduler):
 
     def next_time_ns(self) -> int | None:
         times = [heap[0][0] for heap in (self._due, self._windows) if heap]
-        return min([*times, self._sample_ns] if self._awaiting_service else times, default=None)
+        return min([*times, self._sample_ns] if self._samples() else times, default=None)
 
     def advance(self, now_ns: int) -> None:
         while self._windows and self._windows[0][0] <= now_ns:
@@ -79,7 +86,7 @@ class ChainedScheduler(Scheduler):
                 self._triggers.forget(index)
                 fault = self.plan.faults[index]
                 self._record("note", index, fault.kind, (), {"not_begun": f"trigger {fault.trigger!r} did not fire"})
-        if self._awaiting_service and now_ns >= self._sample_ns:
+        if self._samples() and now_ns >= self._sample_ns:
             self._sample(now_ns)
         super().advance(now_ns)
 
@@ -99,6 +106,7 @@ class ChainedScheduler(Scheduler):
 
     def heal_all(self, broken: frozenset[int] = frozenset()) -> None:
         self._windows.clear()
+        self._cancel_verification("the load ended")
         super().heal_all(broken)
 
     def _add(self, fault: Fault) -> None:
@@ -136,10 +144,17 @@ class ChainedScheduler(Scheduler):
         self._leader = self.world.leader() if self._follows_leader else None
 
     def _begin(self, index: int, now_ns: int, it: int | None) -> None:
+        kind = self.plan.faults[index].kind
+        self._cancel_verification(f"fault {index} ({kind}) began")
         targets = self._targets(index, it)[0] if self.plan.faults[index].name else []
         super()._begin(index, now_ns, it)
         fault = self._fault(index)
-        if fault.until is not None and index in self._active:
+        if kind != VERIFY:
+            self.verification.note_fault(kind, now_ns)
+        if kind == VERIFY and index in self._active:
+            self._verifying, self._sample_ns = index, (now_ns // GRID_NS + 1) * GRID_NS
+            self._verify()
+        elif fault.until is not None and index in self._active:
             if event_of(fault.until) == SERVED:
                 self._awaiting_service[index] = None
                 self._sample_ns = (now_ns // GRID_NS + 1) * GRID_NS
@@ -149,8 +164,42 @@ class ChainedScheduler(Scheduler):
             node = it if it is not None and (it in targets or not targets) else next(iter(targets), 0)
             self.observe(node, "replica", FAULT + fault.name, 0, now_ns)
 
+    def _verify(self) -> None:
+        """Start the verification as soon as no fault is active, or see whether it is over."""
+        if self._verifying is None:
+            return
+        active = self._active[self._verifying]
+        if self.verification.running:
+            if (evidence := self.verification.poll()) is not None:
+                self._end_verification(evidence)
+        elif len(self._active) == 1:
+            if exited := self.verification.exited():
+                names = tuple(self.nodes.names(exited))
+                self._write("note", -1, "restart", names, self.nodes.restart(exited, active))
+            self.verification.start(active.targets, active.fault.duration_ns)
+
+    def _cancel_verification(self, why: str) -> None:
+        if self._verifying is not None:
+            self._end_verification(self.verification.cancel(why))
+
+    def _end_verification(self, evidence: Evidence) -> None:
+        assert self._verifying is not None
+        active, self._verifying = self._active.pop(self._verifying), None
+        self._due[:] = sorted(entry for entry in self._due if entry[1:] != (END, active.index))
+        self._write("note", active.index, VERIFY, active.names, evidence)
+        if self.verification.failed:
+            self._due.clear()
+            self._windows.clear()
+
+    def _record_row(self, edge: Edge, index: int, kind: str, names: tuple[str, ...], evidence: Evidence) -> None:
+        self._write("note" if kind == VERIFY else edge, index, kind, names, evidence)
+
+    def _samples(self) -> bool:
+        return bool(self._awaiting_service) or self._verifying is not None
+
     def _sample(self, now_ns: int) -> None:
         self._sample_ns = (now_ns // GRID_NS + 1) * GRID_NS
+        self._verify()
         totals = self._client_totals()
         for index, before in list(self._awaiting_service.items()) if totals else ():
             if before is not None and successes(totals) > before:
@@ -172,6 +221,8 @@ class ChainedScheduler(Scheduler):
             self._end(index)
 
     def _end(self, index: int) -> None:
+        if self.plan.faults[index].kind == VERIFY and isinstance(self.world, ClientHost):
+            return  # its duration limits the verification, which may start later
         super()._end(index)
         if self.plan.faults[index].until is not None:
             self._endings.forget(index)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from nemesis.faults import KINDS, Fault, fault_params, ignores_target
+from nemesis.faults.verify import VERIFY
 
 _UNITS = ((1_000_000_000, "s"), (1_000_000, "ms"), (1_000, "µs"), (1, "ns"))
 _TARGETS = {
@@ -45,7 +46,9 @@ def describe(fault: Fault, index: int, targets: Sequence[str] = ()) -> str:
         name: human_ns(int(value)) if name.endswith("_ns") else value for name, value in fault_params(fault).items()
     }
     parts = [kind.sentence.format(targets=whom, **shown).strip()]
-    if fault.until is not None:
+    if fault.kind == VERIFY:
+        parts += [f"within {human_ns(fault.duration_ns)}"] if fault.duration_ns > 0 else []
+    elif fault.until is not None:
         linger = f"{human_ns(fault.linger_ns)} after " if fault.linger_ns else ""
         limit = f", at most {human_ns(fault.duration_ns)}" if fault.duration_ns > 0 else ""
         parts.append(f"until {linger}{fault.until}{limit}")

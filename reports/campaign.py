@@ -11,6 +11,7 @@ import msgspec
 
 from harness.record.campaign_verdict import campaign_sentence, campaign_verdict
 from nemesis.faults import KINDS, TARGET_CLASSES
+from nemesis.faults.verify import VERIFY
 from nemesis.strategies.names import descriptive
 from reports.page import render, write_page
 from reports.wording import joined
@@ -215,4 +216,4 @@ def grid(cells: dict[str, int]) -> Grid | None:
         for kind, row in rows
     }
     empty = tuple(f"{kind} never at {joined(targets, 'or')}" for kind, targets in missing.items() if targets)
-    return Grid(targets, rows, empty, tuple(kind for kind in KINDS if kind not in kinds))
+    return Grid(targets, rows, empty, tuple(kind for kind in KINDS if kind not in (*kinds, VERIFY)))

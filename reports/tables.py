@@ -11,6 +11,7 @@ import numpy as np
 
 from harness.record.results import FaultResult, Results
 from nemesis.faults import KINDS
+from nemesis.faults.verify import VERIFY
 from reports.model import OUTCOMES, RunModel
 from reports.wording import count, joined, shown, span
 
@@ -159,7 +160,7 @@ def coverage(model: RunModel) -> Coverage:
         agents=model.agents,
         cells=cells,
         empty=empty,
-        unused=tuple(kind for kind in KINDS if kind not in kinds),
+        unused=tuple(kind for kind in KINDS if kind not in (*kinds, VERIFY)),
         checks=tuple(
             (shown(check.name, 60), str(check.verdict), shown(check.summary, 400), shown(check.about, 400))
             for check in (results.checks if results else ())

@@ -33,6 +33,7 @@ from harness.record.results import (
 )
 from harness.record.rows import RecordedRun
 from harness.systems.resolve import profile_of, system_name
+from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
 
 QUANTILES = (0.5, 0.9, 0.99, 0.999, 1.0)
@@ -66,10 +67,13 @@ def assemble(
     case = Case(RecordedRun(directory), plan)
     checks = list(check_case(case))
     faults: tuple[FaultResult, ...] = ()
+    verifications: tuple[FaultResult, ...] = ()
 
     def weigh(case: Case) -> CheckResult:
-        nonlocal faults
-        faults = evidence.fault_results(case)
+        nonlocal faults, verifications
+        steps = evidence.fault_results(case)
+        faults = tuple(step for step in steps if step.kind != VERIFY)
+        verifications = tuple(step for step in steps if step.kind == VERIFY)
         return evidence.check(case, faults)
 
     checks.append(guarded(evidence.NAME, evidence.ABOUT, weigh, case))
@@ -101,12 +105,8 @@ def assemble(
         healed_ns=_since(started, case.healed_ns),
         reproduce=reproduce,
         checks=tuple(_check_since(started, check) for check in checks),
-        faults=tuple(
-            msgspec.structs.replace(
-                fault, begin_ns=_since(started, fault.begin_ns), end_ns=_since(started, fault.end_ns)
-            )
-            for fault in faults
-        ),
+        faults=tuple(_fault_since(started, fault) for fault in faults),
+        verifications=tuple(_fault_since(started, step) for step in verifications),
         counts=counts(case),
         metrics=metrics(case.calls, faults, started, case.healed_ns or case.ended_ns, availability_of(case)),
         environment=dict(environment),
@@ -117,6 +117,11 @@ def assemble(
 def _since(started_ns: int, time_ns: int | None) -> int | None:
     """Results use the run's clock."""
     return None if time_ns is None else time_ns - started_ns
+
+
+def _fault_since(started_ns: int, fault: FaultResult) -> FaultResult:
+    begin_ns, end_ns = _since(started_ns, fault.begin_ns), _since(started_ns, fault.end_ns)
+    return msgspec.structs.replace(fault, begin_ns=begin_ns, end_ns=end_ns)
 
 
 def _check_since(started_ns: int, check: CheckResult) -> CheckResult:

@@ -20,6 +20,8 @@ from contextlib import suppress
 from typing import Any, Literal
 
 from harness.clients.declining import Declining
+from harness.clients.service import Service
+from harness.record.availability import kind_of
 from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, TIMED_OUT, Operation, OperationType
 from harness.systems.awaiting import awaited
 from harness.systems.hooks import client_nodes
@@ -60,7 +62,7 @@ NO_CONNECTION = "no connection"
 OBSERVING = frozenset({"read", "poll"})
 """Functions that change nothing."""
 
-Role = Literal["roaming", "pinned", "reader", "surge"]
+Role = Literal["roaming", "pinned", "reader", "surge", "probe"]
 
 
 class Client:
@@ -102,6 +104,8 @@ class BlackBoxClients:
         self.plan = plan
         self.system = system
         self.nodes = client_nodes(system, cluster)
+        self.numbers = [-1] if serves_cluster(system) else [node.number for node in self.nodes]
+        """The nodes as the history names them."""
         self.cluster = cluster
         self.workload = workload
         self.record = record
@@ -117,7 +121,7 @@ class BlackBoxClients:
         """
         self.marked = list(self.ok_counts)
         self._marked = threading.Event()
-        self._lock = threading.Lock()
+        self.lock = threading.Lock()
         """Guards the workload, the record and the counts. Never held during a call of a client."""
         self._serial = 0
         self._draw = stream(f"{plan.seed}/load")
@@ -140,6 +144,14 @@ class BlackBoxClients:
         """Key of a surge -> its operations so far."""
         self.paused = 0
         """How often a client was paused."""
+        self.service = Service(len(self.numbers))
+        self.methods: dict[str, str] = {}
+        """Kind of operation -> the method of the client."""
+        self.last_invoked: dict[str, int] = {}
+        """Kind of operation -> the number of invocations when it was last invoked."""
+        self.started_ns = 0
+        self._released = threading.Event()
+        self._released.set()
 
     # -- the load -----------------------------------------------------------------------------------------------------
 
@@ -147,7 +159,7 @@ class BlackBoxClients:
         """Begin the load."""
         threading.stack_size(STACK_BYTES)
         self._running = True
-        self._next_ns = time.monotonic_ns()
+        self._next_ns = self.started_ns = time.monotonic_ns()
         roaming = len(self.ok_counts)
         for index in range(roaming):
             self._add_client(index, index, "roaming")
@@ -161,6 +173,15 @@ class BlackBoxClients:
     def stop(self) -> None:
         """Begin no more operations. Those in flight end by themselves."""
         self._running = False
+
+    def hold(self) -> None:
+        """Begin no operations until ``release``."""
+        self._released.clear()
+
+    def release(self) -> None:
+        if not self._released.is_set():
+            self._next_ns = time.monotonic_ns()
+            self._released.set()
 
     def pause(self, node: int) -> None:
         """Each client of that node stops after its next successful operation, keeping whatever it then holds."""
@@ -185,14 +206,16 @@ class BlackBoxClients:
         now_ns = time.monotonic_ns()
         patience_ns = max(PATIENCE_NS, PATIENCE_LATENCIES * self._latency_ns)
         for client in list(self._clients):
-            with self._lock:
+            with self.lock:
                 waited_ns = now_ns - client.began_ns if client.began_ns else 0
                 if waited_ns > self._timeout_ns:
                     self._end(client, "info", TIMED_OUT)
                     client.given_up = True
                     self.lost += 1
                 impatient = client.role in ("pinned", "reader") and waited_ns > patience_ns
-                replace = (client.given_up or impatient) and not client.relieved and client.role != "surge"
+                replace = (
+                    (client.given_up or impatient) and not client.relieved and client.role not in ("surge", "probe")
+                )
                 client.relieved |= replace or client.given_up
                 if client.relieved and not client.began_ns:
                     self._clients.remove(client)
@@ -227,7 +250,7 @@ class BlackBoxClients:
     # -- one client ---------------------------------------------------------------------------------------------------
 
     def _add_client(self, index: int, turn: int, role: Role, rate: float = 0.0, surge: str = "") -> None:
-        with self._lock:
+        with self.lock:
             client = Client(index, self._new_process(), role)
         client.turn, client.rate, client.surge = turn, rate, surge
         self._clients.append(client)
@@ -243,10 +266,13 @@ class BlackBoxClients:
         failing_s = 0.0
         while not client.relieved:
             intended_ns = self._wait_until_due(client, draw, retry=failing_s > 0)
+            if not self._released.is_set():
+                self._released.wait()
+                continue
             if not self._running or client.relieved:
                 break
             node = client.turn % len(self.nodes)
-            with self._lock:
+            with self.lock:
                 request = self._next_request(client, node)
             if request is not None and self.ask(client, request, intended_ns)[0] == "ok":
                 failing_s = 0.0
@@ -259,7 +285,7 @@ class BlackBoxClients:
                 time.sleep(pause_s)
         close(client.connection)
         if client.given_up:
-            with self._lock:
+            with self.lock:
                 self.lost -= 1
 
     def _next_request(self, client: Client, node: int) -> Request | None:
@@ -302,7 +328,7 @@ class BlackBoxClients:
         now_ns = time.monotonic_ns()
         if not self._interval_ns:
             return now_ns
-        with self._lock:
+        with self.lock:
             waiting = int((now_ns - self._next_ns) / self._interval_ns) - WAITING_PER_CLIENT * len(self.ok_counts)
             if waiting > 0:
                 self.shed += waiting
@@ -313,21 +339,33 @@ class BlackBoxClients:
 
     def visitor(self, node: int) -> Client:
         """A client of that node outside the load. The caller's thread serves it."""
-        with self._lock:
+        with self.lock:
             client = Client(NOBODY, self._new_process(), "pinned")
         client.turn = node
         return client
 
+    def probe_client(self, place: int) -> Client:
+        """A client of that node whose operations time out like those of the load. The caller's thread serves it, and sets
+        ``relieved`` when it is done."""
+        with self.lock:
+            client = Client(len(self.ok_counts) + place, self._new_process(), "probe")
+        client.turn = place
+        self._clients.append(client)
+        return client
+
     def ask(self, client: Client, request: Request, intended_ns: int) -> tuple[OperationType, str, Any]:
         """Perform one operation and record it. Returns its outcome, the error and the answer."""
-        with self._lock:
+        with self.lock:
             client.seq += 1
             client.request = request
             client.began_ns = time.monotonic_ns()
+            kind = kind_of(request.function, request.value)
+            self.methods[kind], self.last_invoked[kind] = request.f, self.counts["invoke"]
             self._tell(client, "invoke", client.began_ns, request.value, min(intended_ns, client.began_ns))
         type_, error, answer = self._outcome(client, request)
-        with self._lock:
+        with self.lock:
             if client.given_up:
+                self.lost -= client.role == "probe"
                 return "info", TIMED_OUT, None
             self._end(client, type_, error, answer)
         client.refusals = client.refusals + 1 if type_ == "fail" else 0
@@ -369,11 +407,17 @@ class BlackBoxClients:
             self.workload.answered(client.index, request, answer)
         elif client.index != NOBODY and type_ == "fail":
             self.workload.refused(client.index, request)
-        if self._answers and (type_ == "ok" or (client.declined and error != TIMED_OUT)):
+        declined = client.declined and error != TIMED_OUT
+        if self._answers and (type_ == "ok" or declined):
             self._answers[client.turn % len(self.nodes)] += 1
+        kind = kind_of(request.function, request.value)
+        self.service.observe(kind, self._number(client), type_ == "ok", declined, now_ns - latency_ns, now_ns)
         self._tell(client, type_, now_ns, answer, error=error)
         if type_ == "info":
             client.process = self._new_process()
+
+    def _number(self, client: Client) -> int:
+        return self.numbers[client.turn % len(self.numbers)]
 
     def _tell(
         self, client: Client, type_: OperationType, now_ns: int, value: Any, intended_ns: int = 0, error: str = ""
@@ -394,7 +438,6 @@ class BlackBoxClients:
                 applied, *found = value if isinstance(value, list) else [value]
                 applied, seen = bool(applied), found[0] if found else None
         key = "" if request.key is None else str(request.key)
-        node = -1 if serves_cluster(self.system) else self.nodes[client.turn % len(self.nodes)].number
         self.record(
             Operation(
                 type_,
@@ -405,7 +448,7 @@ class BlackBoxClients:
                 key,
                 value,
                 intended_ns,
-                node,
+                self._number(client),
                 applied,
                 seen,
                 error or None,

@@ -6,53 +6,59 @@ import hashlib
 import json
 import threading
 import time
-from typing import Any, Protocol
-
-import msgspec
+from collections.abc import Collection, Iterator
+from typing import Any
 
 from harness.clients.black_box import plain, told
-from harness.clients.processes import opened
 from harness.systems.awaiting import awaited
 from harness.systems.system import Cluster, Node, System
 
-POLL_S = 0.2
+FIRST_POLL_S = 0.03
+LONGEST_POLL_S = 0.5
 ANSWER_S = 5.0
 """How long to wait for one call, and for a node that gives no digest while the others agree."""
 LONGEST = 80
 """A longer digest, such as a whole state, is recorded as its hash."""
 
 
-class _Queue(Protocol):
-    def put(self, data: bytes, /) -> object: ...
-
-
-def report_digests(queue: _Queue, plan_text: bytes, cluster: Cluster) -> None:
-    """The entry point of the helper process."""
-    system = opened(plan_text)[1]
-    queue.put(msgspec.msgpack.encode(compare(system, cluster, system.recovery_s + system.quiet_s)))
-
-
 def compare(system: System, cluster: Cluster, within_s: float) -> dict[str, Any]:
-    """The evidence of a ``digests`` note. ``stable``: no digest changed in the second half of the time."""
-    began_s = changed_s = time.monotonic()
-    last: dict[str, str] = {}
-    while True:
-        digests, errors = _ask_all(system, cluster)
-        now_s = time.monotonic()
-        if any(last.get(node) != digest for node, digest in digests.items()):
-            changed_s = now_s
-        last |= digests
-        waited_s = now_s - began_s
-        agreed = len(set(digests.values())) <= 1 and (not errors or waited_s >= ANSWER_S)
-        if agreed or waited_s >= within_s:
+    """The evidence of a ``digests`` note."""
+    rounds = Comparison(system, cluster).rounds([node.number for node in cluster.nodes])
+    return next(evidence for agreed, evidence in rounds if agreed or evidence["waited_s"] >= within_s)
+
+
+class Comparison:
+    """Compares the digests, once or several times in a run."""
+
+    def __init__(self, system: System, cluster: Cluster) -> None:
+        self._system, self._cluster = system, cluster
+        self._silent: set[str] = set()
+        """Nodes that gave no digest last time, and are not waited for again."""
+
+    def rounds(self, required: Collection[int]) -> Iterator[tuple[bool, dict[str, Any]]]:
+        """Polls the nodes, and yields whether they agree, with the evidence. ``stable``: no digest changed in the second
+        half of the time."""
+        nodes = [node for node in self._cluster.nodes if node.number in required]
+        began_s = changed_s = time.monotonic()
+        last: dict[str, str] = {}
+        while True:
+            digests, errors = _ask_all(self._system, self._cluster, nodes)
+            now_s = time.monotonic()
+            if any(last.get(node) != digest for node, digest in digests.items()):
+                changed_s = now_s
+            last |= digests
+            waited_s = now_s - began_s
+            agreed = len(set(digests.values())) <= 1 and (errors.keys() <= self._silent or waited_s >= ANSWER_S)
+            if agreed:
+                self._silent = set(errors)
             stable = now_s - changed_s >= waited_s / 2
-            return {"digests": digests, "errors": errors, "stable": stable, "waited_s": round(waited_s, 3)}
-        time.sleep(POLL_S)
+            yield agreed, {"digests": digests, "errors": errors, "stable": stable, "waited_s": round(waited_s, 3)}
+            time.sleep(min(max(FIRST_POLL_S, waited_s / 2), LONGEST_POLL_S))
 
 
-def _ask_all(system: System, cluster: Cluster) -> tuple[dict[str, str], dict[str, str]]:
+def _ask_all(system: System, cluster: Cluster, nodes: list[Node]) -> tuple[dict[str, str], dict[str, str]]:
     digests: dict[str, str] = {}
-    errors = {node.name: f"no answer within {ANSWER_S:g} s" for node in cluster.nodes}
+    errors = {node.name: f"no answer within {ANSWER_S:g} s" for node in nodes}
 
     def ask(node: Node) -> None:
         try:
@@ -62,7 +68,7 @@ def _ask_all(system: System, cluster: Cluster) -> tuple[dict[str, str], dict[str
         except Exception as error:
             errors[node.name] = told(error)
 
-    threads = [threading.Thread(target=ask, args=(node,), daemon=True) for node in cluster.nodes]
+    threads = [threading.Thread(target=ask, args=(node,), daemon=True) for node in nodes]
     for thread in threads:
         thread.start()
     until_s = time.monotonic() + ANSWER_S

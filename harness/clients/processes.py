@@ -1,7 +1,8 @@
 """The processes on the clients' machine: one generates the load, and one polls readiness and leadership.
 
 Commands to the load process are ``[word, number]``. The words are start, mark, stop, read_back, finish, ``pause NODE``,
-``resume NODE``, ``surge ID NODE CLIENTS RATE``, ``end_surge ID`` and ``act ID ACTION NODE``.
+``resume NODE``, ``surge ID NODE CLIENTS RATE``, ``end_surge ID``, ``act ID ACTION NODE``, ``verify JSON`` and
+``end_verify``.
 
 Both processes report with a map when something has changed. Each node is asked by
 its own thread, so that a node that hangs holds up no other.
@@ -24,7 +25,9 @@ import msgspec
 from harness.clients.actions import Operator
 from harness.clients.black_box import LOOK_S, BlackBoxClients, close, told
 from harness.clients.declining import declines
+from harness.clients.digests import compare
 from harness.clients.last_reads import LastReads
+from harness.clients.verifier import Verifier
 from harness.ipc.seq_queue import SeqQueue
 from harness.record.rows import Operation, RowWriter
 from harness.systems.awaiting import awaited
@@ -68,6 +71,7 @@ def carry_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str
     asked = find_workload(workload)(stream(f"{plan.seed}/workload"), "v", plan.workload.clients)
     clients = BlackBoxClients(plan, system, cluster, asked, rows.append)
     operator = Operator(system, cluster)
+    verifier = Verifier(clients, operator)
     orders: dict[str, Callable[..., None]] = {
         "start": clients.start,
         "mark": clients.mark,
@@ -77,6 +81,8 @@ def carry_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str
         "surge": lambda key, node, count, rate: clients.surge(key, int(node), int(count), float(rate)),
         "end_surge": clients.end_surge,
         "act": lambda key, action, node: operator.begin(key, action, cluster.nodes[int(node)]),
+        "verify": verifier.begin,
+        "end_verify": verifier.end,
     }
     last_reads: LastReads | None = None
     obeyed = 0
@@ -92,11 +98,13 @@ def carry_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str
             else:
                 orders[word](*arguments)
         clients.look()
+        verifier.look()
         if count := len(rows):  # a client may append meanwhile, so only what was written is removed
             writer.write(rows[:count])
             del rows[:count]
         reads = {} if last_reads is None else {"read_back": last_reads.states(), "whole": last_reads.whole()}
         report = {"order": obeyed, **clients.progress(), **reads, "actions": dict(operator.outcomes)}
+        report["verification"] = verifier.report
         if report != reported:
             line.put(_encode(reported := report))
     writer.write(rows)
@@ -247,6 +255,12 @@ def replace_node(line: SeqQueue, plan_text: bytes, cluster: Cluster, node: Node,
                 line.put(_encode(told(error)))
                 return
             time.sleep(ASK_S)
+
+
+def report_digests(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
+    """Report the nodes' state digests, once they agree or the time to recover is over."""
+    system = opened(plan_text)[1]
+    line.put(_encode(compare(system, cluster, system.recovery_s + system.quiet_s)))
 
 
 def _offered(system: System, cluster: Cluster, ready: list[str]) -> tuple[str, ...]:

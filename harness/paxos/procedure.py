@@ -33,6 +33,10 @@ class PaxosProcedure:
     def gives_up(self) -> bool:
         return False
 
+    def verify(self) -> bool:
+        """The checkers read recovery from the nodes' own logs."""
+        return True
+
     def under_load(self) -> None:
         """Nothing: the power is cut after the replicas have converged."""
 

@@ -9,10 +9,21 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from itertools import accumulate
+from typing import Any
 
 import msgspec
 
 WINDOWS_AT_MOST = 120
+READ_ONLY_TXN = "read-only txn"
+READS = frozenset({"read", "local-read", "poll", READ_ONLY_TXN})
+"""The kinds of operation that change nothing."""
+
+
+def kind_of(function: str, value: Any) -> str:
+    """The kind of an operation: its function, except that transactions without writes are a kind of their own."""
+    if function == "txn" and isinstance(value, list | tuple):
+        return READ_ONLY_TXN if all(isinstance(step, list | tuple) and "r" in step[:1] for step in value) else function
+    return function
 
 
 def window_width_ns(duration_ns: int) -> int:

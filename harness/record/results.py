@@ -139,6 +139,8 @@ class Results(msgspec.Struct, frozen=True):
     """file of the run directory -> what it is for"""
     not_tested: dict[str, str] = {}
     """Kinds of fault that the run would have used, but that were unavailable: kind -> why."""
+    verifications: tuple[FaultResult, ...] = ()
+    """The plan's `verify` steps. The evidence of each has its `outcome`: passed, failed or skipped."""
 
 
 SHRUNK_RUN = "shrunk"

@@ -22,6 +22,9 @@ from harness.systems.container import image_digests
 from harness.systems.hooks import has_hook
 from harness.systems.resolve import system_of, system_used
 from harness.workloads.catalogue import choose_workload, find_workload
+from nemesis.chained_scheduler import GRID_NS
+from nemesis.faults.clients import ClientHost
+from nemesis.faults.verify import VERIFY
 from nemesis.plan import SECOND, Plan
 from nemesis.port import Evidence
 
@@ -60,6 +63,7 @@ class BlackBoxProcedure:
         self._set_up = SetUp(self._system, self._backend, run.directory)
         self._silence = Silence()
         self._final_fault = ""
+        run.scheduler.verification.default_limit_ns += int(self._system.quiet_s * SECOND)
 
     @staticmethod
     def validate(plan: Plan) -> None:
@@ -131,6 +135,16 @@ class BlackBoxProcedure:
         """Convergence cannot be observed from outside, so the final reads query every node instead."""
         return True
 
+    def verify(self) -> bool:
+        """This comes before the final power cut, which would cure a node that is stuck."""
+        run, verification = self._run, self._run.scheduler.verification
+        if not verification.failed and not run.scheduler.active() and isinstance(run.backend, ClientHost):
+            verification.start(range(len(run.names)))
+            while (evidence := verification.poll()) is None:
+                run.until(lambda: False, GRID_NS)
+            run.note(VERIFY, run.names, evidence)
+        return not verification.failed
+
     def under_load(self) -> None:
         """Cut the power while the load is still running, so that it follows an acknowledgement closely. Without disks that
         can lose power, the nodes are killed instead. A system that serves nobody is left alone.
@@ -156,7 +170,8 @@ class BlackBoxProcedure:
             run.note("last_reads", run.names, self._final_reads())
         else:
             return  # the system serves nobody
-        note_digests(run)
+        if not run.scheduler.verification.failed:
+            note_digests(run)
 
     def _final_reads(self) -> Evidence:
         """Send the workload's final reads to every node, and repeat them while the system may still be converging."""

@@ -10,7 +10,8 @@ import msgspec
 
 from harness.backends.contract import BackendError, BlackBoxBackend
 from harness.backends.with_load import Helper
-from harness.clients.digests import ANSWER_S, report_digests
+from harness.clients.digests import ANSWER_S
+from harness.clients.processes import report_digests
 from harness.runs.run import Run
 from harness.systems.declared import declared_by
 from nemesis.plan import SECOND, encode_plan

@@ -33,6 +33,7 @@ from harness.runs.progress import Progress, ServedDuringFaults, Status
 from harness.runs.scheduling import must_be_possible, scheduler_for
 from harness.runs.watchdog import Aborted, Watchdog
 from harness.systems.resolve import profile_of
+from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan, scaled, validate
 from nemesis.port import Evidence
 from nemesis.scheduler import Edge
@@ -75,6 +76,9 @@ class Procedure(Protocol):
 
     def gives_up(self) -> bool:
         """Called after each step while faults are active: whether further faults would reveal nothing more."""
+
+    def verify(self) -> bool:
+        """Wait until the healed system works again. Returns False if it has failed to."""
 
     def under_load(self) -> None:
         """The last step before the load stops; every client has had time to make progress."""
@@ -312,10 +316,15 @@ class Run:
                 if self._procedure.gives_up():
                     break
                 scheduler.advance(backend.now_ns())
+                if scheduler.verification.failed:
+                    break
                 backend.watch(scheduler.watched_kinds)
-                self._served.look(scheduler.active(), backend.client_totals(), backend.now_ns())
+                self._served.look(self._active_faults(), backend.client_totals(), backend.now_ns())
         finally:
             self._keep_plan()
+
+    def _active_faults(self) -> list[int]:
+        return [index for index in self.scheduler.active() if self.scheduler.plan.faults[index].kind != VERIFY]
 
     def _is_behind(self) -> bool:
         """On a slow machine, earlier faults can take so long that some are still due when the planned time is over."""
@@ -366,9 +375,11 @@ class Run:
         convergence, so that acknowledged writes are seen to be there."""
         self.phase = "settle"
         if self.complete:
+            works = self._procedure.verify()
             self.backend.order_clients("mark")
-            progressed = self.until(self._all_clients_progressed, self.plan.settle_ns)
-            self.note("settled", (), {"every_client_progressed": progressed})
+            progressed = self.until(self._all_clients_progressed, self.plan.settle_ns if works else SECOND)
+            if works:
+                self.note("settled", (), {"every_client_progressed": progressed})
             self._procedure.under_load()
         self.backend.order_clients("stop")
         self.until(self.nothing_in_flight, self.plan.timing.operation_timeout_ns + SECOND)

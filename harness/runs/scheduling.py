@@ -15,6 +15,7 @@ from nemesis.adaptive_scheduler import AdaptiveScheduler
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.faults import KINDS
 from nemesis.faults.processes import ProcessHost
+from nemesis.faults.verify import VERIFY
 from nemesis.plan import SECOND, Plan
 from nemesis.scheduler import Record
 from nemesis.sites import CODE
@@ -94,10 +95,10 @@ def excluded_kinds(system: System) -> tuple[str, ...]:
 
 def impossible_kinds(system: System, nodes: int, unsupported: Mapping[str, str]) -> dict[str, str]:
     """Fault kind -> why it cannot be used on this system. ``unsupported``: the backend's reasons."""
-    why = {}
+    why = {VERIFY: "it is a step of a plan, not a fault"}
     if nodes == 1:
         links = (kind.name for kind in KINDS.values() if kind.device == "link")
-        why = dict.fromkeys(links, "a single node has no links to others; use --nodes")
+        why |= dict.fromkeys(links, "a single node has no links to others; use --nodes")
     if not system.actions:
         why["action"] = "the system declares no `actions`"
     if "drop" in unsupported:

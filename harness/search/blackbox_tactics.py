@@ -19,6 +19,7 @@ from harness.search.runner import Attempt, Begun, Best, Move, Moves, Runner
 from harness.search.tactics import FEW_FAULTS, in_order, simpler_faults, without_one_fault
 from nemesis.draws import Draw, below, between, sample
 from nemesis.faults import Fault
+from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan
 
 TRIES = 5
@@ -120,7 +121,8 @@ def _scenarios(best: Best, indexes: list[int]) -> list[list[int]]:
 def _end_ns(best: Best, index: int) -> int:
     """When the fault was over in the last run. One that ends at an event may have been much shorter than its limit."""
     begun, length_ns = best.last.begun[index], best.plan.faults[index].duration_ns
-    planned_ns = best.plan.duration_ns if length_ns < 0 else begun.time_ns + length_ns
+    unlimited = length_ns < 0 or best.plan.faults[index].kind == VERIFY
+    planned_ns = best.plan.duration_ns if unlimited else begun.time_ns + length_ns
     return min(planned_ns, begun.end_ns or planned_ns)
 
 

@@ -73,7 +73,7 @@ class RecordedRunner:
             operations=results.counts.get("by_type", {}).get("ok", 0),
             begun={
                 fault.index: Begun(fault.begin_ns, fault.targets, "", fault.end_ns)
-                for fault in results.faults
+                for fault in (*results.faults, *results.verifications)
                 if fault.begin_ns is not None
             },
             violations=violations,

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from harness.search.runner import Best, Move
 from nemesis.faults import Fault
+from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, Plan
 
 FEW_FAULTS = 3
@@ -40,6 +41,8 @@ def simpler_faults(best: Best) -> Iterator[Move]:
 
 
 def _simpler(fault: Fault, hit: tuple[str, ...]) -> Iterator[tuple[str, Fault]]:
+    if fault.kind == VERIFY:
+        return  # with less time, it would fail a correct system
     if hit and not fault.target.startswith("agent:"):
         yield "named", replace(fault, target="agent:" + ",".join(hit))
     if fault.target.startswith("agent:") and "," in fault.target:

@@ -28,6 +28,7 @@ from harness.search.own_process import call_in_own_process
 from harness.search.pool import WorkerDied, call_apart, local_executor
 from harness.search.runner import HANG_S, Attempt, Runner, runner_for
 from nemesis.faults import target_class
+from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
@@ -111,6 +112,7 @@ def run_task(task: Task, hang_s: float = HANG_S, runner: Runner | None = None, s
 
 def _row(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
     plan = attempt.plan or plan
+    faults = [fault for fault in plan.faults if fault.kind != VERIFY]
     passed = not attempt.rule and attempt.verdict is Verdict.PASS
     return RunRow(
         plan.strategy or task.strategy,
@@ -122,9 +124,9 @@ def _row(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
         attempt.operations,
         attempt.digest,
         plan.cluster.deployment,
-        len(plan.faults),
+        len(faults),
         undecided="" if passed or attempt.rule else str(attempt.verdict),
-        cells=dict(Counter(f"{fault.kind} {target_class(fault)}" for fault in plan.faults)),
+        cells=dict(Counter(f"{fault.kind} {target_class(fault)}" for fault in faults)),
         situations=tuple(name for name, count in attempt.reached.items() if count),
         missed=tuple(name for name, count in attempt.reached.items() if not count),
         untested=attempt.untested,

@@ -121,6 +121,9 @@ class System:
     """
     whole_messages: bool = False
     """In virtual time, never split a TCP message or shrink a socket buffer. Set it to look past a known framing bug."""
+    read_only_after: tuple[str, ...] = ()
+    """Fault kinds after which the system is documented to stay read-only until an operator steps in, such as
+    ``("disk_full",)``. After such a fault, only reads must succeed again."""
     quiet_s: float = 0.0
     """Seconds to wait before the final reads, for systems that replicate lazily, such as by gossip."""
     final_reads_once: bool = False
@@ -255,6 +258,7 @@ MAY_SAY = (
         "actions",
         "failover_s",
         "excluded_faults",
+        "read_only_after",
         "digest",
         "checkers",
         "agreement",

@@ -26,6 +26,9 @@ class Counting(Workload):
             return Request("count", KEY, recorded="read")
         return Request("increment", KEY, (self.choose(*self.amounts),), recorded="add")
 
+    def can_probe(self) -> bool:
+        return True
+
     def last(self, client: int) -> list[Request]:
         return [Request("count", KEY, recorded="read")]
 

@@ -36,6 +36,9 @@ class Logs(Workload):
             self._topics[self._topics.index(topic)] = fresh
         return Request("send", topic, (self.unique(),))
 
+    def can_probe(self) -> bool:
+        return True
+
     def _poll(self, client: int, topic: str) -> Request:
         return Request("poll", topic, (self._offset.get((client, topic), 0),))
 

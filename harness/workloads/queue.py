@@ -34,6 +34,9 @@ class Queueing(Workload):
             return Request("enqueue", self.key, (self.unique(),))
         return Request("dequeue", self.key)
 
+    def can_probe(self) -> bool:
+        return True
+
     def last(self, client: int) -> list[Request]:
         return [Request("dequeue", self.key)] * (self._count + LAST_DEQUEUES)
 

@@ -116,6 +116,19 @@ class Workload:
         """A method, drawn according to ``mix``."""
         return weighted(self.draw, self.weights)
 
+    def can_probe(self) -> bool:
+        """Whether an extra client may send a few requests, to verify that a node has recovered."""
+        return self.stateless_clients
+
+    def next_of(self, client: int, method: str) -> Request | None:
+        """Like ``next``, but with this method if it is part of the mix."""
+        weights = self.weights
+        self.weights = {method: 1.0} if method in weights else weights
+        try:
+            return self.next(client)
+        finally:
+            self.weights = weights
+
     def delegate_reads(self) -> float:
         """Leave some reads to readers that are pinned to nodes and call ``probe``. Returns their share of all requests."""
         return 0.0

@@ -18,7 +18,7 @@ from nemesis.storm.scheduler import StormScheduler
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 
-OFFERED = tuple(kind for kind in KINDS if kind not in ("members", "rot", "upgrade"))
+OFFERED = tuple(kind for kind in KINDS if kind not in ("members", "rot", "upgrade", "verify"))
 TICK_NS = 20 * MILLISECOND
 
 

@@ -11,6 +11,7 @@ from harness.record.rows import FaultEvent
 from harness.systems.declared import NOTE, Declared
 from nemesis.faults import KINDS
 from nemesis.faults.disks import MET
+from nemesis.faults.verify import VERIFY
 
 LAST_BLOWS = ("power", "kill")
 """The kinds of the fault that ends a run: power loss on all nodes, or a kill where the backend cannot cut the power."""
@@ -29,6 +30,11 @@ def note(case: Case, kind: str) -> dict[str, Any]:
     """The evidence of the last note of this kind; empty if there is none."""
     found = notes(case, kind)
     return found[-1].evidence if found else {}
+
+
+def verifications(case: Case) -> list[FaultEvent]:
+    """The row that ends each verification: the plan's ``verify`` steps, and the one after the final heal."""
+    return [row for row in case.faults if row.kind == VERIFY and "outcome" in row.evidence]
 
 
 def declared(case: Case) -> Declared:
@@ -72,7 +78,7 @@ def restarts(case: Case, name: str) -> list[tuple[int, int]]:
             found.append((down.pop(row.fault), row.time_ns))
         elif row.kind == "exit":
             exited_ns = row.time_ns
-        elif row.kind == "heal" and exited_ns is not None:
+        elif row.kind in ("heal", "restart") and exited_ns is not None:
             found.append((exited_ns + 1, row.time_ns))
     return found
 

@@ -19,7 +19,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.facts import LOSES_DATA, declared, notes
+from harness.checkers.blackbox.facts import LOSES_DATA, declared, notes, verifications
 from harness.checkers.case import MOST_VIOLATIONS, Case, conclude
 from harness.checkers.recording import Recording, listed, seconds, shortened
 from harness.record.log_lines import LogLine, Logs
@@ -151,7 +151,8 @@ def _number(text: str) -> float:
 
 def _digests(case: Case) -> tuple[list[Violation], str, str]:
     """The violations, why the digests prove nothing (if so), and a summary."""
-    rows = notes(case, "digests")
+    compared_early = (row for row in verifications(case) if row.evidence.get("digests"))
+    rows = [*(replace(row, evidence=row.evidence["digests"]) for row in compared_early), *notes(case, "digests")]
     if not rows:
         return [], "the run ended before the state digests were compared", ""
     gap, compared = "", 0
@@ -162,7 +163,8 @@ def _digests(case: Case) -> tuple[list[Violation], str, str]:
         if len(holders) > 1 and row.evidence["stable"]:
             sides = sorted(holders.items(), key=lambda side: len(side[1]))
             told = ", ".join(f"`{shortened(digest, LONGEST_VALUE)}` on {listed(nodes)}" for digest, nodes in sides)
-            text = f"Divergence: the state digests still differ {row.evidence['waited_s']:.0f} s after the final reads: {told}"
+            after = "the final reads" if row.kind == "digests" else "the load was held, with no fault active"
+            text = f"Divergence: the state digests still differ {row.evidence['waited_s']:.0f} s after {after}: {told}"
             values = tuple(shortened(digest, LONGEST_VALUE) for digest, _ in sides)
             odd = tuple(sides[0][1])
             return (

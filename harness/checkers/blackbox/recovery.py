@@ -1,8 +1,10 @@
-"""Recovery: every client is served again after the last fault, and every node comes back after the final power loss.
+"""Recovery: the system works again after the faults, and every node comes back after the final power loss.
 
 Rules
 -----
 * recovery/no-progress: every client gets an answer within `recovery_s` after the faults are healed.
+* recovery/operation-stuck: every kind of operation that has succeeded succeeds again, at the nodes that served it, within
+  `recovery_s` after the faults are healed and in each `verify` step.
 * recovery/node-ended: no node exits after the faults are healed, or at any time after printing its system's `bug_line`.
 * recovery/node-lost: every node answers the final reads within `recovery_s`, or refuses them while other nodes answer.
 """
@@ -10,14 +12,20 @@ Rules
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterable
+from typing import Any
 
-from harness.checkers.blackbox.facts import LOSES_DATA, declared, last_blow, last_reads, may_stop, notes
+from harness.checkers.blackbox.facts import LOSES_DATA, declared, last_blow, last_reads, may_stop, notes, verifications
 from harness.checkers.case import Case, conclude
+from harness.checkers.recording import listed, seconds
+from harness.record.availability import kind_of
 from harness.record.results import CheckResult, Verdict, Violation
+from harness.record.rows import FaultEvent
+from nemesis.verification import FAILED, PASSED
 
 NAME = "recovery"
-ABOUT = "After the last fault, every client is served and every node is back within the system's recovery time."
+ABOUT = "After the faults, every kind of operation succeeds again and every node is back, within the recovery time."
 LOSES_ITS_DISK = LOSES_DATA
 """Faults after which a node may refuse to start."""
 
@@ -34,13 +42,18 @@ def check(case: Case) -> CheckResult:
         (call.ret_ns for call in case.calls if call.type == "ok" and call.ret_ns and call.call_ns >= case.healed_ns),
         default=None,
     )
-    stats = {
+    stats: dict[str, Any] = {
         "bound_s": bound_s,
         "first_answer_after_heal_ms": None if first_ns is None else (first_ns - case.healed_ns) / 1e6,
         "last_reads": last_reads(case).get("last_reads", {}),
     }
-    violations = [*_ended(case), *_no_progress(case, bound_s), *_lost_nodes(case, bound_s)]
+    verified = verifications(case)
+    stats["verifications"] = dict(Counter(row.evidence["outcome"] for row in verified))
+    stuck = [one for row in verified if row.evidence["outcome"] == FAILED for one in _stuck(case, row)]
+    violations = [*_ended(case), *stuck, *_no_progress(case, bound_s), *_lost_nodes(case, bound_s)]
     summary = f"every client was served and every node was back within {bound_s:g} s"
+    if verified and verified[-1].fault < 0 and verified[-1].evidence["outcome"] == PASSED:
+        summary = f"every kind of operation succeeded again, {summary}"
     return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats)
 
 
@@ -67,6 +80,36 @@ def _ended(case: Case) -> Iterable[Violation]:
                 agents=(name,),
                 details={"said": said},
             )
+
+
+def _stuck(case: Case, row: FaultEvent) -> Iterable[Violation]:
+    """One violation for each kind of operation that a failed verification waited for."""
+    began_ns = row.time_ns - row.evidence["took_ns"]
+    calls = [call for call in case.calls if call.call_ns <= row.time_ns]
+    anything_works = any(call.type == "ok" and call.call_ns >= began_ns for call in calls)
+    missing: dict[str, list[int]] = {}
+    for kind, node in row.evidence["missing"]:
+        missing.setdefault(kind, []).append(node)
+    for kind, nodes in missing.items():
+        own = [call for call in calls if kind_of(call.f, call.value) == kind and (call.node in nodes or -1 in nodes)]
+        last = next((call for call in reversed(own) if call.type == "ok" and call.call_ns < began_ns), None)
+        attempts = [call for call in own if call.call_ns >= began_ns]
+        names = [case.roster.names[node] for node in nodes if node >= 0]
+        errors = Counter(call.error for call in attempts if call.error).most_common(1)
+        since = f"since {seconds((last.ret_ns or 0) - case.started_ns)}" if last else "or been declined"
+        text = (
+            f"no {kind} has succeeded {f'at {listed(names)} ' if names else ''}{since}, although no fault was active from "
+            f"{seconds(began_ns - case.started_ns)} to {seconds(row.time_ns - case.started_ns)}; {len(attempts):,} "
+            f"attempts in that time, {f'{errors[0][1]:,} of them ending in `{errors[0][0]}`' if errors else 'no answer'}"
+        )
+        yield Violation(
+            "recovery/operation-stuck" if anything_works else "recovery/no-progress",
+            text,
+            row.time_ns,
+            agents=tuple(names),
+            operations=tuple(call.as_dict() for call in (last, *attempts[:1]) if call),
+            details={"operation": kind, "error": errors[0][0] if errors else None},
+        )
 
 
 def _may_refuse(case: Case) -> set[str]:

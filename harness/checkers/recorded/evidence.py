@@ -21,6 +21,7 @@ from harness.record.rows import FaultEvent, joint_evidence
 from nemesis.describe import describe
 from nemesis.evidence import NOT_LANDED, landed
 from nemesis.faults import KINDS, Fault
+from nemesis.faults.verify import VERIFY
 from nemesis.triggers import FORESEEN, parse_trigger
 
 NAME = "evidence"
@@ -76,6 +77,8 @@ def _result(
 ) -> FaultResult:
     begin = next((event for event in events if event.edge == "begin"), None)
     end = next((event for event in reversed(events) if event.edge == "end"), None)
+    if fault.kind == VERIFY and events and "not_begun" not in events[0].evidence:
+        begin, end = events[0], events[-1]
     evidence = joint_evidence(events)
     targets = begin.targets if begin is not None else ()
     begin_ns = None if begin is None else begin.time_ns

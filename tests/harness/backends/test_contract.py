@@ -119,7 +119,7 @@ def test_every_kind_is_injected_or_refused_as_declared(entry: BackendEntry, tmp_
     kinds = [
         kind
         for kind in KINDS.values()
-        if kind.device not in ("members", "memory") and kind.name not in ("upgrade", "action")
+        if kind.device not in ("members", "memory") and kind.name not in ("upgrade", "action", "verify")
     ]
     kinds.sort(key=lambda kind: (kind.leaves == "down", kind.device == "disk"))
     faults = [

@@ -88,8 +88,7 @@ def test_digests_must_be_equal_once_they_stop_changing(
     assert [one.agents for one in check.violations] == [("n2",)] * (verdict is Verdict.FAIL)
 
 
-def test_a_lagging_node_gets_time_and_order_does_not_matter(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(digests, "POLL_S", 0)
+def test_a_lagging_node_gets_time_and_order_does_not_matter() -> None:
     answers: dict[str, Any] = {"n1": iter([{"a": 1, "b": 2}] * 3), "n2": iter([{}, {"a": 1}, {"b": 2, "a": 1}])}
 
     class Lagging(System):

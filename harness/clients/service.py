@@ -1,0 +1,85 @@
+"""Learns from the load which node serves which kind of operation, and so what a recovered system owes its clients.
+
+* If all nodes have served a kind at the same time, each must serve it again.
+* Otherwise serving it may depend on a node's role, which faults change. Some node must serve it, and the others must serve
+  or decline it. A system whose followers have never declined it may also ignore it there.
+* Every node that has answered must answer something again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+
+from harness.record.availability import READS
+
+ANYWHERE = -1
+Pair = tuple[str, int]
+"""(kind of operation, node)"""
+
+
+class Service:
+    def __init__(self, nodes: int) -> None:
+        self._nodes = nodes
+        self._first_served_ns: dict[Pair, int] = {}
+        self._first_declined_ns: dict[Pair, int] = {}
+        self._served_ns: dict[Pair, int] = {}
+        """When the latest successful operation started."""
+        self._declined_ns: dict[Pair, int] = {}
+        self._streaks: dict[str, dict[int, tuple[int, int]]] = {}
+        """Kind -> node -> (end of the first, start of the last) of its successes since its last failure."""
+        self._together: dict[str, int] = {}
+        """Kind -> the most nodes that have served it at the same time."""
+
+    def observe(self, kind: str, node: int, ok: bool, declined: bool, start_ns: int, end_ns: int) -> None:
+        streaks, pair = self._streaks.setdefault(kind, {}), (kind, node)
+        if not ok:
+            streaks.pop(node, None)
+            if declined:
+                self._first_declined_ns.setdefault(pair, end_ns)
+                self._declined_ns[pair] = max(start_ns, self._declined_ns.get(pair, 0))
+            return
+        self._first_served_ns.setdefault(pair, end_ns)
+        self._served_ns[pair] = max(start_ns, self._served_ns.get(pair, 0))
+        streaks[node] = streaks.get(node, (end_ns,))[0], start_ns
+        if self._together.get(kind, 0) < self._nodes:
+            overlaps = (sum(first <= at <= last for first, last in streaks.values()) for _, at in streaks.values())
+            self._together[kind] = max(1, self._together.get(kind, 0), *overlaps)
+
+    def kinds(self) -> list[str]:
+        """Those that have succeeded; reads first."""
+        return sorted(self._together, key=lambda kind: (kind not in READS, kind))
+
+    def served_since(self, kind: str, since_ns: int) -> bool:
+        return any(one == kind and time_ns >= since_ns for (one, _), time_ns in self._served_ns.items())
+
+    def missing(
+        self, served_ns: dict[str, int | None], nodes: Collection[int], since_ns: int, healthy_until_ns: int
+    ) -> Iterator[Pair]:
+        """What has not succeeded since ``since_ns``. ``served_ns``: kind -> when some node was seen to serve it again.
+        Only later refusals count as answers, since earlier ones may mean that there is no leader."""
+        waiting = {node for _, node in (*self._served_ns, *self._declined_ns) if node in nodes}
+        for kind, again_ns in served_ns.items():
+            if again_ns is None:
+                yield kind, ANYWHERE
+                waiting.clear()
+                continue
+            by_role = self._depends_on_role(kind, healthy_until_ns)
+            everywhere = not by_role and self._together[kind] == self._nodes
+            for node in nodes:
+                pair = kind, node
+                declines = not everywhere and self._declined_ns.get(pair, -1) >= again_ns
+                if declines or self._served_ns.get(pair, -1) >= since_ns:
+                    waiting.discard(node)
+                elif pair in self._served_ns and (by_role or self._together[kind] > 1):
+                    waiting.discard(node)
+                    yield pair
+        yield from ((kind, node) for node in sorted(waiting) for kind in served_ns)
+
+    def _depends_on_role(self, kind: str, healthy_until_ns: int) -> bool:
+        """Whether a node of the healthy system declined reads, or changes, and served none."""
+
+        def nodes(times_ns: dict[Pair, int]) -> set[int]:
+            early = (pair for pair, time_ns in times_ns.items() if time_ns < healthy_until_ns)
+            return {node for one, node in early if (one in READS) == (kind in READS)}
+
+        return bool(nodes(self._first_declined_ns) - nodes(self._first_served_ns))

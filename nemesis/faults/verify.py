@@ -1,0 +1,29 @@
+"""The step ``verify``: a check that a plan holds among its faults. ``nemesis/verification.py`` carries it out."""
+
+from __future__ import annotations
+
+from nemesis.faults.clients import ClientHost
+from nemesis.faults.kind import Kind
+from nemesis.faults.steps import Active, Nodes, Steps
+from nemesis.port import Evidence, NotSupported
+
+VERIFY = "verify"
+
+
+class Verify(Steps):
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        if not isinstance(nodes.backend, ClientHost):
+            raise NotSupported("this step needs the clients of a system file; use --system")
+        return {}
+
+
+KIND = Kind(
+    VERIFY,
+    "clients",
+    "Not a fault. Once no fault is active, it restarts the nodes that have exited, and waits until every kind of operation "
+    "succeeds again at the targets and the state digests agree. If either takes longer than its duration (by default "
+    "`recovery_s` plus `quiet_s`), the run fails. A fault that starts meanwhile cancels it. With `--system` only.",
+    "verify that the system works at {targets}",
+    lasts=False,
+    steps=Verify(),
+)
