@@ -112,10 +112,14 @@ class _Hashing:
     def __init__(self, stream: IO[bytes]) -> None:
         self._stream = stream
         self.hash = hashlib.sha256()
+        self._padding = bytes(2 * tarfile.BLOCKSIZE)
+        """`umoci insert` does not pad the last entry. The digest still shows whether a layer was cut short."""
 
     def read(self, size: int) -> bytes:
         data = self._stream.read(size)
         self.hash.update(data)
+        if not data:
+            data, self._padding = self._padding, b""
         return data
 
 

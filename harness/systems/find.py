@@ -192,7 +192,7 @@ def _module(file: Path, text: str | None) -> ModuleType:
     """The file as a module; one of the user's is run from the text in the plan."""
     text = file.read_text() if text is None else text
     name = f"torture_system_{file.stem}_{hashlib.sha256(text.encode()).hexdigest()[:16]}"
-    if name in sys.modules:
+    if name in sys.modules and sys.modules[name].__file__ == str(file.absolute()):
         return sys.modules[name]
     module = ModuleType(name)
     module.__file__ = str(file.absolute())  # a node, which runs in its own folder, may be told to run this file

@@ -296,7 +296,7 @@ class _Server:
         """The program's standard input, output and error."""
         setup = self._setup
         if file := program.environment.get(assertions.VARIABLE):
-            self.assertion_files.guard(Path(file))
+            self.assertion_files.guard(Path(setup.directory, assertions.FOLDER, Path(file).name))
         near, far = open_streams(program.terminal)
         with suppress(PermissionError):  # its user has too many large pipes already; a small one is only slower
             fcntl.fcntl(near[-1], fcntl.F_SETPIPE_SZ, OUTPUT_BYTES)

@@ -101,8 +101,6 @@ class VirtualBackend(WithLoad):
         for name in ("logs", assertions.FOLDER):
             (self.directory / name).mkdir(parents=True, exist_ok=True)
         in_images = containers(self.plan, self.system, self.cluster)
-        if in_images:
-            raise UserError("images cannot run in virtual time yet; use torture run")
         for node in self._nodes:
             node.container = in_images.get(node.name)
         self._tracer = Tracer(tuple(self.system.packages))

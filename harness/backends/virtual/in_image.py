@@ -6,7 +6,6 @@ import os
 from pathlib import Path
 
 from harness.backends.virtual.disk import Disk
-from harness.images.layers import resolve_in
 from harness.images.root import Root
 
 
@@ -21,20 +20,12 @@ def fill_volumes(root: Root, disk: Disk) -> None:
     disk.volume.all_synced()
 
 
-def find_in_image(root: Root, folder: Path, tid: int, start: bytes, path: bytes) -> bytes:
-    """The tracer's path to what a thread calls ``path``. ``start``: the link in /proc to the directory of a relative path.
-
-    The kernel would resolve absolute links against the tracer's root. A file on a volume is named by its place below
-    ``folder``, where the disk's model expects it.
-    """
-    top = Path(f"/proc/{tid}/root")
-    try:
-        whole = path if path.startswith(b"/") else os.readlink(start) + b"/" + path  # noqa: PTH115
-        parent, _, name = whole.rpartition(b"/")
-        real = "/" / resolve_in(top, os.fsdecode(parent)).relative_to(top)
-    except OSError:
-        return b"/nonexistent/" + path
+def below_folder(root: Root, folder: Path, directory: bytes) -> bytes:
+    """Another path to a directory of the disk. The disk's model knows it only below ``folder``, and not on a volume."""
+    fd = os.open(directory, os.O_PATH)
+    seen = Path(f"/proc/self/fd/{fd}").readlink()
+    os.close(fd)
     for volume, place in root.volumes.items():
-        if real.is_relative_to(volume):
-            real = folder / place / real.relative_to(volume)
-    return os.fsencode(f"{top}{real}/") + name
+        if seen.is_relative_to(volume):
+            return bytes(folder / place / seen.relative_to(volume))
+    return directory

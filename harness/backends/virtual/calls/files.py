@@ -162,6 +162,8 @@ def _set_modified(thread: Thread, path: bytes, time_ns: int | None, follow: bool
 
 
 def _may_change(thread: Thread, directory: int, address: int) -> bool:
+    if thread.machine.image:
+        return True
     path = thread.read_path(address) if address else b""
     if not path and signed(directory) != AT_CWD:
         return not describe(thread, signed(directory)).is_host_file
@@ -186,6 +188,8 @@ def _stable(machine: Machine, device: int, number: int, mode: int, links: int, t
             epoch_ns,
             epoch_ns,
         )
+    if machine.image:  # the time of change tells when the image was unpacked
+        times = [times[0]] * 2
     if stat.S_ISDIR(mode):
         return device, number, links, modified_ns, modified_ns
     return device, number, links, *(modified_ns if 0 <= one - began_ns < LONGEST_RUN_NS else one for one in times)

@@ -16,6 +16,7 @@ from harness.backends.virtual import host_facts
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import UNSEEN, Result
 from harness.backends.virtual.disk import Disk
+from harness.backends.virtual.in_image import below_folder
 from harness.backends.virtual.messages import FOLDERS
 from harness.backends.virtual.tracee import RESTART, Thread, Waiting, signed
 from harness.backends.virtual.waiting import RETRY_NS, SIGNALLED, sleep_until
@@ -81,6 +82,8 @@ def locate(thread: Thread, directory: int, path: bytes, follow: bool = False) ->
         machine.modified_ns[status.st_dev, status.st_ino] = machine.wall()
         return None
     folder = machine.disk.inode(status.st_ino)
+    if machine.image is not None:
+        above = below_folder(machine.image, machine.disk.folder, above)
     return None if folder is None or name in (b"", b".", b"..") else Place(folder, name, above + b"/" + name)
 
 
@@ -158,7 +161,7 @@ def _below(thread: Thread, directory: int, path: bytes) -> bytes:
 
 
 def _is_named_pipe(thread: Thread, directory: int, path: bytes) -> bool:
-    if path.startswith(b"/") and not path.startswith(PRIVATE):
+    if path.startswith(b"/") and not path.startswith(PRIVATE) and not thread.machine.image:
         return False
     try:
         return stat.S_ISFIFO(os.stat(reach(thread, directory, path)).st_mode)  # noqa: PTH116
