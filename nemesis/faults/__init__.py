@@ -74,7 +74,6 @@ KINDS: dict[str, Kind] = {
 } | {kind.name: kind for kind in (clients.ACTION, clients.CLIENT_PAUSE, clients.CLIENT_PARTITION, clients.SURGE)}
 KINDS |= {kind.name: kind for kind in (processes.TERMINATE, processes.UPGRADE)}
 KINDS |= {kind.name: kind for kind in (interference.RESET, interference.HOLD, interference.STARVE, stall.KIND)}
-KINDS |= {kind.name: kind for kind in (interference.RESET, interference.HOLD, interference.STARVE)}
 KINDS[verify.VERIFY] = verify.KIND
 
 KINDS_ON_PROCESS = [kind.name for kind in KINDS.values() if kind.on_process]
