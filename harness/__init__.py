@@ -20,18 +20,21 @@ if TYPE_CHECKING:
     from harness.checkers.checker import Checker, Inconclusive
     from harness.errors import HarnessFault, UserError
     from harness.systems.image import Image
+    from harness.systems.settings import Between, OneOf
     from harness.systems.system import Refused, System
     from harness.workloads.workload import Workload
     from nemesis.faults import Fault
     from nemesis.plan import Plan
 
 __all__ = [
+    "Between",
     "Checker",
     "Fault",
     "HarnessFault",
     "Image",
     "Inconclusive",
     "Interrupted",
+    "OneOf",
     "Plan",
     "Refused",
     "System",
@@ -51,6 +54,7 @@ _HOMES = {
     "harness.checkers.checker": ("Checker", "Inconclusive"),
     "harness.errors": ("HarnessFault", "UserError"),
     "harness.systems.image": ("Image",),
+    "harness.systems.settings": ("Between", "OneOf"),
     "harness.systems.system": ("Refused", "System"),
     "harness.workloads.workload": ("Workload",),
     "nemesis.faults": ("Fault",),

@@ -51,7 +51,7 @@ class SystemUsed(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     workload: str = ""
     """A name from ``torture list workloads``. Empty: the first workload whose methods the clients have."""
     settings: dict[str, str] = {}
-    """The settings that differ from the system's defaults, from ``--set NAME=VALUE``."""
+    """The settings from ``--set NAME=VALUE``, and the values drawn for those that vary. The others have their defaults."""
     pickled: str = ""
     """The system object itself, if it was passed to the Python API and has no file that could stand for it."""
     images: dict[str, str] = {}

@@ -13,6 +13,7 @@ from harness.record.campaign_verdict import campaign_sentence, campaign_verdict
 from nemesis.faults import KINDS, TARGET_CLASSES
 from nemesis.faults.verify import VERIFY
 from nemesis.strategies.names import descriptive
+from reports import line_coverage
 from reports.page import render, write_page
 from reports.wording import joined
 
@@ -129,6 +130,7 @@ def write_campaign_page(directory: Path) -> Path:
             "strategies": strategies(directory, warnings),
             "grid": grid(campaign.cells),
             "situations": situations(campaign),
+            "line_coverage": line_coverage.section(directory),
             "possible": possible,
             "descriptive": descriptive,
             "warnings": warnings,

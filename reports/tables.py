@@ -28,6 +28,8 @@ PURPOSES = {
     "spacetime.png": "the steps that led to the violation, one lane per process",
     "availability.png": "successes, outages and recovery after each fault",
     "messages.html": "all messages between nodes, to step through",
+    "coverage.json": "the source lines that ran",
+    "coverage.lcov": "the same for genhtml, editors and build servers",
     "junit.xml": "the checks as test cases, for build servers",
     "summary.md": "the verdict in Markdown, for pull requests",
     "shrink.json": "the plan that this one was shrunk from, and how",
@@ -217,7 +219,9 @@ def _counts(counts: dict[str, Any]) -> list[tuple[str, str]]:
 
 
 def environment_rows(model: RunModel) -> list[tuple[str, str]]:
-    return list(_flat(model.environment))[:KEYS_AT_MOST]
+    system = model.plan.get("system")
+    settings = {"setting": system["settings"]} if isinstance(system, dict) and system.get("settings") else {}
+    return _flat(settings | model.environment)[:KEYS_AT_MOST]
 
 
 def _flat(data: dict[str, Any], prefix: str = "") -> list[tuple[str, str]]:

@@ -247,7 +247,8 @@ def _systems() -> list[dict[str, Any]]:
 
 
 def _of_system(system: System) -> dict[str, str]:
+    from harness.systems.settings import described
     from harness.systems.system import offers
 
-    settings = "  ".join(f"{name}={'|'.join(values)}" for name, values in system.settings.items())
+    settings = "  ".join(f"{name}={described(values)}" for name, values in system.settings.items())
     return {"offers": ", ".join(offers(system)), "settings": settings, "about": system.about}

@@ -168,6 +168,7 @@ def summary(results: Results, directory: Path) -> dict[str, Any]:
 def print_verdict(results: Results, directory: Path, warnings: list[str]) -> None:
     """Print the verdict, the events that led to it, each check, and where to go from here."""
     from harness.record.results import leading_violation
+    from reports.line_coverage import summary_line
     from reports.wording import instant, shown
 
     mark, colour = MARKS[results.verdict]
@@ -186,6 +187,8 @@ def print_verdict(results: Results, directory: Path, warnings: list[str]) -> Non
         listed = list({one.rule: one for one in reversed(check.violations)}.values())[::-1][:3]
         for violation in listed:
             click.echo(f"      {violation.rule}: {shown(violation.sentence, LONGEST_SENTENCE)}")
+    if lines := summary_line(directory):
+        click.echo(f"  line coverage: {shown(lines, LONGEST_SENTENCE)}")
     for warning in warnings:
         click.echo(f"  warning: {warning}")
     click.echo(f"run        {directory}")

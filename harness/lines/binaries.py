@@ -112,26 +112,42 @@ def _assemble(key: str, name: str, found: list[Routine], elf: ELFFile, image: by
         return [offset for offset in inside if not UNSAFE.match(image, offset)]
 
     sizes: dict[str, int] = defaultdict(int)
+    copies: dict[tuple[str, int, str], list[int]] = defaultdict(list)
+    authors = _authors(found)
     for routine in found:
         sizes[routine.name] += routine.size
-    functions = {function: index for index, function in enumerate(sizes)}
-    copies: dict[tuple[str, int, int], list[tuple[int, int, int]]] = defaultdict(list)
-    for routine in found:
-        (home, first), function = next(iter(routine.lines)), functions[routine.name]
         for (path, number), address in routine.lines.items():
-            # Of the functions that contain a copy of a line, it was written in the one that begins closest above it.
-            distance = number - first if path == home and first <= number and routine.is_entry else 1 << 30
+            function = authors.get((path, number), f"(inlined:{Path(path).name})") if number else routine.name
             for offset in offsets(address):
-                copies[path, number, 0 if number else function].append((distance, function, offset))
+                copies[path, number, function].append(offset)
     files = {path: index for index, path in enumerate(sorted({path for path, _, _ in copies}))}
+    functions = {one: index for index, one in enumerate(dict.fromkeys([*sizes, *(one for _, _, one in copies)]))}
     lines, lines_at = [], defaultdict(list)
-    for index, ((path, number, _), places) in enumerate(sorted(copies.items())):
-        lines.append(Line(files[path], number, min(places)[1]))
-        for *_, offset in places:
+    for index, ((path, number, function), places) in enumerate(sorted(copies.items())):
+        lines.append(Line(files[path], number, functions[function]))
+        for offset in places:
             lines_at[offset].append(index)
     entries = {offset: functions[one.name] for one in found if one.is_entry for offset in offsets(one.address)}
-    outline = Outline(name, list(files), [Function(*item) for item in sizes.items()], lines)
+    outline = Outline(name, list(files), [Function(one, sizes[one]) for one in functions], lines)
     return LineTable(key, outline, dict(lines_at), entries, {offset: image[offset] for offset in (*lines_at, *entries)})
+
+
+def _authors(found: list[Routine]) -> dict[tuple[str, int], str]:
+    """The function in which each line was written: of those that contain it, the one that begins closest above it.
+
+    A line of a function that is always inlined has none. It shows by having a copy where its presumed author has none."""
+    containers: dict[tuple[str, int], set[str]] = defaultdict(set)
+    for routine in found:
+        for line in routine.lines:
+            containers[line].add(routine.name)
+    starts = {one.name: next(iter(one.lines)) for one in found if one.is_entry}
+    authors = {}
+    for routine in sorted((one for one in found if one.name in starts), key=lambda one: starts[one.name]):
+        home, first = starts[routine.name]
+        body = sorted(line for line in routine.lines if line[0] == home and line[1] >= first > 0)
+        inliners = {routine.name}.union(*(containers[line] for line in body[:2] if routine.is_entry))
+        authors |= {line: routine.name for line in body if containers[line] <= inliners}
+    return authors
 
 
 @cache

@@ -17,7 +17,7 @@ from nemesis.suggest import did_you_mean
 class Function(NamedTuple):
     name: str
     size: int
-    """Bytes of machine code."""
+    """Bytes of machine code. 0 for ``(inlined:FILE)``, which stands for a file's functions that are always inlined."""
 
 
 class Line(NamedTuple):

@@ -9,9 +9,11 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import UserError
+from harness.systems import resolve
 from harness.systems.container import image_digests
 from harness.systems.find import load, must_have_packages, named, parse_settings
 from harness.systems.hooks import default_nodes, node_roles
+from harness.systems.settings import drawn_settings
 from harness.systems.system import System
 from harness.workloads.catalogue import find_workload, with_options
 from nemesis.checks import is_name
@@ -119,8 +121,11 @@ def plan_for(asked: Asked) -> Plan:
         plan = _storm(plan, asked)
     elif asked.kinds is not None:
         plan = _with_only(plan, set(asked.kinds), asked)
+    used = resolve.system_used(plan)
+    system = load(used)
+    plan = replace(plan, system=replace(used, settings=drawn_settings(system.settings, seed) | used.settings))
     if asked.virtual:
-        plan = replace(plan, virtual=_virtual(plan, load(system_used(asked))))
+        plan = replace(plan, virtual=_virtual(plan, system))
     validate(plan)
     return plan
 

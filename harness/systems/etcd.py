@@ -7,9 +7,11 @@ import http.client
 import json
 import random
 import zlib
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from typing import Any, ClassVar
 
+from harness.systems.settings import Between, OneOf
 from harness.systems.system import Cluster, Node, System
 
 PEERS, CLIENTS = 2380, 2379
@@ -21,6 +23,12 @@ ACTIONS = {
     "transfer_leadership": r"finished leadership transfer",
 }
 """Each action, and the line that a member logs for it."""
+LEARNER_ACTIONS = ("add_learner", "remove_learner")
+LEARNER = "http://127.0.0.1:2390"
+"""The peer address of a learner that never starts."""
+CATCH_UP_ENTRIES, SEGMENT_BYTES = 5000, 64_000_000
+"""Constants of etcd: how many entries it keeps behind a snapshot, and the size at which it cuts its log."""
+WRITERS, LARGE_VALUE_BYTES = 16, 1_000_000
 
 
 class Etcd(System):
@@ -34,16 +42,24 @@ class Etcd(System):
     version_command = ("etcd", "--version")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {
         "reads": ("linearizable", "serializable"),
-        "actions": ("all", "none", *ACTIONS),
+        "actions": ("all", "none", *ACTIONS, "learners"),
+        "snapshot_count": Between(10, 2000, default=100_000),
+        "bulk": OneOf("no", "no", "no", "no", "many_writes", "large_writes"),
     }
+    """``bulk``: a further action, which writes enough to reach a constant of etcd. It takes seconds, so few runs have it."""
+    undoes: ClassVar[dict[str, str]] = {"remove_learner": "add_learner"}
+    exclude_code = r"/(proxy|client|clientv3|v2\w+)/(?!pkg/)"
 
     @property
     def actions(self) -> tuple[str, ...]:  # type: ignore[override]
-        return tuple(action for action in ACTIONS if self.setting("actions") in ("all", action))
+        chosen, bulk = self.setting("actions"), self.setting("bulk")
+        if chosen == "all":
+            return (*ACTIONS, *LEARNER_ACTIONS, *(() if bulk == "no" else (bulk,)))
+        return {"none": (), "learners": LEARNER_ACTIONS}.get(chosen, (chosen,))
 
     @property
     def log_events(self) -> dict[str, str]:  # type: ignore[override]
-        return {"elected": r"became leader at term"} | {name: ACTIONS[name] for name in self.actions}
+        return {"elected": r"became leader at term"} | {name: ACTIONS[name] for name in self.actions if name in ACTIONS}
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         peers = ",".join(f"{one.name}=http://{one.address}:{PEERS}" for one in cluster.nodes)
@@ -59,6 +75,7 @@ class Etcd(System):
             f"--initial-cluster-state={'existing' if node.replaces else 'new'}",
             "--heartbeat-interval=50",
             "--election-timeout=500",
+            f"--snapshot-count={self.setting('snapshot_count')}",
         ]
 
     def connect(self, node: Node, cluster: Cluster) -> Client:
@@ -99,6 +116,27 @@ class Etcd(System):
             member = _ask(line, "maintenance/status", {})["header"]["member_id"]
         with closing(_connected(leader.address)) as line:
             _ask(line, "maintenance/transfer-leadership", {"targetID": member})
+
+    def add_learner(self, node: Node, cluster: Cluster) -> None:
+        with closing(_connected(node.address)) as line:
+            _ask(line, "cluster/member/add", {"peerURLs": [LEARNER], "isLearner": True})
+
+    def remove_learner(self, node: Node, cluster: Cluster) -> None:
+        with closing(_connected(node.address)) as line:
+            for member in _ask(line, "cluster/member/list", {})["members"]:
+                if LEARNER in member["peerURLs"]:
+                    _ask(line, "cluster/member/remove", {"ID": member["ID"]})
+
+    def many_writes(self, node: Node, cluster: Cluster) -> None:
+        """So many that a member which misses them needs a snapshot to catch up."""
+        leader = next(one for one in cluster.nodes if one.name == self.leader(cluster))
+        entries = CATCH_UP_ENTRIES + min(int(self.setting("snapshot_count")), CATCH_UP_ENTRIES)
+        with ThreadPoolExecutor(WRITERS) as pool:
+            list(pool.map(lambda _: _fill_log(leader.address, entries // WRITERS + 1, 0), range(WRITERS)))
+
+    def large_writes(self, node: Node, cluster: Cluster) -> None:
+        """So much that each member begins a new log file."""
+        _fill_log(node.address, SEGMENT_BYTES // LARGE_VALUE_BYTES, LARGE_VALUE_BYTES)
 
     def digest(self, node: Node, cluster: Cluster) -> object:
         """The member's own revision and all of its keys, each with its revisions."""
@@ -171,6 +209,15 @@ def text_at(address: str, key: str) -> str | None:
     with closing(_connected(address, timeout_s=0.5)) as line:
         pairs = _ask(line, "kv/range", {"key": _coded(key)}).get("kvs", ())
     return next((base64.b64decode(pair["value"]).decode() for pair in pairs), None)
+
+
+def _fill_log(address: str, entries: int, size: int) -> None:
+    """With transactions whose condition fails, so that the database does not grow."""
+    put = {"request_put": {"key": _coded("scratch"), "value": _coded("x" * size)}}
+    never = {"key": _coded("scratch"), "result": "LESS", "target": "VERSION", "version": "0"}
+    with closing(_connected(address)) as line:
+        for _ in range(entries):
+            _ask(line, "kv/txn", {"compare": [never], "success": [put]})
 
 
 def _value(found: dict[str, Any]) -> tuple[Any, str]:

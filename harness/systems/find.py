@@ -29,6 +29,7 @@ from harness.errors import UserError
 from harness.systems.declared import mistakes
 from harness.systems.hooks import has_hook, malformed
 from harness.systems.in_plan import unpickled
+from harness.systems.settings import Between, allows
 from harness.systems.system import MAY_SAY, MUST_SAY, System
 from nemesis.plan import SystemUsed
 from nemesis.suggest import did_you_mean
@@ -155,7 +156,9 @@ def _must_be_setting(system: str, settings: dict[str, tuple[str, ...]], name: st
     if name not in settings:
         there_are = f"it has {', '.join(settings)}" if settings else "it has none"
         raise SystemMistake(f"{system} has no setting {name!r}{did_you_mean(name, settings)}; {there_are}")
-    if value not in settings[name]:
+    if not allows(settings[name], value):
+        if isinstance(settings[name], Between):
+            raise SystemMistake(f"--set {name}={value}: {system} takes a whole number, such as {settings[name][0]}")
         values = " or ".join(f"{name}={one}" for one in settings[name])
         raise SystemMistake(f"--set {name}={value}{did_you_mean(value, settings[name])}: {system} takes {values}")
 

@@ -9,6 +9,7 @@ import base64
 import json
 import secrets
 import socket
+from contextlib import closing
 from typing import Any, ClassVar
 
 from harness.systems.system import Cluster, Node, Refused, System
@@ -19,6 +20,8 @@ NO_RESPONDERS = b"NATS/1.0 503"
 """The only status that says that a request reached nobody."""
 NOT_FOUND = 10037
 """Error of JetStream: no message of that subject."""
+COMPACTS_AT_BYTES, LARGE_VALUE_BYTES = 8 << 20, 500_000
+"""The first is a constant of the server."""
 
 
 class Nats(System):
@@ -29,6 +32,7 @@ class Nats(System):
     version_command = ("nats-server", "--version")
     start_timeout_s = 60.0
     log_events: ClassVar[dict[str, str]] = {"elected": r"JetStream cluster new .*leader"}
+    actions = ("large_writes", "step_down")
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         return ["nats-server", "--config", str(node.folder / "nats.conf")]
@@ -46,6 +50,17 @@ class Nats(System):
 
     def connect(self, node: Node, cluster: Cluster) -> Client:
         return Client(node.address, len(cluster.nodes))
+
+    def large_writes(self, node: Node, cluster: Cluster) -> None:
+        """So much that each server begins new log files, takes a snapshot of the stream and compacts its Raft log."""
+        with closing(self.connect(node, cluster)) as client:
+            for _ in range(COMPACTS_AT_BYTES // LARGE_VALUE_BYTES + 1):
+                client.write("scratch", "x" * LARGE_VALUE_BYTES)
+
+    def step_down(self, node: Node, cluster: Cluster) -> None:
+        """Make the stream elect another leader."""
+        with closing(self.connect(node, cluster)) as client:
+            client._ask(f"$JS.API.STREAM.LEADER.STEPDOWN.{STREAM}", {})
 
 
 class Client:

@@ -166,7 +166,8 @@ class System:
     packages: ClassVar[tuple[str, ...]] = ()
     """Python packages that its clients import."""
     settings: ClassVar[dict[str, tuple[str, ...]]] = {}
-    """Choices for ``--set NAME=VALUE``: name -> its values, the default first. Read the choice with ``self.setting(name)``."""
+    """Choices for ``--set NAME=VALUE``: name -> its values, the default first. Read the choice with ``self.setting(name)``.
+    With ``OneOf`` or ``Between`` as its values, a setting varies between generated plans."""
     version_command: ClassVar[tuple[str, ...]] = ()
     """A command that prints the version of the installed program."""
     chosen: dict[str, str] = {}  # noqa: RUF012 (never changed: each object that has settings gets a map of its own)

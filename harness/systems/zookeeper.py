@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, ClassVar
 
 from harness.systems.programs import find_program
+from harness.systems.settings import OneOf
 from harness.systems.system import Cluster, Node, System
 
 CLIENTS, PEERS, ELECTIONS = 2181, 2888, 3888
@@ -41,14 +42,17 @@ class ZooKeeper(System):
     settings: ClassVar[dict[str, tuple[str, ...]]] = {
         "sync": ("yes", "no"),
         "snapshot": ("needed", "spared"),
-        "files": ("usual", "tiny"),
+        "files": OneOf("usual", "tiny"),
+        "catch_up": OneOf("usual", "snapshot"),
     }
     """``sync``: before each read, which keeps it current. ``snapshot=spared``: a server starts without one too, as it
-    must after an early power cut. ``files=tiny``: a new log file and a snapshot after 20 transactions, instead of 100,000."""
+    must after an early power cut. ``files=tiny``: a new log file and a snapshot after 20 transactions, instead of 100,000.
+    ``catch_up=snapshot``: the leader always sends a snapshot, as it otherwise does only to a follower that is far behind."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         options = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dzookeeper.admin.enableServer=false"]
         options += ["-Dzookeeper.snapshot.trust.empty=true"] if self.setting("snapshot") == "spared" else []
+        options += ["-Dzookeeper.forceSnapshotSync=true"] if self.setting("catch_up") == "snapshot" else []
         config = str(node.folder / "zoo.cfg")
         return [
             "java",

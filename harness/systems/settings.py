@@ -1,0 +1,67 @@
+"""Settings that vary between runs. Like a plain tuple of choices, each has its default first."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Self
+
+from nemesis.draws import Draw, choice, stream
+
+
+class OneOf(tuple[str, ...]):
+    """A setting for which each generated plan draws one of the values: ``OneOf("usual", "tiny")``.
+
+    A plan that stores no value, such as one that you write, gets the first."""
+
+    def __new__(cls, *values: object) -> Self:
+        if not values:
+            raise ValueError("OneOf needs at least one value")
+        return super().__new__(cls, map(str, values))
+
+    def __getnewargs__(self) -> tuple[object, ...]:
+        return tuple(self)
+
+    def draw(self, draw: Draw) -> str:
+        return choice(draw, self)
+
+
+class Between(tuple[str, ...]):
+    """A setting for which each generated plan draws a whole number: ``Between(10, 5000, default=100_000)``.
+
+    Each order of magnitude is equally likely. ``--set`` takes any whole number. A plan that stores no value gets ``default``,
+    or else ``highest``."""
+
+    lowest: int
+    highest: int
+
+    def __new__(cls, lowest: int, highest: int, default: int | None = None) -> Self:
+        numbers = (lowest, highest, highest if default is None else default)
+        if any(type(number) is not int for number in numbers) or not 0 <= lowest <= highest:
+            raise ValueError(f"Between needs whole numbers with 0 <= lowest <= highest, not {lowest!r} and {highest!r}")
+        self = super().__new__(cls, (str(numbers[2]),))
+        self.lowest, self.highest = lowest, highest
+        return self
+
+    def __getnewargs__(self) -> tuple[object, ...]:
+        return self.lowest, self.highest, int(self[0])
+
+    def draw(self, draw: Draw) -> str:
+        first, end = self.lowest + 1, self.highest + 2
+        return str(min(int(first * (end / first) ** draw()) - 1, self.highest))
+
+
+def drawn_settings(settings: Mapping[str, tuple[str, ...]], seed: int) -> dict[str, str]:
+    """Each has its own random stream, so that fixing one leaves the others as they are."""
+    varying = {name: values for name, values in settings.items() if isinstance(values, OneOf | Between)}
+    return {name: values.draw(stream(f"{seed}/settings/{name}")) for name, values in varying.items()}
+
+
+def allows(values: tuple[str, ...], value: str) -> bool:
+    return bool(re.fullmatch(r"-?[0-9]{1,19}", value)) if isinstance(values, Between) else value in values
+
+
+def described(values: tuple[str, ...]) -> str:
+    if isinstance(values, Between):
+        return f"{values.lowest}..{values.highest}(varies)"
+    return "|".join(values) + "(varies)" * isinstance(values, OneOf)

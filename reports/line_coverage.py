@@ -1,0 +1,138 @@
+"""Line coverage of a run or a campaign: its section of the page, its line in the terminal, and its LCOV file."""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from itertools import groupby
+from pathlib import Path
+
+from harness.lines.coverage import Coverage, from_bits, read_coverage
+from harness.lines.table import Outline
+from reports.whole_files import write_whole
+
+LCOV = "coverage.lcov"
+_DEPENDENCY = re.compile(r"^.*/(pkg/mod|vendor|registry/src/[^/]+)/|@v[^/]+")
+
+
+@dataclass
+class Part:
+    """A package, a function or a whole program."""
+
+    name: str
+    place: str = ""
+    """The file and first line of a function."""
+    size: int = 0
+    lines: int = 0
+    reached: int = 0
+    fault_only: list[int] = field(default_factory=list)
+    """The numbers of the lines that ran only under faults."""
+
+    @property
+    def share(self) -> float:
+        return self.reached / self.lines
+
+    @property
+    def fault_only_ranges(self) -> str:
+        runs = groupby(enumerate(self.fault_only), lambda item: item[1] - item[0])
+        spans = ([number for _, number in run] for _, run in runs)
+        return ", ".join(f"{span[0]}–{span[-1]}" if len(span) > 1 else str(span[0]) for span in spans)
+
+
+@dataclass
+class Program:
+    total: Part
+    unit: str
+    """What is counted: "line", or without line information "function"."""
+    packages: list[Part]
+    never_ran: list[Part]
+    fault_only: list[Part]
+    """Functions, the largest first."""
+
+
+def programs(coverage: Coverage) -> list[Program]:
+    found = [
+        _program(one.outline(), from_bits(one.reached), from_bits(one.without_faults))
+        for one in coverage.programs.values()
+    ]
+    return sorted(found, key=lambda one: (one.unit != "line", -one.total.lines))
+
+
+def _program(outline: Outline, reached: set[int], without_faults: set[int]) -> Program:
+    total, package_of = Part(outline.program), _packages(outline)
+    packages = {name: Part(name) for name in package_of}
+    functions: dict[tuple[int, int], Part] = {}
+    ran = {outline.lines[index].function for index in reached}
+    for index, (file, number, function) in enumerate(outline.lines):
+        if (function, file) not in functions:
+            name, size = outline.functions[function]
+            place = f"{posixpath.basename(outline.files[file])}:{number}" if number else ""
+            functions[function, file] = Part(name.rpartition("/")[2], place, size)
+        for part in (total, packages[package_of[file]], functions[function, file]):
+            part.lines += 1
+            part.reached += index in reached
+            if index in reached and index not in without_faults:
+                part.fault_only.append(number)
+    never_ran = (part for (function, _), part in functions.items() if function not in ran and part.size)
+    return Program(
+        total,
+        "line" if outline.lines[0].number else "function",
+        sorted(packages.values(), key=lambda one: -one.lines),
+        sorted(never_ran, key=lambda one: (-one.lines, -one.size)),
+        sorted(
+            (one for one in functions.values() if one.fault_only), key=lambda one: (-len(one.fault_only), -one.size)
+        ),
+    )
+
+
+def _packages(outline: Outline) -> list[str]:
+    """The directory of each file, without the part that only says where the program was built."""
+    directories = [_DEPENDENCY.sub("", posixpath.dirname(path)) for path in outline.files]
+    root = posixpath.dirname(posixpath.commonpath([one for one in directories if one.startswith("/")] or ["/"]))
+    return [one.removeprefix(root).lstrip("/") or outline.program for one in directories]
+
+
+def summary_line(directory: Path) -> str:
+    """Such as "9,914 of 30,693 lines of etcd (32%), 1,530 only under faults"; empty if nothing was measured."""
+    coverage = read_coverage(directory)
+    totals = [] if coverage.partial else [(one.total, one.unit) for one in programs(coverage)]
+    texts = [
+        f"{total.reached:,} of {total.lines:,} {unit}s of {total.name} ({total.share:.0%})"
+        + (f", {len(total.fault_only):,} only under faults" if total.fault_only else "")
+        for total, unit in totals
+    ]
+    return "; ".join(texts[:2]) + (f"; {len(texts) - 2} more in the report" if len(texts) > 2 else "")
+
+
+def section(directory: Path) -> dict[str, object] | None:
+    """What ``_line_coverage.html.j2`` shows. It also writes the LCOV file that the section links to."""
+    coverage = read_coverage(directory)
+    if not coverage.programs:
+        return None
+    text = "" if coverage.partial else "".join(f"{line}\n" for line in lcov(coverage))
+    if text:
+        write_whole(directory / LCOV, text)
+    return {"programs": [] if coverage.partial else programs(coverage), "lcov": LCOV if text else ""}
+
+
+def lcov(coverage: Coverage) -> Iterator[str]:
+    """The lines of a trace file. A count is 1 or 0, since a breakpoint fires only once."""
+    for program in coverage.programs.values():
+        outline, reached = program.outline(), from_bits(program.reached)
+        for file, indexes in groupby(range(len(outline.lines)), lambda index: outline.lines[index].file):  # noqa: B023
+            counts = {outline.lines[index]: int(index in reached) for index in indexes if outline.lines[index].number}
+            functions: dict[str, list[tuple[int, int]]] = defaultdict(list)
+            for line, count in counts.items():
+                if (function := outline.functions[line.function]).size:
+                    functions[function.name.replace(",", ";")].append((line.number, count))
+            ran = {name: max(count for _, count in lines) for name, lines in functions.items()}
+            if counts:
+                yield from ("TN:", f"SF:{' '.join(outline.files[file].splitlines())}")
+                yield from (f"FN:{lines[0][0]},{name}" for name, lines in functions.items())
+                yield from (f"FNDA:{count},{name}" for name, count in ran.items())
+                yield from (f"FNF:{len(ran)}", f"FNH:{sum(ran.values())}")
+                yield from (f"DA:{line.number},{count}" for line, count in counts.items())
+                yield from (f"LF:{len(counts)}", f"LH:{sum(counts.values())}", "end_of_record")
