@@ -249,7 +249,14 @@ def _value(plan: Plan, path: str) -> float:
     return found
 
 
+SIZES_MB = range(1, 10**6 + 1)
+SIZES_MB_TEXT = "must be a whole number of megabytes between 1 and 1,000,000"
+
+
 def _virtual(plan: Plan) -> Iterator[str]:
+    for name in ("memory_mb", "disk_mb"):
+        if getattr(plan.virtual, name) not in SIZES_MB:
+            yield f"virtual.{name}: {SIZES_MB_TEXT}, not {getattr(plan.virtual, name)}"
     try:
         date_ns(plan.virtual.start_date)
     except ValueError as error:

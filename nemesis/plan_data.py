@@ -230,6 +230,10 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     """How many processors each node sees, at most 64. Threads still run one at a time, but runtimes such as Go
     and tokio start a worker for each processor, so their races can happen.
     """
+    memory_mb: int = 4096
+    """The memory of each node. A node that uses more ends the run without a verdict."""
+    disk_mb: int = 4096
+    """The size of each node's disk."""
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -16,7 +16,7 @@ from harness.systems.hooks import default_nodes, node_roles
 from harness.systems.settings import drawn_settings
 from harness.systems.system import System
 from harness.workloads.catalogue import find_workload, with_options
-from nemesis.checks import is_name
+from nemesis.checks import SIZES_MB, SIZES_MB_TEXT, is_name
 from nemesis.dates import fixed_date
 from nemesis.draws import choice, stream
 from nemesis.plan import SECOND, Cluster, Plan, Storm, SystemUsed, Virtual, Workload, validate
@@ -89,8 +89,18 @@ def base_plan(asked: Asked) -> Plan:
         timing=replace(TIMING, operation_timeout_ns=int(system.operation_timeout_s * SECOND)),
         workload=workload,
         system=used,
-        virtual=Virtual(start_date=_start_date(system, used)),
+        virtual=Virtual(
+            start_date=_start_date(system, used),
+            memory_mb=_size(system, used, "memory_mb"),
+            disk_mb=_size(system, used, "disk_mb"),
+        ),
     )
+
+
+def _size(system: System, used: SystemUsed, name: str) -> int:
+    if type(size := getattr(system, name)) is not int or size not in SIZES_MB:
+        raise UserError(f"{used.name}: {name}: {SIZES_MB_TEXT}, not {size!r}")
+    return size
 
 
 def _start_date(system: System, used: SystemUsed) -> str:

@@ -119,6 +119,10 @@ class System:
     """The date on which a run in virtual time begins: an ISO 8601 date or time, or ``"today"`` for certificates that you have
     just made. The plan stores the date.
     """
+    memory_mb: int = 4096
+    """The memory of each node in virtual time. A node that uses more ends the run with exit code 2."""
+    disk_mb: int = 4096
+    """The size of each node's disk in virtual time. Writes beyond it fail with ``ENOSPC``."""
     whole_messages: bool = False
     """In virtual time, never split a TCP message or shrink a socket buffer. Set it to look past a known framing bug."""
     read_only_after: tuple[str, ...] = ()

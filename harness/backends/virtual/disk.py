@@ -66,7 +66,7 @@ class Disk:
         self._synced_nameless: dict[int, int] = {}
         """The synced size of files that were created with O_TMPFILE, by their real numbers."""
         self.mappings = Mappings(machine, self.volume, self.device)
-        self.space = Space(self.volume, 4 << 30, lambda: self._inodes.values())
+        self.space = Space(self.volume, machine.virtual.disk_mb << 20, lambda: self._inodes.values())
 
     def inode(self, number: int) -> Inode | None:
         """None for a file that has no name, now or after a power cut."""
@@ -103,6 +103,8 @@ class Disk:
             inode.size = size = status.st_size
             if (durable := self._synced_nameless.pop(status.st_ino, 0)) < size:
                 self.volume.note_write(inode, durable, size - durable, b"", durable)
+            if size and self.machine.processes:  # it was created with O_TMPFILE, and may be mapped
+                self.mappings.track(inode)
 
     def _own_path(self, path: bytes) -> Path:
         """The same file, reached through the mount that holds the model's links too."""
@@ -215,6 +217,10 @@ class Disk:
     def corrupt(self, seed: str, newest: bool) -> Evidence:
         return self.volume.flip_bit(stream(seed), newest)
 
+    def exhausted_size(self) -> int:
+        """The size of the disk if that has made a call fail, and otherwise 0."""
+        return self.space.size if self.space.ran_out else 0
+
     def count(self) -> dict[str, int]:
         return {
             **self.counts,
@@ -228,17 +234,20 @@ class Disk:
         """Change the model, and then make the folder show it."""
         self.mappings.clear()
         self.space.credit = 0
-        for place, _, names in os.walk(self.files):
-            for path in (Path(place), *(Path(place, name) for name in names)):
-                if (inode := self._inodes.get((status := path.lstat()).st_ino)) is not None:
-                    inode.mode = status.st_mode
+        aside = self.files.with_name("aside")  # so that folders keep their inode numbers, owners and modes
+        aside.mkdir()
+        for path, inode in reversed(list(_walk(self.volume.top, self.files))):
+            if not stat.S_ISREG(inode.mode) and os.path.lexists(path):
+                _remove_entries(path)
+                path.rename(aside / str(inode.number))
+        _remove_entries(self.files)
         evidence = change(self.volume)
         self.failed.clear()
-        for entry in self.files.iterdir():
-            shutil.rmtree(entry) if entry.is_dir() and not entry.is_symlink() else entry.unlink()
         self._inodes = {self.files.stat().st_ino: self.volume.top}
         for path, inode in _walk(self.volume.top, self.files):
-            if inode.is_folder:
+            if os.path.lexists(kept := aside / str(inode.number)):
+                kept.rename(path)
+            elif inode.is_folder:
                 path.mkdir()
                 path.chmod(stat.S_IMODE(inode.mode))
             elif stat.S_ISREG(inode.mode):
@@ -248,6 +257,7 @@ class Disk:
             else:
                 os.mknod(path, inode.mode)
             self._inodes[path.lstat().st_ino] = inode
+        shutil.rmtree(aside)
         return evidence
 
     def copy_to(self, target: Path) -> None:
@@ -337,6 +347,11 @@ def sync_flags(flags: int) -> int:
 def check_alignment(offset: int, length: int) -> None:
     if (offset | length) % SECTOR_BYTES:
         raise OSError(errno.EINVAL, "direct I/O must be aligned")
+
+
+def _remove_entries(path: Path) -> None:
+    for entry in path.iterdir() if path.is_dir() and not path.is_symlink() else ():
+        shutil.rmtree(entry) if entry.is_dir() and not entry.is_symlink() else entry.unlink()
 
 
 def _walk(folder: Inode, path: Path) -> Iterator[tuple[Path, Inode]]:

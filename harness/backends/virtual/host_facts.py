@@ -16,23 +16,16 @@ from harness.backends.boxes.private_files import BOOT_ID, boot_id
 from harness.backends.virtual.messages import BOOT_NS
 from harness.backends.virtual.tracee import Thread
 
-MEMORY_BYTES = 8 << 30
 PREFIXES = (b"/proc/", b"/etc/host", b"/etc/resolv.conf")
 SYS = {
     "kernel/mm/transparent_hugepage/enabled": "always [madvise] never\n",
     "kernel/mm/transparent_hugepage/hpage_pmd_size": "2097152\n",
 }
 """What /sys holds besides ``processor_files``."""
-_KB = MEMORY_BYTES >> 10
 _MOUNTS = "/dev/sda1 / ext4 rw,relatime 0 0\nproc /proc proc rw 0 0\n"
 _CONSTANT = {
     "/etc/resolv.conf": "nameserver 127.0.0.1\n",
     "/proc/loadavg": "0.00 0.00 0.00 1/1 1\n",
-    "/proc/meminfo": f"MemTotal: {_KB} kB\nMemFree: {_KB // 2} kB\nMemAvailable: {_KB // 2} kB\n"
-    + "".join(
-        f"{name}: 0 kB\n" for name in ("Buffers", "Cached", "Active", "Inactive", "SwapTotal", "SwapFree", "Shmem")
-    )
-    + "Hugepagesize: 2048 kB\n",
     "/proc/mounts": _MOUNTS,
     "/proc/sys/fs/file-nr": "1024\t0\t1048576\n",
     "/proc/sys/kernel/random/entropy_avail": "256\n",
@@ -137,12 +130,20 @@ def _hosts(thread: Thread) -> str:
     return f"127.0.0.1 localhost\n::1 localhost ip6-localhost\n{nodes}"
 
 
+def _memory(thread: Thread) -> str:
+    size = thread.machine.virtual.memory_mb << 10
+    sizes = {"MemTotal": size, "MemFree": size // 2, "MemAvailable": size // 2}
+    sizes |= dict.fromkeys(("Buffers", "Cached", "Active", "Inactive", "SwapTotal", "SwapFree", "Shmem"), 0)
+    return "".join(f"{name}: {one} kB\n" for name, one in sizes.items()) + "Hugepagesize: 2048 kB\n"
+
+
 _COMPUTED: dict[str, Callable[[Thread], str]] = {
     "/etc/hosts": _hosts,
     "/etc/hostname": lambda thread: (
         f"{thread.machine.image.hostname if thread.machine.image else thread.machine.name}\n"
     ),
     "/proc/cpuinfo": lambda thread: _processors(thread.machine.virtual.processors),
+    "/proc/meminfo": _memory,
     "/proc/stat": _statistics,
     str(BOOT_ID): lambda thread: (
         boot_id(thread.machine.scheduler.seed, thread.machine.name, thread.machine.boots) + "\n"

@@ -116,6 +116,8 @@ class Tracer:
             self._line.send(self.answer(reply, Path(f"/proc/{self.pid}/root")))
         if isinstance(reply, Reply):
             return reply
+        if reply.over_limit:
+            raise CannotRun(reply.text)
         if reply.unsupported:
             raise CannotRun(f"this program cannot run in virtual time: {reply.text}. {USE_BOXES}")
         raise BackendError(f"the tracer has failed:\n{reply.text}")

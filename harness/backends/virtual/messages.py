@@ -92,3 +92,5 @@ class Failure(NamedTuple):
     text: str
     unsupported: bool
     """The cause is the program or the machine, and not a mistake in the tracer."""
+    over_limit: bool = False
+    """A node has exceeded its memory or disk."""

@@ -15,6 +15,7 @@ from harness.backends.contract import CannotRun, Note
 from harness.backends.endings import BUG_LINES, exit_evidence
 from harness.backends.virtual import x86_64
 from harness.backends.virtual.launcher import USE_BOXES
+from harness.backends.virtual.limits import advice
 from harness.backends.virtual.messages import FOLDERS, Ended, Program
 from harness.checkers.blackbox.runtime_errors import reason
 from harness.record import assertions
@@ -104,7 +105,9 @@ class VirtualNode:
     def _start_parts(self, described: Incarnation, names: list[str]) -> Evidence:
         for process in (one for one in described.processes if one.name in names):
             first = process.command[0]
-            on_host = not self.container and ("/" not in first or first[0] == "/")
+            on_host = (
+                not self.container and ("/" not in first or first[0] == "/") and not first.startswith(str(FOLDERS))
+            )
             if on_host and not shutil.which(first, path=process.environment["PATH"]):
                 return {"error": f"the program {first!r} was not found"}
             part, source = self.parts[process.name], source_name(self.name, process.name)
@@ -135,7 +138,7 @@ class VirtualNode:
             part.expected_to_die, part.kept_down = True, bool(process)
 
     def hear(self, ended: Ended, note: Note) -> None:
-        """Raises CannotRun if the program has probably ended because a call was refused."""
+        """Raises CannotRun if the program has probably ended because a call was refused, or its disk is too small."""
         part = self.parts[ended.program]
         part.alive = bool(ended.left)
         part.exit_code = part.exit_code or ended.code
@@ -151,6 +154,8 @@ class VirtualNode:
                 f"this program cannot run in virtual time: {source} exited with code {part.exit_code} right after it called "
                 f"{' and '.join(ended.refused)}, which is not simulated.{said} {USE_BOXES}"
             )
+        if (ended.code or not ended.left) and (size := self._call("change_disk", self.number, "exhausted_size")):
+            raise CannotRun(advice(self.name, "disk", size))
         seen = exit_evidence(part.exit_code, lines[-BUG_LINES:], self._system.bug_line, ended.program)
         if ended.left and part.exit_code:
             self._call("kill", self.number, ended.program)

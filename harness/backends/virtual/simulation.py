@@ -28,6 +28,7 @@ from harness.backends.virtual.descriptors import Output
 from harness.backends.virtual.disk import Disk
 from harness.backends.virtual.in_image import fill_volumes
 from harness.backends.virtual.instructions import Instructions
+from harness.backends.virtual.limits import CHECK_EVERY_NS, check_limits
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.messages import FOLDERS, Ended, Program, Setup
 from harness.backends.virtual.network import Address, Network
@@ -98,8 +99,11 @@ class Simulation:
     # -- time
 
     def run(self, until_ns: int, watched: frozenset[str]) -> None:
-        self.scheduler.watched = watched
+        self.scheduler.watched, began_ns = watched, self.scheduler.now
         self.scheduler.run(until_ns)
+        if self.scheduler.now // CHECK_EVERY_NS != began_ns // CHECK_EVERY_NS:
+            for machine in self.nodes:
+                check_limits(machine)
         if len(self.supervisor.log.rows) > FLUSH_ROWS:
             self.supervisor.log.flush()
             self.network.flush()

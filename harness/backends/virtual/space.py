@@ -18,13 +18,16 @@ class Space:
         self.credit = 0
         """So many bytes can surely be written before the space has to be counted again."""
         self.ran_out = False
-        """Whether a call has failed because of ``size``, and not because of a fault."""
+        """Whether a call has failed because of ``size``, and not because of a fault. Ample space resets it."""
+
+    def occupied(self) -> int:
+        """Removed files count until their removal is durable."""
+        status = os.statvfs(self._volume.store)
+        return (status.f_blocks - status.f_bfree) * PAGE
 
     def free(self) -> int:
-        """Removed files count as used until their removal is durable."""
-        status = os.statvfs(self._volume.store)
         reserved = sum(self.unwritten(inode) for inode in self._inodes() if inode.reserved and inode.links)
-        return self.size - (status.f_blocks - status.f_bfree) * PAGE - reserved
+        return self.size - self.occupied() - reserved
 
     def reclaimable(self, still_open: Callable[[], Collection[Inode]]) -> int:
         """The space of removed files that nobody has open."""
@@ -55,6 +58,7 @@ class Space:
                 raise self.refusal()
             left -= high - low
         self.credit = left
+        self.ran_out &= left < self.size // 2
         return length
 
     def refusal(self) -> OSError:

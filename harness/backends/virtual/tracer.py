@@ -22,6 +22,7 @@ from operator import attrgetter
 from typing import NoReturn
 
 from harness.backends.boxes.namespaces import die_with_parent, leave_the_machine, name_this_process
+from harness.backends.virtual.limits import LimitExceeded
 from harness.backends.virtual.messages import Binary, Failure, Points, Reply, Setup
 from harness.backends.virtual.simulation import Simulation
 from harness.backends.virtual.watchdog import Unsupported
@@ -65,6 +66,8 @@ def _enter_namespaces(calls: int, heartbeats: int, output: int) -> NoReturn:
         else:
             os.close(calls)
             os.waitpid(pid, 0)
+    except LimitExceeded as error:
+        line.send(Failure(str(error), unsupported=False, over_limit=True))
     except Unsupported as error:
         line.send(Failure(str(error), unsupported=True))
     except (EOFError, ConnectionError):

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import NoReturn
 
+from harness.backends.virtual.limits import check_limits
 from harness.backends.virtual.tracee import Thread
 from harness.backends.virtual.x86_64 import NAMES
 
@@ -63,6 +64,7 @@ class Watchdog:
         if self._checked_at == self._ticks:
             return 0
         self._checked_at = self._ticks
+        check_limits(thread.machine)
         fields = thread.proc_file("stat").rpartition(b")")[2].split()
         used_s = (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
         if self._suspect != (thread, thread.calls):

@@ -28,11 +28,13 @@ PIECES_MAX = 1 << 14
 class Change:
     """One change of a file since its last sync: a write, writes that continue each other at its end, or a new size."""
 
-    __slots__ = ("last", "length", "number", "offset", "old", "size", "time_ns")
+    __slots__ = ("last", "last_name", "length", "number", "offset", "old", "size", "time_ns")
 
-    def __init__(self, offset: int, length: int, old: bytes, size: int, time_ns: int, number: int = 0) -> None:
-        self.number = number
+    def __init__(self, offset: int, length: int, old: bytes, size: int, time_ns: int) -> None:
+        self.number = 0
         """Its place among all changes of the disk."""
+        self.last_name = 0
+        """The name changes up to this number precede it in the journal, so it cannot survive without them."""
         self.offset = offset
         self.length = length
         """Bytes written; 0: a new size."""
@@ -104,7 +106,8 @@ def outside(changes: list[Change], start: int, end: int) -> list[Change]:
             if low < high:
                 old = change.old[low - change.offset : high - change.offset]
                 before = size if place < first else max(size, change.size)
-                left.append(Change(low, high - low, old, before, change.time_ns, change.number))
+                left.append(part := Change(low, high - low, old, before, change.time_ns))
+                part.number, part.last_name = change.number, change.last_name
     return left[::-1]
 
 

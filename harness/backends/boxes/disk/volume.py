@@ -6,7 +6,8 @@ A change becomes durable as on ext4 and xfs; POSIX promises less:
   file or directory commits all name changes on the disk up to its own last change. A new file that was synced therefore
   keeps its name and its parent directories. A rename is committed by a sync of its directory, or of any file that was
   written later. A rename does not sync the renamed file (although ext4 usually does if it replaces a file). For
-  ``fdatasync``, an overwrite in place is not a change of the file, because it needs no journal commit.
+  ``fdatasync``, an overwrite in place is not a change of the file, because it needs no journal commit. A file's
+  new size or new blocks never survive without the name changes before them.
 * *Mode, owner and times*: immediately.
 * *Any change* after ``EXPIRE_NS``, because the kernel has written it back by then.
 * *The oldest changes*, when the undo information exceeds ``OLD_BYTES_MAX``, ``NAMES_MAX`` or ``REMOVED_BYTES_MAX``. A kernel
@@ -319,7 +320,8 @@ class Volume:
         """The bytes of the file have been changed already. ``old`` and ``size``: as before the change."""
         now = self.now_ns()
         last = inode.unsynced[-1] if inode.unsynced and offset == size else None
-        if last and last.number > self._last_covered and last.is_append and now - last.time_ns < JOIN_NS:
+        joins = last and last.is_append and last.number > self._last_covered and last.last_name == inode.reshaped
+        if last and joins and now - last.time_ns < JOIN_NS:
             last.last = offset
             last.length = offset + written - last.offset
         else:
@@ -338,6 +340,7 @@ class Volume:
             return
         if size <= inode.size:
             inode.reserved = [(start, min(end, size)) for start, end in inode.reserved if start < size]
+        inode.changed = inode.reshaped = self._names_changed
         if old is None:
             self._forget_changes(inode)
             self.written_back += 1
@@ -346,7 +349,6 @@ class Volume:
         os.ftruncate(fd, size)
         inode.size = size
         inode.mtime_ns = inode.ctime_ns = now
-        inode.changed = inode.reshaped = self._names_changed
 
     def allocate(self, inode: Inode, offset: int, length: int, mode: int) -> None:
         """fallocate(2): reserves space, which a full disk still lets you write, or writes zeros."""
@@ -381,6 +383,7 @@ class Volume:
         if not inode.unsynced:
             self._unsynced[inode] = None
         change.number = self._last_change = self._last_change + 1
+        change.last_name = inode.reshaped
         inode.unsynced.append(change)
         self._old_bytes += len(change.old) + CHANGE_BYTES
         while self._old_bytes > OLD_BYTES_MAX:
@@ -499,16 +502,24 @@ class Volume:
         lost_names = {"lost": names, "kept": 0}.get(how)
         if lost_names is None:
             lost_names = below(draw, names + 1)
+        last_name = self._names[-lost_names].number - 1 if lost_names else self._names_changed
         for _ in range(lost_names):
             self._take_back_name()
         self._sync_names(self._names_changed)
         in_doubt = lost = garbled = 0
         for inode in list(self._unsynced):
             if inode.links:
-                in_doubt += sum(change.length for change in inode.unsynced)
-                loss = unsynced.cut(self._open_bytes(inode), inode.size, inode.unsynced, how, draw)
+                fd, changes = self._open_bytes(inode), inode.unsynced
+                in_doubt += sum(change.length for change in changes)
+                count = sum(change.last_name <= last_name for change in changes)
+                unsynced.undo(fd, changes[count:])
+                loss = unsynced.cut(fd, os.fstat(fd).st_size, changes[:count], how, draw)
+                if loss.size < inode.size:
+                    inode.reserved = [
+                        (start, min(end, loss.size)) for start, end in inode.reserved if start < loss.size
+                    ]
                 inode.size = loss.size
-                lost += loss.lost
+                lost += loss.lost + sum(change.length for change in changes[count:])
                 garbled += loss.garbled
             self._forget_changes(inode)
         evidence = {"unsynced_bytes": in_doubt, "lost_bytes": lost, "garbled_bytes": garbled, "lost_names": lost_names}

@@ -8,7 +8,6 @@ import struct
 from harness.backends.virtual.calls.processes import RUSAGE_BYTES
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import Result
-from harness.backends.virtual.host_facts import MEMORY_BYTES
 from harness.backends.virtual.tracee import Thread
 
 
@@ -47,8 +46,6 @@ def tell_times(thread: Thread, address: int, *_: int) -> Result:
 
 @handles("sysinfo")
 def tell_system(thread: Thread, address: int, *_: int) -> Result:
-    uptime_s = thread.machine.monotonic() // 10**9
-    thread.write(
-        address, struct.pack("10qH6x2qI4x", uptime_s, 0, 0, 0, MEMORY_BYTES, MEMORY_BYTES // 2, *[0] * 4, 1, 0, 0, 1)
-    )
+    uptime_s, memory = thread.machine.monotonic() // 10**9, thread.machine.virtual.memory_mb << 20
+    thread.write(address, struct.pack("10qH6x2qI4x", uptime_s, 0, 0, 0, memory, memory // 2, *[0] * 4, 1, 0, 0, 1))
     return 0

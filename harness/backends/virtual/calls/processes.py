@@ -11,6 +11,7 @@ from harness.backends.virtual.calls.refusal import refuse
 from harness.backends.virtual.calls.signals import send_signal, signal_sent, wake_waiting_parents
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import UNSEEN, Result
+from harness.backends.virtual.limits import check_limits
 from harness.backends.virtual.scheduler import YIELD_NS
 from harness.backends.virtual.seccomp import When
 from harness.backends.virtual.tracee import WOULD_BLOCK, Process, Thread, Waiting, signed
@@ -27,6 +28,7 @@ _CHILD_TIMES_IN_SIGINFO, _NICE_ZERO = 32, 20
 @handles("exit_group")
 def end_process(thread: Thread, *_: int) -> Result:
     supervisor = thread.machine.supervisor
+    check_limits(thread.machine)
     supervisor.before_death(thread.process)
     thread.respond(None)
     supervisor.reap(thread.process)

@@ -119,7 +119,8 @@ def change_files():
     os.write(fd := os.open("/tmp/third", os.O_CREAT | os.O_WRONLY), b"new")
     os.fsync(fd)
     socket.socket(socket.AF_UNIX).bind("socket")
-    os.fsync(os.open(".", os.O_RDONLY))
+    Path("folder/below").mkdir(0o700, parents=True)
+    os.fsync(os.open("folder", os.O_RDONLY))
 
 
 def show_files():
@@ -134,6 +135,53 @@ def meet_io_errors():
     errors = [error_of(*change) for change in changes]
     aio.submit(WRITE, fd, aligned(b"new"))
     print([*errors, -aio.results(1)[0]], Path("file").read_text(), error_of(os.mkdir, "folder"))
+
+
+def fill_disk():
+    """The disk has 16 MB."""
+
+    def free():
+        return os.statvfs(".").f_bavail * PAGE
+
+    assert os.statvfs(".").f_blocks * PAGE == free() == 16 * MB
+    reserved, sparse, log = (os.open(name, os.O_CREAT | os.O_RDWR) for name in "abc")
+    assert error_of(os.posix_fallocate, reserved, 0, 17 * MB) == errno.ENOSPC
+    os.posix_fallocate(reserved, 0, 4 * MB)
+    os.ftruncate(sparse, 99 * MB)
+    assert free() == 12 * MB
+    assert os.write(log, bytes(13 * MB)) == 12 * MB and free() == 0
+    nameless = os.open(".", os.O_TMPFILE | os.O_RDWR)
+    assert [error_of(os.write, fd, b"x") for fd in (log, sparse, nameless)] == [errno.ENOSPC] * 3
+    assert os.pwrite(log, b"x", 0) == os.write(reserved, b"x") == 1
+    Path("c").unlink()
+    assert free() == 0
+    os.close(log)
+    assert free() == os.write(sparse, bytes(13 * MB)) == 12 * MB
+
+
+def leak():
+    return [b"x" * MB for _ in range(64)], time.sleep(2)
+
+
+def leak_shared(fd=-1):
+    mapping = mmap.mmap(fd, 64 * MB)
+    mapping[::PAGE] = b"x" * (len(mapping) // PAGE)
+    os._exit(0)
+
+
+def map_too_much():
+    os.ftruncate(fd := os.open("sparse", os.O_CREAT | os.O_RDWR), 64 * MB)
+    leak_shared(fd)
+
+
+def share_memory():
+    """Prints how many MB the node has."""
+    kept = b"x" * (20 * MB), mmap.mmap(-1, 999 * MB)
+    if os.fork() == 0:
+        map_too_much()
+    os.wait()
+    assert kept and os.sysconf("SC_PHYS_PAGES") * PAGE >> 10 == int(Path("/proc/meminfo").read_text().split()[1])
+    print(os.sysconf("SC_PHYS_PAGES") * PAGE // MB)
 
 
 def like_linux_aio():

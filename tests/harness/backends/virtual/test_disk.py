@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.backends.contract import CannotRun
 from harness.backends.virtual.messages import Program
 
 PROGRAMS = Path(__file__).with_name("disk_programs.py")
@@ -26,9 +27,12 @@ def run(cluster, name):
 def test_a_power_cut_loses_exactly_what_no_sync_has_covered(cluster):
     cluster.call("change_disk", 0, "slow_sync", 20_000_000)
     run(cluster, "change_files")
+    identity = "evaluate", "[(one.st_ino, one.st_mode) for one in map(os.stat, ['folder', 'folder/below', 'socket'])]"
+    before = cluster.run(0, *identity)
     cluster.call("cut_power", 0, "lost", "")
+    assert cluster.run(0, *identity) == before
     files = ast.literal_eval(run(cluster, "show_files")[0])
-    assert files.pop("socket") is True
+    assert (files.pop("socket"), files.pop("folder")) == (True, False)
     assert files == {name: name.partition(":")[0] for name in files}
     assert len(files) == 19
 
@@ -50,3 +54,19 @@ def test_in_virtual_time(cluster, name):
 def test_on_linux(name, tmp_path, virtual_time):
     ended = subprocess.run([sys.executable, "-S", PROGRAMS, name], cwd=tmp_path, capture_output=True, timeout=60)
     assert ended.returncode == 0, ended.stderr.decode()
+
+
+def test_a_full_disk_gives_enospc_and_statfs_tells_the_truth(new_cluster):
+    assert run(new_cluster(disk_mb=16), "fill_disk") == []
+
+
+@pytest.mark.parametrize(
+    ("name", "limit"), [("leak", "memory_mb"), ("leak_shared", "memory_mb"), ("map_too_much", "disk_mb")]
+)
+def test_a_node_that_exceeds_a_limit_ends_the_run_and_is_named(new_cluster, name, limit):
+    with pytest.raises(CannotRun, match=f"n1 has used up its 48 MB .* `{limit}`"):
+        run(new_cluster(**{limit: 48}), name)
+
+
+def test_mapped_files_untouched_pages_and_forks_do_not_count_as_memory(new_cluster):
+    assert run(new_cluster(memory_mb=48), "share_memory") == ["48"]

@@ -114,3 +114,12 @@ def test_a_node_may_fail_to_start_once_but_not_for_good(
     assert run.rules("crashes") == rules
     if rules:
         assert [event["fault"] for event in run.violation("crashes").events if event.get("suspect")] == [0]
+
+
+@pytest.mark.parametrize(("met", "rules"), [(1, []), (0, ["crash/panic"])])
+def test_a_disk_fault_excuses_only_a_node_that_has_met_it(tmp_path, met, rules):
+    run = Run(tmp_path)
+    run.fault("io_error", 2, 3, "n1", "n2")
+    run.rows[-1].evidence["met"] = {"n1": met, "n2": 1}
+    run.log(2.5, "n1", "panic: oops")
+    assert run.rules("crashes") == rules

@@ -148,3 +148,20 @@ def test_overlapping_io_errors_add_up_and_do_not_come_back(volume):
     assert [volume.take_failure() for _ in range(3)] == [True, True, False]
     volume.fail_operations(1)
     assert not volume.take_failure()
+
+
+@pytest.mark.parametrize("how", ["torn", "scattered"])
+def test_an_append_never_survives_without_the_rename_before_it(tmp_path, how):
+    states = set()
+    for seed in range(60):
+        (tmp_path / str(seed)).mkdir()
+        volume = Volume(tmp_path / str(seed), 0, 0)
+        log, _ = make(volume, b"log"), make(volume, b"temporary")
+        volume.all_synced()
+        volume.write(log, 0, b"a")
+        volume.rename(volume.top, b"temporary", volume.top, b"snapshot")
+        volume.write(log, 1, b"b")
+        volume.cut_power(how, stream(str(seed)))
+        states.add((b"snapshot" in volume.top.entries, content(volume, b"log")))
+        volume.close()
+    assert states == {(True, b""), (True, b"a"), (True, b"ab"), (False, b""), (False, b"a")}
