@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+import re
 from datetime import UTC, date, datetime
 
 TODAY = "today"
 FIRST_YEAR, LAST_YEAR = 1971, 2199
 """Clocks are 64-bit nanoseconds since 1970, and faults move them in both directions."""
+CERTIFICATE_DATE = re.compile(
+    r"(cert|x509|tls).{0,200}(not.?(yet.?(valid|activated)|valid.?yet)|NotBefore|starts in the future|expired)",
+    re.IGNORECASE,
+)
+"""How the TLS libraries of C, Go, Java, Rust, Node.js and Erlang reject the dates of a certificate."""
 
 
 def date_ns(text: str) -> int:
@@ -29,3 +35,10 @@ def fixed_date(wanted: str | date) -> str:
         return f"{datetime.now(UTC):%Y-%m-%dT%H}:59:59Z"
     date_ns(text)
     return text
+
+
+def certificate_advice(start_date: str) -> str:
+    return (
+        f"a certificate is not valid on {start_date}, when virtual time begins: "
+        f'add start_date = "{TODAY}" to the class, or a date on which it is valid'
+    )

@@ -169,6 +169,10 @@ class BlackBoxBackend(Backend, Protocol):
     # For diagnosing a system that does not start, or does not use its disk.
 
     @property
+    def start_date(self) -> str:
+        """The date on which the nodes' clocks begin; empty if they show the real time."""
+
+    @property
     def nodes_listen(self) -> bool:
         """Whether nodes are reached through TCP ports."""
 

@@ -13,6 +13,7 @@ import socket
 import struct
 import sys
 import time
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +24,7 @@ from harness.record import assertions
 from harness.record.log_lines import last_lines
 from harness.systems.hooks import SETUP_IS_WRONG, images_of, near_misses
 from harness.systems.system import System
+from nemesis.dates import CERTIFICATE_DATE, certificate_advice
 from nemesis.port import Evidence
 
 LISTENS = "0A"
@@ -111,7 +113,14 @@ class SetUp:
     def must_be_ready(self) -> None:
         """Raises UserError with what is wrong, and what to do about it."""
         if self.ended or not self._ready():
-            raise UserError("\n  ".join([f"{self.name}: {self._why_not_ready()}", *near_misses(self.system)]))
+            lines = [f"{self.name}: {self._why_not_ready()}", *self._certificate_advice(), *near_misses(self.system)]
+            raise UserError("\n  ".join(lines))
+
+    def _certificate_advice(self) -> list[str]:
+        """The complaint may come from any node, or from a client."""
+        logged = (line for log in self.logs.glob("*.log") for line in last_lines(log, ERROR_LINES))
+        rejected = any(map(CERTIFICATE_DATE.search, chain(self.world.nodes.values(), logged)))
+        return [certificate_advice(self.world.start_date)] if rejected and self.world.start_date else []
 
     def _why_not_ready(self) -> str:
         for node, how in self.ended.items():

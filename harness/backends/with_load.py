@@ -46,6 +46,7 @@ class WithLoad:
     directory: Path
     _wait: Callable[..., bool]
     silent_probes: int
+    start_date = ""
     _load: Helper | None = None
     _orders = 0
     _told: dict[str, Any] = {}  # noqa: RUF012 (it is replaced, never changed)

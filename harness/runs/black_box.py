@@ -109,6 +109,7 @@ class BlackBoxProcedure:
             "level": workload.level,
             "offered": sorted(offered),
             "failover_s": self._system.failover_s,
+            "start_date": self._backend.start_date,
         }
         self._run.note("workload", (), facts)
         return name

@@ -194,3 +194,6 @@ def _smaller_run(best: Best) -> Iterator[Move]:
     for clients in (1, 2, 4):
         if clients < plan.workload.clients:
             yield f"clients {clients}", replace(plan, workload=replace(plan.workload, clients=clients))
+    for name in ("split_share", "socket_buffer_bytes"):  # what remains in the smallest plan is part of the cause
+        if getattr(plan.virtual, name):
+            yield name, replace(plan, virtual=replace(plan.virtual, **{name: 0}))

@@ -57,6 +57,7 @@ class VirtualBackend(WithLoad):
     def __init__(self, plan: Plan, directory: Path, data: Path, note: Note) -> None:
         self.plan, self.system, self.note = plan, system_of(plan), note
         self.directory, self._data = directory.resolve(), data.resolve()
+        self.start_date = plan.virtual.start_date
         self._roles = dict(members(plan.cluster))
         self.cluster = make_cluster(self.system, list(self._roles), node_address, FOLDERS)
         self._nodes = [

@@ -22,6 +22,7 @@ from contextlib import contextmanager
 from socket import SO_RCVTIMEO, SO_SNDTIMEO
 from typing import TYPE_CHECKING, Any
 
+from harness.backends.virtual.devices import stable_device
 from harness.backends.virtual.tracee import RESTART, WOULD_BLOCK, Spans, Thread, Waiting, signed
 from harness.backends.virtual.waiting import (
     READY,
@@ -77,9 +78,9 @@ class Description:
 class PlainFile(Description):
     """A file of the host, or one in a private directory such as /tmp."""
 
-    def __init__(self, found: os.stat_result, run_began_ns: int) -> None:
+    def __init__(self, found: os.stat_result, is_host_file: bool) -> None:
         self.key = (found.st_dev, found.st_ino)
-        self.is_host_file = found.st_ctime_ns < run_began_ns
+        self.is_host_file = is_host_file
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         thread.machine.modified_ns[self.key] = thread.machine.wall()
@@ -355,6 +356,10 @@ def describe(thread: Thread, fd: int) -> Description:
         found = machine.disk.open_file(ours, status)
     elif not kind and os.readlink(f"/proc/self/fd/{ours}") == "anon_inode:[eventpoll]":  # noqa: PTH115
         found = Epoll(machine, ours)
+    elif kind in (stat.S_IFREG, stat.S_IFDIR):
+        shown = stable_device(machine, status.st_dev, b"/proc/self/fd/%d" % ours) if status.st_nlink else 0
+        os.close(ours)
+        found = PlainFile(status, shown == status.st_dev and status.st_ctime_ns < machine.supervisor.real_start_ns)
     else:
         os.close(ours)
         found = _without_descriptor(machine, kind, status)
@@ -363,8 +368,6 @@ def describe(thread: Thread, fd: int) -> Description:
 
 
 def _without_descriptor(machine: Machine, kind: int, status: os.stat_result) -> Description:
-    if kind in (stat.S_IFREG, stat.S_IFDIR):
-        return PlainFile(status, machine.supervisor.real_start_ns)
     if kind == stat.S_IFCHR and os.major(status.st_rdev) == 1:
         return RandomDevice() if status.st_rdev in RANDOM_DEVICES else Description()
     ours = kind in (stat.S_IFSOCK, stat.S_IFIFO) or status.st_dev == machine.supervisor.terminals

@@ -5,19 +5,24 @@ A program that opens one of them gets a text that is the same in every run.
 
 from __future__ import annotations
 
+import errno
 import os
 import re
 import uuid
 from collections.abc import Callable
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 
+from harness.backends.boxes.network import DEVICE, mac_address
 from harness.backends.boxes.private_files import BOOT_ID, boot_id
 from harness.backends.virtual.messages import BOOT_NS
+from harness.backends.virtual.socket_tables import TABLES, table
 from harness.backends.virtual.tracee import Thread
 
-PREFIXES = (b"/proc/", b"/etc/host", b"/etc/resolv.conf")
+PREFIXES = (b"/proc/", b"/etc/host", b"/etc/resolv.conf", b"/etc/machine-id", b"/sys/class/net/")
 SYS = {
+    "class/net/lo/address": "00:00:00:00:00:00\n",
+    f"class/net/{DEVICE}/address": "",
     "kernel/mm/transparent_hugepage/enabled": "always [madvise] never\n",
     "kernel/mm/transparent_hugepage/hpage_pmd_size": "2097152\n",
 }
@@ -31,7 +36,7 @@ _CONSTANT = {
     "/proc/sys/kernel/random/entropy_avail": "256\n",
 }
 _STABLE = re.compile(
-    r"/proc/(version|filesystems|cmdline|sysvipc/.*|net/(dev|route|if_inet6|ipv6_route|tcp6?|udp6?)|sys/(?!fs/.*(nr|state)$).*)"
+    r"/proc/(version|filesystems|cmdline|sysvipc/.*|net/(dev|route|if_inet6|ipv6_route)|sys/(?!fs/.*(nr|state)$).*)"
 )
 """All other files in /proc are empty, except those of processes."""
 _BELOW_A_PROCESS = re.compile(r"/proc/(self|thread-self|\d+)/")
@@ -51,8 +56,11 @@ _CHANGING_STATUS = re.compile(r"^(?:(Vm|Rss)\w+:\t).*|^(\w*ctxt_switches:\t|SigQ
 
 
 def content(thread: Thread, path: bytes) -> bytes | None:
-    """None: the real file does no harm."""
+    """None: the real file does no harm. Raises OSError."""
     name = _OWN_NETWORK.sub("/proc/net/", os.path.normpath(path.decode(errors="replace")))
+    first = re.match(r"/proc/(\d+)", name)
+    if first and thread.machine.supervisor.owners.get(int(first[1]), thread.machine) is not thread.machine:
+        raise OSError(errno.ENOENT, "a process of another node")
     if name in _COMPUTED:
         return _COMPUTED[name](thread).encode()
     if match := _OF_A_PROCESS.fullmatch(name):
@@ -138,6 +146,9 @@ def _memory(thread: Thread) -> str:
 
 
 _COMPUTED: dict[str, Callable[[Thread], str]] = {
+    **{f"/proc/net/{name}": partial(table, *kind) for name, kind in TABLES.items()},
+    f"/sys/class/net/{DEVICE}/address": lambda thread: mac_address(thread.machine.address).hex(":") + "\n",
+    "/etc/machine-id": lambda thread: boot_id(0, thread.machine.name, -1).replace("-", "") + "\n",
     "/etc/hosts": _hosts,
     "/etc/hostname": lambda thread: (
         f"{thread.machine.image.hostname if thread.machine.image else thread.machine.name}\n"

@@ -64,6 +64,8 @@ class Machine:
         """Device and inode of a file outside the disk -> when it was written, by the node's wall clock."""
         self.stable_numbers: dict[tuple[int, int], int] = {}
         """Device and inode of a socket or pipe -> the number that the programs see instead."""
+        self.devices: dict[int, int] = {}
+        """The same for device numbers."""
         self.refused: dict[str, int] = {}
         """Name of a refused call -> ``quiet_calls`` when the node last tried it."""
         self.prints = 0

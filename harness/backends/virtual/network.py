@@ -27,7 +27,7 @@ Address = tuple[str, int]
 WILDCARDS = ("0.0.0.0", "::")
 MAPPED = "::ffff:"
 FIRST_PORT, PORTS = 32768, 28232
-LOOPBACK_NS, LEAST_LATENCY_NS = 20_000, 100_000
+LEAST_LATENCY_NS = 100_000
 MEAN_JITTERS_NS = (100_000, 300_000, 300_000, 2_000_000)
 """Each run has one of these."""
 SEGMENT_BYTES, LONG_SPLIT_SHARE = 1448, 0.4
@@ -78,7 +78,7 @@ class Network:
     def delays(self, source: Machine, target: Machine) -> list[int]:
         """How long each copy of a packet that is sent now takes. Empty if it is lost."""
         if source is target:
-            return [LOOPBACK_NS]
+            return [0]
         extras = self.links.fate(source.number, target.number, self.scheduler.now)
         if not extras or not target.powered:
             return []
@@ -211,6 +211,12 @@ class InetSocket(Queue):
         if ":" not in ip and self.option(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY):
             raise OSError(errno.ENETUNREACH, "the socket is for IPv6 only")
         return self.network.route(self.machine, ip)
+
+    def is_local(self) -> bool:
+        """Whether programs on its own machine can reach it. They see it close at once."""
+        return bool(self.local[1]) and (
+            self.remote is None or self.network.route(self.machine, self.remote[0]) is self.machine
+        )
 
     def source_for(self, ip: str) -> str:
         if self.local[0] not in WILDCARDS:

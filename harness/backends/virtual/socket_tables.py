@@ -16,7 +16,7 @@ TABLES = {
     "udp": (socket.AF_INET, socket.SOCK_DGRAM),
     "udp6": (socket.AF_INET6, socket.SOCK_DGRAM),
 }
-_HEADING = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n"
+_HEADING = "  sl  local_address {}_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n"
 
 
 class Diagnostics(KernelSocket):
@@ -27,7 +27,7 @@ class Diagnostics(KernelSocket):
 
 
 def table(family: int, kind: int, thread: Thread) -> str:
-    machine, lines = thread.machine, [_HEADING]
+    machine, lines = thread.machine, [_HEADING.format("rem" if family == socket.AF_INET else "remote")]
     for one in [
         one for one in machine.network.sockets if (one.machine, one.family, one.kind) == (machine, family, kind)
     ]:

@@ -65,6 +65,7 @@ class Supervisor:
         """The device of the terminals that programs print to."""
         self.executed: dict[str, None] = {}
         """Programs and libraries that were run."""
+        self.proc_device = os.stat("/proc").st_dev  # noqa: PTH116
         self.owners: dict[int, Machine] = {}
         """The machine of every process id that has been used."""
         self.on_end: Callable[[Process, int], None] = lambda process, code: None

@@ -171,11 +171,10 @@ class TcpSocket(InetSocket):
             self.last_sent_ns = self.machine.scheduler.now
             self._plug(thread, fd)
             self._send(SYN)
-        if self.state == CONNECTING:
-            if not self.blocks(thread, fd, 0):
-                return -errno.EINPROGRESS if fresh else -errno.EALREADY
-            if (error := (yield from self.wait(thread, fd, select.POLLOUT))) is not None:
-                return -errno.EINPROGRESS if error == -errno.EAGAIN else error
+        if (fresh or self.state == CONNECTING) and not self.blocks(thread, fd, 0):
+            return -errno.EINPROGRESS if fresh else -errno.EALREADY
+        if self.state == CONNECTING and (error := (yield from self.wait(thread, fd, select.POLLOUT))) is not None:
+            return -errno.EINPROGRESS if error == -errno.EAGAIN else error
         if self.state == CLOSED and not self._connect_returned:
             self._connect_failed = True
             return -(self.take_error(thread, fd) or errno.ECONNABORTED)
@@ -258,7 +257,7 @@ class TcpSocket(InetSocket):
             for segment in filter(None, (part[:-1], Urgent(part[-1:]))) if flags & _URGENT else (part,):
                 self._send(segment)
             machine.scheduler.report(machine.number, "sent")
-            if self._in_flight_bytes >= self._window_bytes:
+            if self._in_flight_bytes >= self._window_bytes and self.state == OPEN:
                 self._plug(thread, fd)
         return len(part)
 
@@ -346,7 +345,14 @@ class TcpSocket(InetSocket):
         return bool(self._unsent or self.held)
 
     def _send(self, segment: Segment) -> None:
-        if not self._dead:
+        if self._dead:
+            return
+        if self.target is self.machine:  # as on Linux, it has arrived when the call returns
+            if type(segment) is bytes:
+                now_ns = self.machine.scheduler.now
+                self.network.record_message(now_ns, now_ns, self.machine, self.machine, segment)
+            self._arrive(segment)
+        else:
             self._unsent.append((self.machine.scheduler.now, segment))
             if not self._stalled:
                 self._transmit()
@@ -365,11 +371,7 @@ class TcpSocket(InetSocket):
             arrives_ns, rest = max(self.last_arrival_ns, scheduler.now + min(delays)), segment
             if type(segment) is bytes:
                 # Only nodes receive pieces: a careless client would get the system blamed.
-                if (
-                    network.split_share
-                    and self.target.number not in (CLIENTS, self.machine.number)
-                    and (split := network.split(len(segment)))
-                ):
+                if network.split_share and self.target.number != CLIENTS and (split := network.split(len(segment))):
                     scheduler.at(arrives_ns, self._arrive, segment[: split[0]])
                     arrives_ns, rest = arrives_ns + split[1], segment[split[0] :]
                 network.record_message(sent_ns, arrives_ns, self.machine, self.target, segment)

@@ -1,6 +1,6 @@
 """UDP in virtual time. Each datagram meets the link faults by itself, so it can be lost, duplicated or overtaken.
 
-Not modelled: broadcast, multicast, and ancillary data other than the destination address and the time of arrival.
+Not modelled: broadcast, multicast, and ancillary data on a send.
 """
 
 from __future__ import annotations
@@ -8,6 +8,8 @@ from __future__ import annotations
 import errno
 import socket
 import struct
+from collections.abc import Callable
+from socket import IPPROTO_IP, IPPROTO_IPV6, SOL_SOCKET
 from typing import NamedTuple
 
 from harness.backends.virtual.descriptors import PEEK, Result, as_socket
@@ -19,10 +21,11 @@ from harness.backends.virtual.tracee import Spans, Thread, Waiting
 LONGEST = 65507
 BUFFER_BYTES, OVERHEAD_BYTES = 212_992, 832
 """Linux's default receive buffer, and what each datagram takes of it besides its data."""
-_PACKET_INFO, _TIMESTAMP, _TIMESTAMP_NS = 8, 29, 35
+_PACKET_INFO, _RECEIVE_TTL, _TIMESTAMP, _TIMESTAMP_NS, _HOPS = 8, 12, 29, 35, 64
 
 
 class Datagram(NamedTuple):
+    sender: UdpSocket
     source: Address
     destination_ip: str
     arrived_ns: int
@@ -84,10 +87,17 @@ class UdpSocket(InetSocket):
         machine.log_data(thread, data)
         delays, source = network.delays(machine, target), (self.source_for(address[0]), self.local[1])
         for delay_ns in delays:
-            scheduler.at(scheduler.now + delay_ns, self._arrive, source, target, address, data)
+            self._after(delay_ns, self._arrive, source, target, address, data)
         network.record_message(scheduler.now, scheduler.now + min(delays) if delays else None, machine, target, data)
         scheduler.report(machine.number, "sent")
         return len(data)
+
+    def _after(self, delay_ns: int, action: Callable[..., None], *arguments: object) -> None:
+        """Within a machine there is no delay, and as on Linux it happens before the call returns."""
+        if delay_ns:
+            self.machine.scheduler.at(self.machine.scheduler.now + delay_ns, action, *arguments)
+        else:
+            action(*arguments)
 
     def _arrive(self, source: Address, target: Machine, address: Address, data: bytes) -> None:
         found = [one for one in self.network.find(target, self.kind, address) if one.remote in (None, source)]
@@ -96,9 +106,9 @@ class UdpSocket(InetSocket):
             assert isinstance(receiver, UdpSocket)
             if receiver._queued_bytes < receiver.options.buffer_bytes(RECEIVE_BUFFER, BUFFER_BYTES):
                 receiver._queued_bytes += len(data) + OVERHEAD_BYTES
-                receiver.put(Datagram(source, address[0], target.wall(), data))
+                receiver.put(Datagram(self, source, address[0], target.wall(), data))
         elif self.remote is not None and target.powered and (delays := self.network.delays(target, self.machine)):
-            self.machine.scheduler.at(self.machine.scheduler.now + delays[0], self._port_unreachable)
+            self._after(delays[0], self._port_unreachable)
 
     def _port_unreachable(self) -> None:
         if not self.items:
@@ -124,26 +134,39 @@ class UdpSocket(InetSocket):
         size = thread.scatter(spans, datagram.data)
         self.write_address(thread, name, size_at, datagram.source)
         if header:
-            control, (address, room) = self._control(datagram), struct.unpack("qq", thread.read(header + 32, 16))
-            cut = (socket.MSG_TRUNC if size < len(datagram.data) else 0) | (
-                socket.MSG_CTRUNC if room < len(control) else 0
-            )
+            (address, room), control = struct.unpack("qq", thread.read(header + 32, 16)), b""
+            cut = socket.MSG_TRUNC if size < len(datagram.data) else 0
+            for level, kind, data in self._control_messages(datagram):
+                length = min(16 + len(data), room - len(control))
+                cut |= socket.MSG_CTRUNC if length < 16 + len(data) else 0
+                control += (
+                    struct.pack("qii", length, level, kind) + data + bytes(-len(data) % 8) if length >= 16 else b""
+                )
             thread.write(header + 40, struct.pack("qi", thread.scatter([(address, room)], control), cut))
         return len(datagram.data) if flags & socket.MSG_TRUNC else size
 
-    def _control(self, datagram: Datagram) -> bytes:
-        """The control messages that the program has asked for."""
-        ip, (seconds, nanoseconds) = datagram.destination_ip, divmod(datagram.arrived_ns, 10**9)
-        interface = struct.pack("i", 2 if ip == self.machine.address else 1)
-        messages = []
-        for name, unit_ns in ((_TIMESTAMP, 1000), (_TIMESTAMP_NS, 1)):
-            if self.option(socket.SOL_SOCKET, name):
-                messages.append((socket.SOL_SOCKET, name, struct.pack("qq", seconds, nanoseconds // unit_ns)))
-        if self.option(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO):
-            messages.append((socket.IPPROTO_IPV6, socket.IPV6_PKTINFO, self.packed(ip) + interface))
-        if self.option(socket.IPPROTO_IP, _PACKET_INFO) and ":" not in ip:
-            messages.append((socket.IPPROTO_IP, _PACKET_INFO, interface + 2 * socket.inet_aton(ip)))
-        return b"".join(
-            struct.pack("qii", 16 + len(data), level, name) + data + bytes(-len(data) % 8)
-            for level, name, data in messages
+    def _control_messages(self, datagram: Datagram) -> list[tuple[int, int, bytes]]:
+        """Level, type and data of those that the program has asked for."""
+        ip, sent_with, integer = datagram.destination_ip, datagram.sender.option, struct.Struct("i").pack
+        interface, (seconds, nanoseconds) = (
+            integer(2 if ip == self.machine.address else 1),
+            divmod(datagram.arrived_ns, 10**9),
         )
+        offers = [  # level, the option that asks for it, type, data
+            (SOL_SOCKET, _TIMESTAMP, _TIMESTAMP, struct.pack("qq", seconds, nanoseconds // 1000)),
+            (SOL_SOCKET, _TIMESTAMP_NS, _TIMESTAMP_NS, struct.pack("qq", seconds, nanoseconds)),
+            (IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, socket.IPV6_PKTINFO, self.packed(ip) + interface),
+        ]
+        if ":" in ip:
+            traffic_class = integer(sent_with(IPPROTO_IPV6, socket.IPV6_TCLASS))
+            offers.append((IPPROTO_IPV6, socket.IPV6_RECVHOPLIMIT, socket.IPV6_HOPLIMIT, integer(_HOPS)))
+            offers.append((IPPROTO_IPV6, socket.IPV6_RECVTCLASS, socket.IPV6_TCLASS, traffic_class))
+        else:
+            offers.append((IPPROTO_IP, _PACKET_INFO, _PACKET_INFO, interface + 2 * socket.inet_aton(ip)))
+            offers.append(
+                (IPPROTO_IP, _RECEIVE_TTL, socket.IP_TTL, integer(sent_with(IPPROTO_IP, socket.IP_TTL, _HOPS)))
+            )
+            offers.append(
+                (IPPROTO_IP, socket.IP_RECVTOS, socket.IP_TOS, integer(sent_with(IPPROTO_IP, socket.IP_TOS))[:1])
+            )
+        return [(level, kind, data) for level, option, kind, data in offers if self.option(level, option)]

@@ -14,6 +14,7 @@ from harness.checkers.blackbox.facts import declared, note, notes
 from harness.checkers.case import Call, Case
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import TIMED_OUT
+from nemesis.dates import CERTIFICATE_DATE, certificate_advice
 
 NAME = "set-up"
 ABOUT = "Clients are served, and the program keeps its files in the folder that power cuts affect."
@@ -29,6 +30,9 @@ def check(case: Case) -> CheckResult:
     stats = {"remarks": remarks, "reached": seen}
     if failed := next(_never_served(case), None):
         text, errors = failed
+        start_date = note(case, "workload").get("start_date")
+        if start_date and (any(map(CERTIFICATE_DATE.search, errors)) or case.logs.search(CERTIFICATE_DATE)):
+            text += f"; {certificate_advice(start_date)}"
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats | {"errors": errors}, ABOUT)
     elsewhere = {
         name: disk["writes_elsewhere"] for name, disk in note(case, "disks").items() if disk["writes_elsewhere"]

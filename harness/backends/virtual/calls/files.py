@@ -10,9 +10,10 @@ from contextlib import suppress
 
 from harness.backends.boxes.disk.volume import PAGE
 from harness.backends.virtual import x86_64
-from harness.backends.virtual.calls.names import AT_CWD, PRIVATE, locate, reach, truncate
+from harness.backends.virtual.calls.names import AT_CWD, locate, reach, truncate
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import UNSEEN, Result, describe
+from harness.backends.virtual.devices import CHANGING, stable_device
 from harness.backends.virtual.disk import Disk, DiskFile
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.mappings import Region, shared_regions
@@ -21,8 +22,6 @@ from harness.backends.virtual.seccomp import When
 from harness.backends.virtual.tracee import Thread, Waiting, signed
 from harness.backends.virtual.x86_64 import NUMBERS
 
-CHANGING = (*PRIVATE, b"/dev", b"/proc", b"/sys")
-"""Below other directories there are only the host's files, whose status is the same in every run."""
 DISK_DEVICE = os.makedev(8, 1)
 DISK_BLOCKS, EXT4 = 25 << 20, 0xEF53
 LONGEST_RUN_NS = 86_400 * 10**9
@@ -170,9 +169,11 @@ def _may_change(thread: Thread, directory: int, address: int) -> bool:
     return not path.startswith(b"/") or path.startswith(CHANGING)
 
 
-def _stable(machine: Machine, device: int, number: int, mode: int, links: int, times: list[int]) -> tuple[int, ...]:
+def _stable(
+    thread: Thread, directory: int, address: int, device: int, number: int, mode: int, links: int, times: list[int]
+) -> tuple[int, ...]:
     """Device, inode, links, and the times of modification and of change, as the program is to see them."""
-    epoch_ns = machine.clock.epoch_ns
+    machine, epoch_ns = thread.machine, thread.machine.clock.epoch_ns
     if machine.disk is not None and device == machine.disk.device:
         inode = machine.disk.inode(number)
         if inode is None:
@@ -181,13 +182,11 @@ def _stable(machine: Machine, device: int, number: int, mode: int, links: int, t
         return DISK_DEVICE, number, links, *(one - BOOT_NS + epoch_ns for one in (inode.mtime_ns, inode.ctime_ns))
     modified_ns, began_ns = machine.modified_ns.get((device, number), epoch_ns), machine.supervisor.real_start_ns
     if not (stat.S_ISREG(mode) or stat.S_ISLNK(mode) or stat.S_ISDIR(mode)) or not links:
-        return (
-            1,
-            machine.stable_numbers.setdefault((device, number), len(machine.stable_numbers) + 1),
-            links,
-            epoch_ns,
-            epoch_ns,
-        )
+        return 1, machine.stable_number(device, number), links, epoch_ns, epoch_ns
+    if device == machine.supervisor.proc_device:  # its root has a link for each process of the host
+        number, links = (1, 2) if number == 1 else (1 + machine.stable_number(device, number), links)
+    path = b"" if device in machine.devices else reach(thread, directory, thread.read_path(address) if address else b"")
+    device = stable_device(machine, device, path)
     if machine.image:  # the time of change tells when the image was unpacked
         times = [times[0]] * 2
     if stat.S_ISDIR(mode):
@@ -201,7 +200,9 @@ def status_at(thread: Thread, directory: int, address: int, buffer: int, *_: int
         data = bytearray(thread.read(buffer, x86_64.STAT_SIZE))
         device, number, links, mode = x86_64.STAT_HEAD.unpack_from(data)
         times = [_read_time(data, x86_64.STAT_TIMES + 16 * place) for place in (1, 2)]
-        device, number, links, modified_ns, changed_ns = _stable(thread.machine, device, number, mode, links, times)
+        device, number, links, modified_ns, changed_ns = _stable(
+            thread, directory, address, device, number, mode, links, times
+        )
         x86_64.STAT_HEAD.pack_into(data, 0, device, number, links, mode)
         _add_reserved_blocks(thread.machine, data, _STAT_BLOCKS, device, number)
         _write_times(data, x86_64.STAT_TIMES, (modified_ns, modified_ns, changed_ns))
@@ -226,7 +227,9 @@ def extended_status(thread: Thread, directory: int, address: int, flags: int, ma
         links, mode, number = struct.unpack_from("I8xH2xQ", data, _STATX_LINKS)
         device = os.makedev(*struct.unpack_from("II", data, _STATX_DEVICE))
         times = [_read_time(data, _STATX_TIMES + 16 * place) for place in (3, 2)]
-        device, number, links, modified_ns, changed_ns = _stable(thread.machine, device, number, mode, links, times)
+        device, number, links, modified_ns, changed_ns = _stable(
+            thread, directory, address, device, number, mode, links, times
+        )
         _add_reserved_blocks(thread.machine, data, _STATX_BLOCKS, device, number)
         struct.pack_into("I", data, _STATX_LINKS, links)
         struct.pack_into("Q", data, _STATX_INODE, number)

@@ -16,6 +16,7 @@ from harness.backends.virtual.seccomp import When
 from harness.backends.virtual.tracee import Thread, signed
 from harness.backends.virtual.udp import UdpSocket
 from harness.backends.virtual.waiting import retry_in_kernel
+from harness.backends.virtual.x86_64 import NUMBERS
 
 _LIST_INTERFACES, _INTERFACE_BYTES = 0x8912, 40
 _ASK_INTERFACE = (0x8910, 0x8913, 0x8915, 0x8917, 0x8919, 0x891B, 0x8921, 0x8927, 0x8933)
@@ -75,6 +76,9 @@ def write_vector_with_flags(
 def close(thread: Thread, fd: int, *_: int) -> Result:
     if found := thread.process.files.pop(signed(fd), None):
         found.release()
+        if isinstance(found, InetSocket) and found.is_local() and thread.number == NUMBERS["close"]:
+            thread.perform()
+            found.notice_close()
     return UNSEEN
 
 

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 import select
 import socket
 import stat
+from contextlib import suppress
 from itertools import count
 from pathlib import Path
 from typing import NamedTuple
@@ -15,6 +17,7 @@ from harness.backends.boxes.disk.volume import Inode
 from harness.backends.virtual import host_facts
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import UNSEEN, Result
+from harness.backends.virtual.devices import PRIVATE
 from harness.backends.virtual.disk import Disk
 from harness.backends.virtual.in_image import below_folder
 from harness.backends.virtual.messages import FOLDERS
@@ -23,9 +26,9 @@ from harness.backends.virtual.waiting import RETRY_NS, SIGNALLED, sleep_until
 from harness.record import assertions
 
 AT_CWD = -100
-PRIVATE = (b"/run", b"/tmp", b"/var", b"/dev/shm")
 _ASSERTIONS = bytes(FOLDERS / assertions.FOLDER) + b"/"
 _EXCHANGE = 2
+_LINK_IN_PROC = re.compile(rb"(^|fd/)\d+$|ns/\w+$")
 _LINKS_MAX = 40
 
 
@@ -201,6 +204,25 @@ def _open_text(thread: Thread, text: bytes, flags: int) -> int:
         return thread.give(fd, bool(flags & os.O_CLOEXEC))
     finally:
         os.close(fd)
+
+
+@handles("readlinkat")
+def read_link_at(thread: Thread, directory: int, address: int, buffer: int, size: int, *_: int) -> Result:
+    """Links in /proc to sockets, pipes and namespaces spell out an inode number."""
+    path = thread.read_path(address)
+    count = thread.perform() if _LINK_IN_PROC.search(path) else 0
+    if count > 0 and (match := re.fullmatch(rb"(\w+):\[\d+\]", thread.read(buffer, count))):
+        with suppress(OSError):
+            status = os.stat(reach(thread, directory, path))  # noqa: PTH116
+            target = b"%s:[%d]" % (match[1], thread.machine.stable_number(status.st_dev, status.st_ino))
+            thread.write(buffer, bytes(count))
+            thread.set_result(thread.scatter([(buffer, signed(size))], target))
+    return UNSEEN
+
+
+@handles("readlink")
+def read_link(thread: Thread, address: int, buffer: int, size: int, *_: int) -> Result:
+    return read_link_at(thread, AT_CWD, address, buffer, size)
 
 
 @handles("open")

@@ -1,0 +1,41 @@
+"""Device numbers that are the same in every run.
+
+The kernel numbers the mounts of a run as it finds room, which depends on what else the host has mounted.
+"""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from harness.backends.virtual.machine import Machine
+
+PRIVATE = (b"/run", b"/tmp", b"/var", b"/dev/shm")
+_HOME = os.fsencode(os.path.realpath(os.environ.get("HOME") or "/"))
+CHANGING = (*PRIVATE, b"/dev", b"/proc", b"/sys", *([_HOME] if _HOME != b"/" else []))
+"""Below other directories there are only the host's files, whose status is the same in every run."""
+_FIRST_MINOR = 0x8000
+
+
+def stable_device(machine: Machine, device: int, path: bytes) -> int:
+    """What the node's programs see in place of that device. ``path``: leads the tracer to a file on it."""
+    if device not in machine.devices:
+        changes = machine.image or _real_path(path, device).startswith(CHANGING)
+        own = changes and not os.major(device) and device != os.stat("/").st_dev  # noqa: PTH116
+        renumbered = sum(real != shown for real, shown in machine.devices.items())
+        machine.devices[device] = os.makedev(0, _FIRST_MINOR + renumbered) if own else device
+    return machine.devices[device]
+
+
+def _real_path(path: bytes, device: int) -> bytes:
+    """As the node would spell it. If it is a link, that may be the file on the device, or its target."""
+    for flags in (os.O_PATH, os.O_PATH | os.O_NOFOLLOW):
+        with suppress(OSError):
+            fd = os.open(path, flags)
+            found, real = os.fstat(fd).st_dev, os.readlink(b"/proc/self/fd/%d" % fd)  # noqa: PTH115
+            os.close(fd)
+            if found == device:
+                return real
+    return b"/proc"  # such as /proc/thread-self, which the tracer cannot follow
