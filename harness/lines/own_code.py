@@ -15,7 +15,7 @@ TOOLS = re.compile(
     r"|(ba|da|z|k|a)?sh|busybox|coreutils|env|tini|dumb-init|docker-init|gosu|su-exec|setpriv|su|runuser|nice|nohup|stdbuf"
     r"|timeout|flock|setsid|sleep|cat|cp|mv|rm|ln|ls|mkdir|mktemp|chmod|chown|touch|stat|sync|find|xargs|grep|sed|[gm]?awk"
     r"|cut|tr|head|tail|tee|wc|sort|expr|seq|date|id|uname|hostname|dirname|basename|readlink|realpath|getconf|getent|locale"
-    r"|df|du|dd|ps|ss|ip|lsof|tar|gzip|rsync|socat|curl|openssl|logger|echo|printf|test|true|false|ld)([-._\d].*)?"
+    r"|df|du|dd|ps|ss|ip|lsof|tar|gzip|rsync|socat|curl|openssl|logger|echo|printf|test|true|false|ld)(-?\d[\w.]*|[._]\w+|exec)?"
 )
 """Interpreters, and the tools that start scripts call."""
 GENERIC = re.compile(
@@ -47,8 +47,9 @@ class OwnCode(NamedTuple):
     def includes(self, name: str) -> bool:
         return bool(self.include and re.search(self.include, name))
 
-    def has_program(self, name: str) -> bool:
-        return self.includes(name) or not TOOLS.fullmatch(name)
+    def has_program(self, path: str) -> bool:
+        directory, _, name = path.rpartition("/")
+        return self.includes(name) or not (TOOLS.fullmatch(name) and re.search(r"/(s?bin|lib(exec)?)(/|$)", directory))
 
     def has_library(self, path: str, program: str) -> bool | None:
         """None: only if it has debug information of its own, as a library has that was built with the program."""
@@ -57,7 +58,8 @@ class OwnCode(NamedTuple):
             return True
         if not self.has_program(program) or GENERIC.search(name):
             return False
-        if CORE.search(name) or re.match(rf"lib{re.escape(re.split(r'[-_.]', program)[0])}[-_.]", name):
+        project = re.split(r"[-_.]", program.rpartition("/")[2])[0]
+        if CORE.search(name) or re.match(rf"lib{re.escape(project)}[-_.]", name):
             return True
         return False if path.startswith(("/lib", "/usr/lib")) else None
 

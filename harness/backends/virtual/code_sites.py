@@ -163,15 +163,15 @@ class CodeSites:
 def _read(binary: Binary, tracer_root: Path, own: OwnCode) -> LineTable | None:
     """None for a library without own code, and for a program whose libraries do not count either."""
     file, root = (tracer_root / path.lstrip("/") for path in (binary.file, binary.root))
-    name, program = Path(binary.path).name, Path(binary.program).name
+    program = binary.program
     if not own.include and not own.has_program(program):
         return None
     from harness.lines import binaries  # slow to import, and not needed for interpreters
 
     try:
         if binary.path == binary.program:
-            return binaries.read_table(file, binary.path, root, own) if own.has_program(name) else EMPTY
-        if re.match(r"ld-.*\.so", name):
+            return binaries.read_table(file, binary.path, root, own) if own.has_program(program) else EMPTY
+        if re.match(r"ld-.*\.so", Path(binary.path).name):
             return binaries.loader_table(file)
         if (wanted := own.has_library(binary.path, program)) is not False:
             return binaries.read_table(file, binary.path, root, own, needs_debug=wanted is None)
