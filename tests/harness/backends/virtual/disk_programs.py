@@ -4,6 +4,7 @@ import ctypes
 import errno
 import mmap
 import os
+import random
 import resource
 import select
 import signal
@@ -121,6 +122,36 @@ def change_files():
     socket.socket(socket.AF_UNIX).bind("socket")
     Path("folder/below").mkdir(0o700, parents=True)
     os.fsync(os.open("folder", os.O_RDONLY))
+
+
+def mix_mapped_and_other_writes():
+    """Next to each file, writes what a page cache would have left on the disk."""
+    for seed in range(60):
+        draw, fd = random.Random(seed), synced_file(f"{seed}.actual", 6 * PAGE)
+        disk, shortest = bytearray(os.pread(fd, MB, 0)), 6 * PAGE
+        address = libc.mmap(None, long(MB), mmap.PROT_READ | mmap.PROT_WRITE, mmap.MAP_SHARED, fd, long(0))
+        for step in range(1, 20):
+            size, action = os.fstat(fd).st_size, draw.random()
+            start = draw.randrange(size)
+            data = bytes([step]) * draw.randint(1, min(2 * PAGE, size - start))
+            if action < 0.35:
+                ctypes.memmove(address + start, data, len(data))
+            elif action < 0.6:
+                os.pwrite(fd, data, start)
+            elif action < 0.75:
+                os.ftruncate(fd, size := draw.randint(1, 8 * PAGE))
+                shortest = min(shortest, size)
+            else:
+                first, end = start // PAGE * PAGE, min(size, -(-(start + len(data)) // PAGE) * PAGE)
+                assert libc.msync(long(address + first), long(end - first), 4) == 0  # MS_SYNC
+                disk, shortest = disk[:shortest].ljust(size, b"\0"), size
+                disk[first:end] = os.pread(fd, end - first, first)
+        os.write(os.open(f"{seed}.expected", os.O_CREAT | os.O_WRONLY | os.O_SYNC), disk)
+
+
+def show_wrong_files():
+    files = list(Path().glob("*.actual"))
+    print(len(files), [one.name for one in files if one.read_bytes() != one.with_suffix(".expected").read_bytes()])
 
 
 def show_files():

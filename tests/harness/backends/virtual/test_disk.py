@@ -37,6 +37,12 @@ def test_a_power_cut_loses_exactly_what_no_sync_has_covered(cluster):
     assert len(files) == 19
 
 
+def test_mapped_writes_mix_with_writes_truncations_and_syncs_as_in_a_page_cache(cluster):
+    run(cluster, "mix_mapped_and_other_writes")
+    cluster.call("cut_power", 0, "lost", "")
+    assert run(cluster, "show_wrong_files") == ["60 []"]
+
+
 def test_an_io_error_fails_so_many_changes_and_changes_nothing(cluster):
     cluster.call("change_disk", 0, "put_files", {"file": "old"})
     cluster.call("change_disk", 0, "fail_operations", 8)
