@@ -208,9 +208,9 @@ class Storm(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     kinds: tuple[str, ...] = ()
     """Only these kinds, and each of them at least once. Empty: all that the backend offers, except `corrupt` and `wipe`."""
     scenarios: int = 1
-    """The run is extended until this many scenarios are over."""
+    """The run is extended until this many episodes are over."""
     rolling_upgrade: bool = False
-    """Upgrade one node after the other, between the scenarios."""
+    """Upgrade one node after the other, between the episodes."""
     without: tuple[str, ...] = ()
     """Kinds to leave out if `kinds` is empty."""
 

@@ -12,7 +12,7 @@ site covers all occurrences of the same step.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from functools import lru_cache
 from typing import NamedTuple, Protocol, runtime_checkable
 
@@ -25,7 +25,9 @@ OPERATIONS = ("create", "write", "sync", "truncate", "rename", "remove")
 RENAMED_TO = " -> "
 MOST_SIGHTINGS = 2000
 """Limit on distinct (node, site) pairs between two surveys, in case a program prints text that masking cannot group."""
-LONGEST_TEMPLATE = 100
+SIGHTINGS_PER_MESSAGE = 280
+"""So many fit into one message between the processes of a box, however long their sites are."""
+LONGEST_TEMPLATE, SITE_BYTES_MAX = 100, 200
 SCANNED_CHARACTERS = 1000
 """Only this much of a log line is used to learn its template."""
 
@@ -39,7 +41,6 @@ _RANDOM_NAME = re.compile(r"(?<=tmp)[^/.]{6,}")
 class Sighting(NamedTuple):
     node: int
     site: str
-    first_ns: int
     times: int
 
 
@@ -77,7 +78,7 @@ def log_site(line: str) -> str:
         text = structured[1] or structured[2]
     elif (payload := text.find("{")) > 0 and re.search(r"[^\W\d]{3}", text[:payload]):
         text = text[:payload]
-    template = _masked(text)[:LONGEST_TEMPLATE].strip("* ")
+    template = _masked(text)[:LONGEST_TEMPLATE].lstrip("* ").rstrip('* ="([:,')
     return LOG + template if re.search(r"[^\W\d]{3}", template) else ""
 
 
@@ -104,9 +105,8 @@ def matches(pattern: str, text: str) -> bool:
 class SiteWatcher:
     """Sees the log lines and file operations of nodes. It counts their sites, and says which watched ones they match."""
 
-    def __init__(self, now_ns: Callable[[], int]) -> None:
-        self._now_ns = now_ns
-        self._seen: dict[tuple[int, str], list[int]] | None = None
+    def __init__(self) -> None:
+        self._seen: dict[tuple[int, str], int] | None = None
         self._watched: frozenset[str] = frozenset()
         self._logs: list[tuple[str, str]] = []
         self._files: list[tuple[str, str, str]] = []
@@ -128,7 +128,7 @@ class SiteWatcher:
         reached: list[str] = []
         for line in () if self.idle else lines.decode(errors="replace").split("\n"):
             if self._seen is not None:
-                self._count(node, log_site(line))
+                self.count(node, log_site(line))
             if self._logs:
                 text = " ".join(line.split())
                 reached += (site for site, pattern in self._logs if matches(pattern, text))
@@ -137,21 +137,22 @@ class SiteWatcher:
     def file_operation(self, node: int, operation: str, *paths: str) -> list[str]:
         """Returns the watched sites that it matches. A rename matches by its old name, its new name or both."""
         if self._seen is not None:
-            self._count(node, file_site(operation, paths))
+            self.count(node, file_site(operation, paths))
         return [
             site
             for site, wanted, pattern in self._files
-            if wanted == operation and any(matches(pattern, text) for text in (RENAMED_TO.join(paths), *paths))
+            if wanted == operation
+            and any(matches(pattern, " ".join(text.split())) for text in (RENAMED_TO.join(paths), *paths))
         ]
 
-    def _count(self, node: int, site: str) -> None:
-        assert self._seen is not None
-        if (entry := self._seen.get((node, site))) is not None:
-            entry[1] += 1
-        elif site and len(self._seen) < MOST_SIGHTINGS:
-            self._seen[node, site] = [self._now_ns(), 1]
+    def count(self, node: int, site: str) -> None:
+        seen = self._seen
+        if seen is not None and (node, site) in seen:
+            seen[node, site] += 1
+        elif seen is not None and len(seen) < MOST_SIGHTINGS and 0 < len(site.encode()) <= SITE_BYTES_MAX:
+            seen[node, site] = 1
 
     def sites_seen(self) -> list[Sighting]:
         """See ``SiteHost``."""
         seen, self._seen = self._seen or {}, {}
-        return [Sighting(node, site, first_ns, times) for (node, site), (first_ns, times) in seen.items()]
+        return [Sighting(node, site, times) for (node, site), times in seen.items()]

@@ -15,6 +15,7 @@ from nemesis.faults.verify import VERIFY
 from nemesis.strategies.names import descriptive
 from reports import line_coverage
 from reports.page import render, write_page
+from reports.sites import reached
 from reports.wording import joined
 
 CLUSTERS_AT_MOST = 200
@@ -130,6 +131,7 @@ def write_campaign_page(directory: Path) -> Path:
             "strategies": strategies(directory, warnings),
             "grid": grid(campaign.cells),
             "situations": situations(campaign),
+            "reached": reached(directory),
             "line_coverage": line_coverage.section(directory),
             "possible": possible,
             "descriptive": descriptive,

@@ -25,7 +25,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup, escape
 
 from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, FaultResult, Results, Violation, leading_violation
-from reports import line_coverage, wording
+from reports import line_coverage, sites, wording
 from reports.agreement import leaders, logged, slots
 from reports.baseline import compare_runs
 from reports.log_view import LogView, log_view
@@ -112,6 +112,7 @@ def report_html(
         "slots": part("agreement", lambda: slots(model)),
         "leaders": part("leaders", lambda: leaders(model)),
         "coverage": part("coverage", lambda: coverage(model)),
+        "reached": part("the search's sites", lambda: sites.reached(model.directory)),
         "line_coverage": part("line coverage", lambda: line_coverage.section(model.directory)),
         "comparison": part("baseline", lambda: None if baseline is None else compare_runs(model, baseline)),
         "environment": environment_rows(model),

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import itertools
 import os
-from collections.abc import Iterator
+import shlex
+from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Unpack, overload
+from typing import Any, Unpack, overload
+
+import msgspec
 
 from harness.api.listener import Interrupted, Listener
 from harness.api.options import Duration, Options, PathLike, SystemLike, must_be_count, nanoseconds, normalized
@@ -21,6 +24,7 @@ from harness.search.backend_choice import deterministic_backend, named_backend
 from harness.search.campaign import run_campaign
 from harness.search.dask_cluster import DaskExecutor, cluster_threads
 from harness.search.interrupt import interruptible
+from harness.search.memory import CampaignMemory
 from harness.search.runner import HANG_S, runner_for
 from harness.search.tally import CampaignResult
 from harness.search.tasks import Task
@@ -53,6 +57,7 @@ def run(
     time_limit: Duration | None = None,
     jobs: int | None = None,
     cluster: str | None = None,
+    resume: PathLike | None = None,
     backend: str | None = None,
     store: PathLike = "store",
     listener: Listener | None = None,
@@ -67,6 +72,7 @@ def run(
     time_limit: Duration | None = None,
     jobs: int | None = None,
     cluster: str | None = None,
+    resume: PathLike | None = None,
     backend: str | None = None,
     store: PathLike = "store",
     listener: Listener | None = None,
@@ -78,18 +84,21 @@ def run(
     ``backend`` defaults to real time. Results are stored below ``store``.
 
     With ``runs`` or ``time_limit`` it runs a campaign over consecutive seeds and returns a ``CampaignResult``: ``jobs`` runs at
-    a time (default 1), or on the Dask scheduler at the address ``cluster``.
+    a time (default 1), or on the Dask scheduler at the address ``cluster``. ``resume`` is the directory of an earlier
+    campaign: the search continues with its memory and its next seed, and with its system and options unless you give others.
     """
-    listener, given = listener or Listener(), normalized(options)
+    system, given, memory = _with_memory(resume, system, options)
+    listener = listener or Listener()
     single = runs is None and time_limit is None
-    if single and (jobs is not None or cluster is not None):
-        raise UserError(f"{'--cluster' if jobs is None else '--jobs'} needs --runs or --for")
+    for flag, value in {"--jobs": jobs, "--cluster": cluster, "--continue": resume}.items():
+        if single and value is not None:
+            raise UserError(f"{flag} needs --runs or --for")
     make = task_maker(system, given, listener, backend=backend)
     if single:
         return _single(make(given.get("seed")), backend, Path(store), listener)
     seed = given["seed"] if "seed" in given else make(None).seed
     chosen = named_backend(make(seed).make_plan(), backend)
-    return _campaign(make, seed, chosen, Path(store), listener, runs, time_limit, jobs, cluster)
+    return _campaign(make, seed, chosen, Path(store), listener, runs, time_limit, jobs, cluster, memory)
 
 
 def simulate(
@@ -102,6 +111,7 @@ def simulate(
     fail_fast: bool = False,
     hang: Duration | None = None,
     repeat_all: bool = False,
+    resume: PathLike | None = None,
     store: PathLike = "store",
     listener: Listener | None = None,
     **options: Unpack[Options],
@@ -113,7 +123,8 @@ def simulate(
     Paxos counts as hung. ``repeat_all`` runs every plan twice, to check that the system is deterministic. The other arguments
     are those of ``run``.
     """
-    listener, given = listener or Listener(), normalized(options)
+    system, given, memory = _with_memory(resume, system, options)
+    listener = listener or Listener()
     make = task_maker(system, given, listener, simulated=True)
     seed = given.get("seed", 0)
     backend = deterministic_backend(make(seed).make_plan())
@@ -126,8 +137,41 @@ def simulate(
         runs = IN_MEMORY_RUNS if in_memory else RUNS
     hang_s = HANG_S if hang is None else nanoseconds("hang", hang) / 1e9
     return _campaign(
-        make, seed, backend, Path(store), listener, runs, time_limit, jobs, cluster, hang_s, repeat_all, fail_fast
+        make,
+        seed,
+        backend,
+        Path(store),
+        listener,
+        runs,
+        time_limit,
+        jobs,
+        cluster,
+        memory,
+        hang_s,
+        repeat_all,
+        fail_fast,
     )
+
+
+def _with_memory(
+    resume: PathLike | None, system: SystemLike, options: Mapping[str, Any]
+) -> tuple[SystemLike, dict[str, Any], CampaignMemory]:
+    """The system and the normalized options, completed from the campaign that is continued, and the memory to start with."""
+    memory = CampaignMemory() if resume is None else CampaignMemory.load(Path(resume))
+    search, options = memory.search, {name: value for name, value in options.items() if value is not None}
+    if resume is not None:
+        if system is None and not search.system:
+            raise UserError(
+                f"--continue {resume}: that campaign was started with a system object; pass the system again"
+            )
+        system, options = system or search.system, search.options | {"seed": search.next_seed} | options
+    given = normalized(options)
+    search.system = (
+        shlex.quote(os.fspath(system)) if isinstance(system, os.PathLike) else system if isinstance(system, str) else ""
+    )
+    if "plan" not in given and "faults" not in given:
+        search.options = msgspec.to_builtins(options, enc_hook=str)
+    return system, given, memory
 
 
 def _single(task: Task, backend: str | None, store: Path, listener: Listener) -> RunResult:
@@ -161,6 +205,7 @@ def _campaign(
     time_limit: Duration | None,
     jobs: int | None,
     cluster: str | None,
+    memory: CampaignMemory,
     hang_s: float = HANG_S,
     repeat_all: bool = False,
     fail_fast: bool = False,
@@ -168,6 +213,10 @@ def _campaign(
     must_be_count("runs", runs)
     must_be_count("jobs", jobs)
     runner, first = runner_for(backend), make(seed).make_plan()
+    name = "" if first.system is None else Path(first.system.name).name
+    if memory.search.name not in ("", name):
+        raise UserError(f"--continue: that campaign searched {memory.search.name}, not {name or 'the built-in Paxos'}")
+    memory.search.name = name
     note_limits(first, backend, listener)
     if jobs is None:
         jobs = cluster_threads(cluster) if cluster is not None else usable_cores() if runner.deterministic else 1
@@ -186,6 +235,7 @@ def _campaign(
             system=system_label(first),
             repeat_all=repeat_all,
             fail_fast=fail_fast,
+            memory=memory,
         )
         kept = [Path(one.directory) for one in (*result.clusters, *result.undecided)]
         warnings = [

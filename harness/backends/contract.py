@@ -143,6 +143,9 @@ class BlackBoxBackend(Backend, Protocol):
     @property
     def cluster(self) -> Cluster: ...
 
+    @property
+    def directory(self) -> Path: ...
+
     def ask_nodes(self) -> None:
         """Keep ``nodes``, ``offered`` and ``leader()`` up to date from now on."""
 

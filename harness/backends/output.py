@@ -59,6 +59,8 @@ class OutputLog:
         self._now_ns = now_ns
         self._format = f"{{:{decimals + 6}.{decimals}f}} ".format
         self._path = path
+        self.on_lines: Callable[[bytes], None] = lambda _: None
+        """Gets all complete lines, without colours."""
         self._unfinished: dict[int, bytes] = {}
         """The last line of each stream, if it has not ended."""
         self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
@@ -89,7 +91,9 @@ class OutputLog:
             return []
         lines = (whole if newline else rest) + b"\n"
         self._keep(lines)
-        return self._found(_COLOUR.sub(b"", lines) if b"\x1b" in lines else lines)
+        lines = _COLOUR.sub(b"", lines) if b"\x1b" in lines else lines
+        self.on_lines(lines)
+        return self._found(lines)
 
     def end(self) -> None:
         """Nothing more will come: keep the unfinished lines as one, without a newline, which marks it as cut off."""

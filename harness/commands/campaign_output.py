@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+from pathlib import Path
 from typing import Any
 
 import click
@@ -10,6 +11,8 @@ import click
 from harness.commands.progress import LONGEST_SENTENCE, MARKS, counted, pace
 from harness.search.tally import CampaignResult
 from nemesis.strategies.names import descriptive
+from reports.line_coverage import summary_line
+from reports.sites import reached
 from reports.wording import shown
 
 RULES_AT_MOST = 10
@@ -50,7 +53,8 @@ def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
         f"  {result.system} on backend {result.backend}: {counted(result.commands, 'successful operation')} in "
         f"{result.wall_s:.1f} s, runs: {pace(result.runs, result.wall_s)}"
     )
-    for line in (*_determinism(result), *_coverage(result), *(f"not tested: {one}" for one in result.untested)):
+    untested = (f"not tested: {one}" for one in result.untested)
+    for line in (*_determinism(result), *_coverage(result), *reach_lines(Path(result.directory)), *untested):
         click.echo(f"  {shown(line, LONGEST_SENTENCE)}")
     for one in (*result.clusters[:RULES_AT_MOST], *result.undecided):
         verb = "report" if one in result.undecided else "replay" if one.rule.startswith("harness/") else "shrink"
@@ -64,6 +68,12 @@ def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
         click.echo(f"  ended early: {result.trouble}")
     click.echo(f"run        {result.directory}")
     click.echo(f"report     {result.report}")
+
+
+def reach_lines(directory: Path) -> list[str]:
+    """What a run or a campaign has reached inside the program."""
+    search, lines = reached(directory), summary_line(directory)
+    return [*([f"search: {search.sentence}"] if search else []), *([f"line coverage: {lines}"] if lines else [])]
 
 
 def _determinism(result: CampaignResult) -> list[str]:
@@ -80,11 +90,11 @@ def _coverage(result: CampaignResult) -> list[str]:
     if not result.runs or not result.situations:
         return []
     never = [name for name, runs in result.situations.items() if not runs]
-    reached = [f"{name} ({runs})" for name, runs in result.situations.items() if runs]
+    seen = [f"{name} ({runs})" for name, runs in result.situations.items() if runs]
     if result.coverage_points:
-        lines = [f"reached {len(reached)} of {len(result.situations)} coverage points"]
+        lines = [f"reached {len(seen)} of {len(result.situations)} coverage points"]
     else:
-        lines = [f"reached (in how many runs): {_some(reached, 2 * SITUATIONS_AT_MOST)}"] if reached else []
+        lines = [f"reached (in how many runs): {_some(seen, 2 * SITUATIONS_AT_MOST)}"] if seen else []
     return lines + ([f"never reached: {_some(never, SITUATIONS_AT_MOST)}"] if never else [])
 
 

@@ -191,6 +191,12 @@ strategy_option = click.option(
     type=StrategyName(),
     help="The strategy that generates the faults; see `torture list strategies`.  [default: depends on the system]",
 )
+continue_option = click.option(
+    "--continue",
+    "resume",
+    type=click.Path(exists=True, file_okay=False, path_type=Path),
+    help="Continue the search of this campaign, with its memory, its options and its next seed.",
+)
 cluster_option = click.option("--cluster", metavar="ADDRESS", help="Run the campaign on this Dask scheduler's workers.")
 
 

@@ -15,6 +15,7 @@ from harness.commands.options import (
     api_options,
     backend_option,
     cluster_option,
+    continue_option,
     deployment_option,
     emit,
     jobs_option,
@@ -94,6 +95,7 @@ mix_option = click.option("--mix", metavar="F=SHARE,…", help="Share of each op
 @click.option("--for", "time_limit", type=Duration(), help="Run a campaign, and start no run after this time.")
 @jobs_option(None, "1")
 @cluster_option
+@continue_option
 @click.option("--nodes", type=click.IntRange(1, 15), help="Number of nodes.  [default: the system's, usually 3]")
 @click.option("--clients", type=click.IntRange(1, 10_000), help="Number of clients.")
 @click.option("--rate", type=Rate(), help="Operations per second; 0: as fast as the system answers.")
@@ -167,8 +169,8 @@ def summary(results: Results, directory: Path) -> dict[str, Any]:
 
 def print_verdict(results: Results, directory: Path, warnings: list[str]) -> None:
     """Print the verdict, the events that led to it, each check, and where to go from here."""
+    from harness.commands.campaign_output import reach_lines
     from harness.record.results import leading_violation
-    from reports.line_coverage import summary_line
     from reports.wording import instant, shown
 
     mark, colour = MARKS[results.verdict]
@@ -187,8 +189,8 @@ def print_verdict(results: Results, directory: Path, warnings: list[str]) -> Non
         listed = list({one.rule: one for one in reversed(check.violations)}.values())[::-1][:3]
         for violation in listed:
             click.echo(f"      {violation.rule}: {shown(violation.sentence, LONGEST_SENTENCE)}")
-    if lines := summary_line(directory):
-        click.echo(f"  line coverage: {shown(lines, LONGEST_SENTENCE)}")
+    for line in reach_lines(directory):
+        click.echo(f"  {shown(line, LONGEST_SENTENCE)}")
     for warning in warnings:
         click.echo(f"  warning: {warning}")
     click.echo(f"run        {directory}")

@@ -11,6 +11,7 @@ from harness.commands.options import (
     Rate,
     api_options,
     cluster_option,
+    continue_option,
     deployment_option,
     emit,
     jobs_option,
@@ -35,6 +36,7 @@ from harness.errors import UserError
 @click.option("--fail-fast", is_flag=True, help="Start no run after the first failure.")
 @jobs_option(None, "one for each core")
 @cluster_option
+@continue_option
 @workload_option
 @faults_option
 @click.option("--duration", type=Duration(), help="Virtual time of load and faults in each run.")

@@ -21,6 +21,7 @@ from harness.record.results import Results, Violation, read_results, times_ns
 from harness.runs.execute import execute
 from harness.runs.system_plan import DEFAULT_STRATEGY, plan_for
 from harness.search.blackbox_tactics import BlackBoxTactics
+from harness.search.memory import CampaignMemory, learned_in, remembering
 from harness.search.recorded_runner import RecordedRunner
 from harness.search.shrink import BUDGET as VIRTUAL_BUDGET
 from harness.search.shrink import Shrinker
@@ -71,8 +72,11 @@ def run_trial(row: Row, seed: int, version: str, store: Path) -> tuple[Trial, Pa
     """One run, or a search in virtual time until the row shows or its budget is used up. Also returns the directory of the
     last run, below ``store``. ``seed`` numbers the trial."""
     began_s, backend_s, load_s = time.process_time(), 0.0, 0.0
+    memory = CampaignMemory()
     for runs, run_seed in enumerate(_seeds(row, seed), 1):
-        done = execute(plan_for(row.asked(run_seed)), store, backend=_backend(row), adaptive=True, report=False)
+        with remembering(memory.packed()):
+            done = execute(plan_for(row.asked(run_seed)), store, backend=_backend(row), adaptive=True, report=False)
+        memory.add(learned_in(done.directory), run_seed)
         results = done.results
         if results.interrupted:
             raise KeyboardInterrupt

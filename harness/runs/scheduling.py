@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
+from functools import partial
 from itertools import chain
 from typing import cast
 
 from harness.backends.contract import Backend, BlackBoxBackend
 from harness.errors import UserError
+from harness.record.search_files import SITES, write_json
+from harness.systems.hooks import undoing_actions
 from harness.systems.incarnation import process_names
 from harness.systems.resolve import system_of
 from harness.systems.system import Cluster, System, asks_leader
@@ -19,12 +24,23 @@ from nemesis.faults.verify import VERIFY
 from nemesis.plan import SECOND, Plan
 from nemesis.scheduler import Record
 from nemesis.sites import CODE
-from nemesis.storm.scene import Offer
+from nemesis.storm.episode import Offer
+from nemesis.storm.memory import Memory
 from nemesis.storm.scheduler import ONLY_ON_REQUEST, StormScheduler
 from nemesis.suggest import did_you_mean
 from nemesis.triggers import ROLES, event_of
 
-DISK_MOMENTS = ("appended", "synced")
+_KNOWN: ContextVar[Memory | None] = ContextVar("known_sites", default=None)
+
+
+@contextmanager
+def known_sites(memory: Memory | None) -> Iterator[None]:
+    """The default strategy of a run in this block starts with that memory, and adds to it."""
+    token = _KNOWN.set(memory)
+    try:
+        yield
+    finally:
+        _KNOWN.reset(token)
 
 
 def scheduler_for(
@@ -32,7 +48,8 @@ def scheduler_for(
 ) -> ChainedScheduler:
     """``served``: whether an operation has succeeded during a fault."""
     if plan.storm is not None:
-        return StormScheduler(plan, backend, record, _offer(plan, backend), served)
+        keep = partial(write_json, cast(BlackBoxBackend, backend).directory / SITES)
+        return StormScheduler(plan, backend, record, _offer(plan, backend), served, _KNOWN.get(), keep)
     if adaptive:
         return AdaptiveScheduler(plan, backend, record, served)
     return ChainedScheduler(plan, backend, record)
@@ -116,10 +133,11 @@ def _offer(plan: Plan, backend: Backend) -> Offer:
     return Offer(
         processes=tuple((node, name) for node, names in named.items() if len(names) > 1 for name in names),
         kinds=tuple(kind for kind in KINDS if kind not in impossible),
-        moments=getattr(backend, "moments", () if "power" in unsupported else DISK_MOMENTS),
+        moments=getattr(backend, "moments", ()),
         log_events=tuple(system.log_events),
         actions=system.actions,
         names_leader=asks_leader(system),
         failover_ns=int(system.failover_s * SECOND),
         excluded=excluded_kinds(system),
+        undoes=undoing_actions(system),
     )

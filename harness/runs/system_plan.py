@@ -29,8 +29,8 @@ DEFAULT_STRATEGY = "storm"
 RATE = 200.0
 VIRTUAL_NS = 10 * SECOND
 """Default length of a storm in virtual time, where many short runs find more than a few long ones."""
-LEAST_SCENARIOS = 6
-"""Unless the user gives a duration, a slow system gets the time for this many."""
+LEAST_SCENARIOS, VIRTUAL_EPISODES = 6, 12
+"""Unless the user gives a duration, a slow system gets the time for this many episodes."""
 SET_UP_NS = 5 * SECOND
 """The load of a run without faults, which checks the system file."""
 PROCESSORS = (1, 2, 4)
@@ -154,7 +154,7 @@ def _storm(plan: Plan, asked: Asked) -> Plan:
         storm=replace(
             plan.storm or Storm(),
             kinds=tuple(dict.fromkeys(asked.kinds or ())),
-            scenarios=1 if asked.duration_ns else LEAST_SCENARIOS,
+            scenarios=1 if asked.duration_ns else VIRTUAL_EPISODES if asked.virtual else LEAST_SCENARIOS,
             without=without,
         ),
         workload=load,

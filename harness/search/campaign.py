@@ -19,12 +19,14 @@ from pathlib import Path
 from typing import NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from harness.errors import HarnessFault, UserError
 from harness.record.results import Verdict
 from harness.search.backend_choice import search_backend
 from harness.search.campaign_store import CampaignStore, discard
 from harness.search.interrupt import held_back
+from harness.search.memory import CampaignMemory
 from harness.search.pool import WORKER_BYTES, Pool, local_executor
 from harness.search.runner import HANG_S, Runner, runner_for
 from harness.search.tally import CampaignResult, CampaignState, FailureCluster
@@ -59,10 +61,11 @@ def run_campaign(
     system: str = "",
     repeat_all: bool = False,
     fail_fast: bool = False,
+    memory: CampaignMemory | None = None,
 ) -> CampaignResult:
     """Run tasks until they end, ``seconds`` have passed or the user interrupts. ``runner``: by default the simulator of the
     default system. ``system``: a name for reports. ``repeat_all``: check the digest of every run, not of a sample.
-    ``fail_fast``: start no run after the first failure.
+    ``fail_fast``: start no run after the first failure. ``memory``: what earlier campaigns have learned.
 
     A HarnessFault or UserError that ends the campaign early is raised after everything is written, unless failures were found:
     then it is in ``trouble``.
@@ -72,7 +75,7 @@ def run_campaign(
     limit = WORKER_BYTES if runner.in_memory else None  # Go and Java reserve far more address space than they use
     make = make_executor or (lambda: local_executor(jobs, limit))
     work = _Work(hang_s, code_hash(), runner, kept.scratch if make_executor is None else None)
-    campaign = _Campaign(tasks, kept, make, work, jobs, seconds, repeat_all, fail_fast)
+    campaign = _Campaign(tasks, kept, make, work, jobs, seconds, repeat_all, fail_fast, memory or CampaignMemory())
     try:
         campaign.run(progress)
     finally:
@@ -115,7 +118,9 @@ class _Campaign:
         seconds: float | None,
         repeat_all: bool,
         fail_fast: bool,
+        memory: CampaignMemory,
     ) -> None:
+        self._memory = memory
         self.state = CampaignState(work.runner.coverage_points)
         self.interrupted = False
         self.trouble: HarnessFault | UserError | None = None
@@ -203,6 +208,8 @@ class _Campaign:
         while not self._exhausted and not over and len(self._pool) < self._depth:
             batch = list(itertools.islice(self._tasks, self._batch))
             self._exhausted = len(batch) < self._batch
+            if not self._runner.in_memory:
+                batch = [replace(task, memory=self._memory.packed()) for task in batch]
             if batch:
                 self._pool.give(_Given(batch), run_batch, batch, *self._work)
         return len(self._pool) > 0
@@ -246,6 +253,9 @@ class _Campaign:
             with held_back():
                 self.state.add(task, row)
                 self._store.add(task, row)
+                if row.learned:
+                    self._memory.add(row.learned, task.seed)
+                    self._store.save(self._memory)
             self._errors = self._errors + 1 if row.undecided == Verdict.ERROR else 0
             if self._is_repeated(row) and not self.interrupted and self.trouble is None:
                 stored = (

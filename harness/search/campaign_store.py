@@ -15,6 +15,7 @@ import msgspec
 from harness.errors import UserError
 from harness.record.store import environment, link_latest, new_run_directory, write_environment
 from harness.search.interrupt import held_back
+from harness.search.memory import CampaignMemory
 from harness.search.runner import Attempt, Runner
 from harness.search.tally import CampaignResult
 from harness.search.tasks import RunRow, Task, unpack
@@ -74,6 +75,13 @@ class CampaignStore:
         if problem:
             self._rows_refused = True
             self.unwritten.append(f"rows.jsonl: {problem}")
+
+    def save(self, memory: CampaignMemory) -> None:
+        try:
+            memory.save(self.directory)
+        except OSError as error:
+            if (problem := f"the search's memory: {error.strerror}") not in self.unwritten:
+                self.unwritten.append(problem)
 
     def _keep_waiting(self) -> None:
         while self._waiting:

@@ -16,6 +16,7 @@ import threading
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor
+from contextlib import nullcontext
 from pathlib import Path
 
 import msgspec
@@ -24,6 +25,7 @@ from msgspec.structs import replace
 from harness.errors import HarnessFault, UserError
 from harness.record.results import Verdict
 from harness.search.backend_choice import search_backend
+from harness.search.memory import learned_in, remembering
 from harness.search.own_process import call_in_own_process
 from harness.search.pool import WorkerDied, call_apart, local_executor
 from harness.search.runner import HANG_S, Attempt, Runner, runner_for
@@ -45,6 +47,8 @@ class Task(msgspec.Struct, frozen=True):
     plan: Plan | None = None
     generated: bool = False
     """The scheduler may adapt the plan so that its faults take effect."""
+    memory: bytes = b""
+    """What the campaign has learned so far; see ``memory.py``."""
 
     def make_plan(self) -> Plan:
         return self.plan if self.plan is not None else generate(self.strategy, self.seed, self.frame)
@@ -79,9 +83,13 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     """The record of a run that did not pass."""
     archive: bytes = b""
     """The same from a worker on another machine, without the nodes' disks."""
+    learned: bytes = b""
+    """What the run adds to the campaign's memory."""
 
     def stored(self) -> RunRow:
-        return replace(self, cells={}, situations=(), missed=(), untested=(), plan=None, directory="", archive=b"")
+        return replace(
+            self, cells={}, situations=(), missed=(), untested=(), plan=None, directory="", archive=b"", learned=b""
+        )
 
 
 def seeds(strategy: str, first: int, count: int | None, frame: Frame | None = None) -> Iterator[Task]:
@@ -103,11 +111,13 @@ def run_task(task: Task, hang_s: float = HANG_S, runner: Runner | None = None, s
         with tempfile.TemporaryDirectory(prefix="torture-") as temporary:
             row = run_task(task, hang_s, runner, Path(temporary))
             return replace(row, directory="", archive=_archive(Path(row.directory))) if row.directory else row
-    attempt = runner.attempt(plan, scratch, generated=task.generated, limit_s=hang_s)
+    with nullcontext() if runner.in_memory else remembering(task.memory):
+        attempt = runner.attempt(plan, scratch, generated=task.generated, limit_s=hang_s)
+    learned = learned_in(Path(attempt.directory)) if task.memory and attempt.directory else b""
     if attempt.directory and attempt.verdict is Verdict.PASS:
         shutil.rmtree(attempt.directory, ignore_errors=True)
         attempt = replace(attempt, directory="")
-    return _row(task, plan, attempt)
+    return replace(_row(task, plan, attempt), learned=learned)
 
 
 def _row(task: Task, plan: Plan, attempt: Attempt) -> RunRow:

@@ -63,6 +63,10 @@ def mistakes(system: System) -> Iterator[str]:
     for attribute in ("expected_errors", "include_code", "exclude_code"):
         if mistake := _pattern_mistake(attribute, getattr(system, attribute)):
             yield f"{attribute} {mistake}"
+    if not isinstance(system.undoes, dict):
+        yield 'undoes must be a dict from an action to the one that it undoes, such as {"rejoin": "decommission"}'
+    elif unknown := [name for pair in system.undoes.items() for name in pair if not hasattr(system, str(name))]:
+        yield f"undoes names {unknown[0]!r}, which is not a method of the system"
     if not isinstance(system.checkers, list | tuple):
         yield "checkers must be a list, such as [MyChecker]"
         return

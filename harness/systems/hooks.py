@@ -31,6 +31,8 @@ SYNONYMS = {
     "isolated": ("isolation", "isolate"),
     "refuses_root": ("non_root", "not_root", "no_root", "run_as", "user"),
 }
+OPPOSITES = {("add", "remove"), ("join", "leave"), ("promote", "demote"), ("enable", "disable"), ("resume", "suspend")}
+"""First words of the names of two actions, of which the first undoes the second."""
 NEARLY = 0.75
 SETUP = "setup()"
 """The prefix of a node's state while ``setup`` has not returned."""
@@ -156,3 +158,16 @@ def _takes(class_: type[System], name: str) -> bool:
     except (TypeError, ValueError):
         return False
     return True
+
+
+def undoing_actions(system: System) -> dict[str, str]:
+    """Action -> the action that it undoes: as declared, or else by names such as ``add_member`` and ``remove_member``."""
+    guessed = {
+        undo: done
+        for undo in system.actions
+        for done in system.actions
+        if done.partition("_")[2] == undo.partition("_")[2]
+        and (undo.partition("_")[0], done.partition("_")[0]) in OPPOSITES
+    }
+    declared = {undo: done for undo, done in system.undoes.items() if {undo, done} <= set(system.actions)}
+    return guessed | declared

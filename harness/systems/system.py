@@ -164,6 +164,9 @@ class System:
     choice. Only own code has line coverage and `line:` triggers."""
     exclude_code: ClassVar[str] = ""
     """Regular expression for source paths that do not count as its own code. ``include_code`` wins."""
+    undoes: ClassVar[dict[str, str]] = {}
+    """Action -> the action that it undoes, such as ``{"rejoin": "decommission"}``. The default strategy calls it for the same
+    node within a few episodes. Pairs of names such as ``add_member`` and ``remove_member`` need no entry."""
     missing: ClassVar[str] = ""
     """The advice to print if the program is not installed, such as ``apt install etcd-server``."""
 

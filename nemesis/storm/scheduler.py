@@ -1,111 +1,125 @@
-"""Generates the scenarios of a plan with ``storm`` while it runs, and appends them to the plan.
+"""Generates the episodes of a plan with ``storm`` while it runs.
 
-* The run opens with a measurement. A leader is cut off until another node takes over. If the system names no leader, one node
-  after the other is taken away until writes succeed without it. That time sizes all later faults.
-* A scenario starts when the system has recovered from the one before; at a fast pace, sometimes earlier.
-* Each run has its own weights for fault kinds and scenarios, and its own pace.
-* The run is extended until the measurement is done, each requested kind has been used, and ``storm.scenarios`` have run;
-  and by a few more scenarios while no operation has succeeded during a fault.
-
-This class only appends faults whose time is still to come, and moves the end of the plan. It records nothing and never touches
-the backend, so the finished plan repeats the run on a deterministic backend.
+* Unless the campaign knows it already, the run opens by measuring the failover time, which sizes all later faults. A leader
+  is cut off until another node takes over. If the system names no leader, one node after the other is taken away until writes
+  succeed without it.
+* An episode is closed when its faults are over and its triggers have had their chance. A verification follows, and the next
+  episode starts when that has passed.
+* The run is extended until the measurement is done, each requested kind has been used, and ``storm.scenarios`` episodes have
+  run; and by a few more while no operation has succeeded during a fault.
 """
 
 from __future__ import annotations
 
-import statistics
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
 from nemesis.aliases import LEADER
-from nemesis.chained_scheduler import GRID_NS, REPORTED_NS, ChainedScheduler, successes
-from nemesis.draws import choice, sample, stream, weighted
+from nemesis.chained_scheduler import GRID_NS, REPORTED_NS
+from nemesis.draws import sample, stream
 from nemesis.evidence import landed
 from nemesis.faults import Fault
+from nemesis.faults.clients import DONE
+from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.port import World
 from nemesis.scheduler import Record
-from nemesis.storm.scenarios import SCENARIOS, process_trouble, single, slow_down
-from nemesis.storm.scene import CRASHES, OUTAGES, Offer, Scene
-from nemesis.triggers import FAILOVER, SERVED
+from nemesis.storm import follow_ups
+from nemesis.storm.composer import compose, single
+from nemesis.storm.episode import CRASHES, FOLLOW_UP, OUTAGES, STIMULUS, STRIKE, Episode, Offer
+from nemesis.storm.live_plan import SOON_NS, LivePlan
+from nemesis.storm.memory import LEADING, STEADY, SUBJECT, SUCCESSOR, Knowledge, Memory
+from nemesis.storm.stimuli import ACTION, ELECTION
+from nemesis.storm.strikes import aftermath
+from nemesis.storm.survey import Survey
+from nemesis.triggers import FAILOVER, FAULT, SERVED, event_of
 
 WARM_UP_NS = 400 * MILLISECOND
-USUAL_UNIT_NS = 500 * MILLISECOND
-"""Stands for the failover time until one is measured."""
-SHORTEST_UNIT_NS = 250 * MILLISECOND
 OUTAGE_NS = REPORTED_NS + 4 * GRID_NS
 """A longer pause in the service of a system that names no leader is taken for a failover."""
 LONGEST_EXTENSION_NS = 180 * SECOND
-"""A run is extended by at most this and the wait for the first failover."""
-ONLY_ON_REQUEST = frozenset({"corrupt", "wipe", "upgrade", "stall"})
+"""A run is extended by at most this and the waits for the first failover."""
+ONLY_ON_REQUEST = frozenset({"corrupt", "wipe", "upgrade"})
 """The first two destroy acknowledged data, which few systems claim to survive."""
-WEIGHTS = {"partition": 4.0, "power": 4.0, "kill": 2.0, "pause": 2.0, "delay": 2.0, "hog": 0.2}
-"""Of a kind; all others have ``OTHER_WEIGHT``."""
-OTHER_WEIGHT = 0.5
-EXTRA_SCENARIOS = 8
+WEIGHTS = {
+    "power": 6.0,
+    "partition": 5.0,
+    "kill": 2.0,
+    "pause": 1.5,
+    "delay": 1.2,
+    "stall": 0.7,
+    "action": 1.2,
+    "io_error": 1.2,
+    "sync_error": 0.8,
+    "disk_full": 0.4,
+    "clock_jump": 0.7,
+    "terminate": 0.4,
+}
+"""How often each kind is the strike; all others have ``OTHER_WEIGHT``."""
+OTHER_WEIGHT = 0.12
+EXTRA_EPISODES = 8
 TRIES = 3
-"""Attempts to make a requested kind take effect."""
+"""Attempts to make a requested kind take effect, or to undo an action."""
+MEASURED, MEASUREMENTS = "failover measured", 2
+"""A campaign measures the failover time in this many runs."""
 
 Steps = Iterator[Callable[[], bool]]
 """Yields the conditions that it waits for."""
 
 
-def _may_slow_down(scene: Scene) -> bool:
-    """A scenario that delays messages has chosen its own timing."""
-    return bool(scene.faults) and all(fault.kind != "delay" for fault in scene.faults)
+@dataclass
+class _Running:
+    """An episode in progress."""
+
+    episode: Episode
+    from_ns: int
+    indexes: list[int] = field(default_factory=list)
+    struck: int | None = None
+    """The node that was struck first."""
+    active_ns: int = 0
+    """When a fault other than a background was last seen active or due."""
 
 
-class StormScheduler(ChainedScheduler):
+class StormScheduler(LivePlan):
     def __init__(
-        self, plan: Plan, world: World, record: Record, offer: Offer, served: Callable[[], bool] = lambda: True
+        self,
+        plan: Plan,
+        world: World,
+        record: Record,
+        offer: Offer,
+        served: Callable[[], bool] = lambda: True,
+        known: Memory | None = None,
+        on_end: Callable[[Memory], None] = lambda _: None,
     ) -> None:
-        """``served``: whether an operation has succeeded during a fault."""
+        """``served``: whether an operation has succeeded during a fault. ``known``: the campaign's memory. ``on_end`` gets what
+        this run has added to it."""
         assert plan.storm is not None
         super().__init__(replace(plan, storm=None), world, record)
-        self._storm, self._offer, self._served = plan.storm, offer, served
+        self._storm, self._offer, self._served, self._on_end = plan.storm, offer, served, on_end
         self._planned_ns = plan.duration_ns
         self._follows_leader = True
-        self._nodes = len(world.agents())
-        draw = self._draw = stream(f"{plan.seed}/storm")
+        self._names = [view.name for view in world.agents()]
+        self._knowledge = Knowledge(known)
+        self._survey = Survey(world, self._knowledge)
         usual = [kind for kind in offer.kinds if kind not in {*ONLY_ON_REQUEST, *offer.excluded, *self._storm.without}]
         self._requested = [kind for kind in self._storm.kinds if kind in offer.kinds and kind != "upgrade"]
         rolling = self._storm.rolling_upgrade or "upgrade" in self._storm.kinds
-        self._to_upgrade = [view.name for view in world.agents()] if rolling else []
+        self._to_upgrade = list(self._names) if rolling else []
+        self._to_undo: dict[tuple[str, str], int] = {}
+        """(action, node) that would undo an earlier action -> attempts so far."""
         self._kinds = {
-            kind: WEIGHTS.get(kind, OTHER_WEIGHT) * choice(stream(f"{plan.seed}/storm/{kind}"), (0.1, 1.0, 1.0, 3.0))
-            for kind in (self._requested if self._storm.kinds else usual)
+            kind: WEIGHTS.get(kind, OTHER_WEIGHT) for kind in (self._requested if self._storm.kinds else usual)
         }
-        self._scenarios = {
-            scenario: scenario.weight * choice(stream(f"{plan.seed}/storm/{scenario.name}"), (0.5, 1.0, 2.0))
-            for scenario in SCENARIOS
-            if self._nodes >= scenario.nodes and (not scenario.needs or self._kinds.keys() & scenario.needs)
-            if offer.processes or scenario.write is not process_trouble
-        }
-        self._gap = choice(draw, (0.2, 0.5, 1.0))
-        """Mean quiet between scenarios, in failovers."""
-        self._hasty = choice(draw, (0.0, 0.2, 0.5))
-        """How often a scenario does not wait for the recovery."""
-        self._slowed = choice(draw, (0.1, 0.4, 0.7))
-        self._failovers_ns: list[int] = []
-        self._recovery_ns = 0
-        """The longest that all nodes have needed to answer again."""
-        self._silent: set[int] = set()
-        """Nodes whose answer is no longer waited for."""
-        self._background: set[int] = set()
-        """Faults that only slow things down. The next scenario does not wait for their end."""
+        if self._storm.kinds:  # each is wanted for its own sake
+            self._kinds = {kind: max(1.0, weight) for kind, weight in self._kinds.items()}
         self._took_effect: set[str] = set()
+        self._running: _Running | None = None
         self._count = self._now_ns = self._tick_ns = 0
         self._extending = bool(self._kinds or self._to_upgrade)
         self._steps = self._generate() if self._extending else iter(())
-        self._awaited: Callable[[], bool] = lambda: self._now_ns >= min(WARM_UP_NS, self._planned_ns // 4)
-
-    @property
-    def unit_ns(self) -> int:
-        """The time of a failover."""
-        if not self._failovers_ns:
-            return USUAL_UNIT_NS
-        return max(SHORTEST_UNIT_NS, int(statistics.median(self._failovers_ns)))
+        self._awaited: Callable[[], bool] = lambda: True
 
     def next_time_ns(self) -> int | None:
         due_ns = super().next_time_ns()
@@ -113,161 +127,218 @@ class StormScheduler(ChainedScheduler):
 
     def advance(self, now_ns: int) -> None:
         super().advance(now_ns)
-        if now_ns >= self._tick_ns and not self.healed:
+        if not self.healed:
             self._now_ns, self._tick_ns = now_ns, (now_ns // GRID_NS + 1) * GRID_NS
-            while self._awaited():
+            while not self.verification.failed and self._awaited():
                 self._awaited = next(self._steps, lambda: False)
         if self.owes():
-            self._last_until(self.world.now_ns() + 2 * GRID_NS)
+            self.last_until(self.world.now_ns() + 2 * GRID_NS)
 
     def owes(self) -> bool:
-        return self._extending and self._now_ns < self._planned_ns + LONGEST_EXTENSION_NS + self._offer.failover_ns
+        limit_ns = self._planned_ns + LONGEST_EXTENSION_NS + 2 * self._offer.failover_ns
+        return self._extending and self._now_ns < limit_ns and not self.verification.failed
 
-    def _last_until(self, time_ns: int) -> None:
-        if time_ns > self.plan.duration_ns:
-            self.plan = replace(self.plan, duration_ns=time_ns)
+    def heal_all(self, broken: frozenset[int] = frozenset()) -> None:
+        if not self.healed:
+            self._on_end(self._knowledge.learned)
+        super().heal_all(broken)
+
+    def _begin(self, index: int, now_ns: int, it: int | None) -> None:
+        fault, running = self.plan.faults[index], self._running
+        if fault.name == STRIKE and running is not None and running.struck is None:
+            running.struck = next(iter(self._targets(index, it)[0]), it) if fault.target != "all" or it is None else it
+        if fault.name != STIMULUS and fault.trigger and not (site := event_of(fault.trigger)).startswith(FAULT):
+            self._knowledge.add(Memory(strikes={site: {fault.kind: 1}}))
+        super()._begin(index, now_ns, it)
 
     def _end(self, index: int) -> None:
         active = self._active.get(index)
         super()._end(index)
-        if active is not None and landed(active.fault.kind, active.names, active.evidence):
+        if active is None or index in self._active:
+            return
+        if landed(active.fault.kind, active.names, active.evidence):
             self._took_effect.add(active.fault.kind)
+        for node, outcome in active.evidence.get("outcomes", {}).items() if active.fault.kind == ACTION else ():
+            name = str(active.params["name"])
+            if outcome == DONE:
+                self._to_undo.pop((name, node), None)
+            self._to_undo |= {(undo, node): 0 for undo, done in self._offer.undoes.items() if done == name}
 
     # The course of a run.
 
     def _generate(self) -> Steps:
-        if self._nodes > 1 and self._kinds.keys() & OUTAGES:
+        self._survey.begin(STEADY)
+        yield lambda: self._now_ns >= min(WARM_UP_NS, self._planned_ns // 4)
+        self._survey.end(self._roles(self.names_at(0), ""))
+        can_fail_over = len(self._names) > 1 and self._kinds.keys() & OUTAGES and self._offer.failover_ns
+        if can_fail_over and self._knowledge.count(MEASURED) < MEASUREMENTS:
             yield from self._measure_failover() if self._offer.names_leader else self._measure_outages()
+            self._knowledge.note(MEASURED)
         for kind in self._requested * TRIES:
             if kind not in self._took_effect:
-                scene = self._scene()
-                single(scene, kind)
-                yield from self._play(scene, "single")
+                yield from self._play(single(self._episode(), kind))
         while self._kinds or self._to_upgrade:
             upgrading = bool(self._to_upgrade)
             if upgrading:
                 yield from self._upgrade(self._to_upgrade.pop(0))
-            self._extending &= upgrading or self._count < self._least_scenarios()
+            self._extending &= upgrading or self._count < self._least_episodes()
             if not self._kinds:
                 continue
-            if not self._extending and self._now_ns + 2 * self.unit_ns > self._planned_ns:
+            episode = self._episode()
+            if not self._extending and self._now_ns + 2 * episode.unit_ns > self._planned_ns:
                 return
-            scene, scenario = self._scene(), weighted(self._draw, self._scenarios)
-            self._scenarios[scenario] /= 4  # the others' turn comes sooner
-            total = sum(self._scenarios.values())
-            self._scenarios = {one: weight / total for one, weight in self._scenarios.items()}
-            scenario.write(scene)
-            if scene.chance(self._slowed) and _may_slow_down(scene) and not self._background & self._active.keys():
-                slow_down(scene)
-            yield from self._play(scene, scenario.name)
+            yield from self._play(episode, compose(episode, self._undoing(episode)))
         self._extending = False
 
-    def _least_scenarios(self) -> int:
+    def _least_episodes(self) -> int:
         """A run is inconclusive unless a fault takes effect, and a cluster serves somebody during one."""
-        conclusive = self._served() if self._nodes > 1 else bool(self._took_effect)
-        return self._storm.scenarios + (0 if conclusive else EXTRA_SCENARIOS)
+        conclusive = self._served() if len(self._names) > 1 else bool(self._took_effect)
+        return self._storm.scenarios + (0 if conclusive else EXTRA_EPISODES)
+
+    def _undoing(self, episode: Episode) -> tuple[str, str] | None:
+        """The action and node that should be the next stimulus, if any. Some episodes run in the changed cluster first."""
+        if not self._to_undo or episode.chance(0.4):
+            return None
+        name, node = key = next(iter(self._to_undo))
+        self._to_undo[key] += 1
+        if self._to_undo[key] >= TRIES:
+            del self._to_undo[key]
+        return name, _alias(self.names_at(self._next_start_ns()), node)
 
     def _upgrade(self, node: str) -> Steps:
-        """One step of a rolling upgrade, often with another fault during it. A scenario follows each step."""
-        scene = self._scene()
-        scene.faults.append(Fault("upgrade", f"agent:{node}", at_ns=0, duration_ns=scene.span(0.2, 2)))
-        if self._kinds and scene.chance(0.5):
-            single(scene, at_ns=scene.span(0.05, 2))
-        yield from self._play(scene, "rolling-upgrade")
+        """One step of a rolling upgrade, often with another fault during it."""
+        episode = self._episode()
+        if self._kinds and episode.chance(0.5):
+            episode.window_ns = 2 * episode.unit_ns
+            single(episode, episode.kind(*self._kinds))
+        episode.faults.insert(0, Fault("upgrade", f"agent:{node}", at_ns=0, duration_ns=episode.span(0.2, 2)))
+        episode.label = "rolling upgrade"
+        yield from self._play(episode)
 
     def _measure_failover(self) -> Steps:
         """A partition comes first, since it also shows what the old leader acknowledges meanwhile. Some systems notice only
         a crash."""
-        bound_ns = self._offer.failover_ns
-        if not bound_ns:
-            return
-        scene, first = self._scene(), len(self.plan.faults)
-        kind = "partition" if "partition" in self._kinds else scene.kind(*OUTAGES)
+        episode, bound_ns = self._episode(), self._offer.failover_ns
+        episode.label, episode.context, episode.subject = "first failover", ELECTION, LEADER
+        kind = "partition" if "partition" in self._kinds else episode.kind(*OUTAGES)
         shape = {"shape": "isolate"} if kind == "partition" else None
-        scene.add(kind, LEADER, bound_ns, params=shape, until=FAILOVER, linger_ns=scene.span(0.4, 1))
-        began_ns = self._append(scene, "first-failover")
-        yield lambda: self._idle() or (first not in self.waited_ns and self._now_ns > began_ns + bound_ns * 3 // 4)
-        if not self._idle() and kind not in CRASHES:
-            scene = self._scene()
-            scene.crash(LEADER, bound_ns // 4, until=FAILOVER, linger_ns=USUAL_UNIT_NS)
-            self._append(scene, "first-failover")
-        yield self._idle
-        if first in self.waited_ns:
-            self._failovers_ns.append(self.waited_ns[first])
-        yield from self._recovery()
+        episode.add(kind, LEADER, bound_ns, params=shape, until=FAILOVER, linger_ns=episode.span(0.4, 1))
+        running = self._start(episode)
+        (first,) = running.indexes
+        self._survey.begin(ELECTION)
+        late_ns = running.from_ns + bound_ns * 3 // 4
+        yield lambda: first not in self.busy() or first in self.waited_ns or self._now_ns > late_ns
+        if first in self.busy() and first not in self.waited_ns and kind not in CRASHES:
+            episode.crash(LEADER, bound_ns // 4, until=FAILOVER, linger_ns=episode.unit_ns)
+            self._extend(running)
+        yield lambda: self._settled(running)
+        self._survey.end(self._roles(self.names_at(running.from_ns), LEADER), election=first in self.waited_ns)
+        self._knowledge.add(Memory(failovers_ns=[self.waited_ns[first]] if first in self.waited_ns else []))
+        yield from self._finish(running)
 
     def _measure_outages(self) -> Steps:
-        """If no node is missed, a long partition gives slow failure detectors a chance."""
-        bound_ns = max(USUAL_UNIT_NS, min(self._offer.failover_ns, self._planned_ns // 3))
-        for view in sample(self._draw, self.world.agents(), 3):
-            scene, index = self._scene(), len(self.plan.faults)
-            scene.take_away(f"agent:{view.name}", bound_ns, until=SERVED, linger_ns=scene.span(0.2, 1))
-            yield from self._play(scene, "first-outage")
-            if self.waited_ns.get(index, 0) > max([OUTAGE_NS, *self._failovers_ns]):
-                self._failovers_ns = [self.waited_ns[index]]
+        """The slowest node to be replaced sets the pace."""
+        longest_ns = 0
+        for name in sample(stream(f"{self.plan.seed}/storm"), self._names, 3):
+            episode, index = self._episode(), len(self.plan.faults)
+            episode.label = "first outage"
+            episode.take_away(f"agent:{name}", self._offer.failover_ns, until=SERVED, linger_ns=episode.span(0.4, 1))
+            yield from self._play(episode)
+            longest_ns = max(longest_ns, self.waited_ns.get(index, 0))
             if index not in self.waited_ns or self._now_ns > self._planned_ns // 3:
-                return
-        scene = self._scene()
-        if not self._failovers_ns and scene.chance(0.3):
-            scene.take_away(LEADER, bound_ns)
-            yield from self._play(scene, "long-outage")
+                break
+        self._knowledge.add(Memory(failovers_ns=[longest_ns] if longest_ns > OUTAGE_NS else []))
 
-    def _scene(self) -> Scene:
-        draw = stream(f"{self.plan.seed}/storm/scene/{self._now_ns}/{len(self.plan.faults)}")
-        fails_over = self._offer.names_leader and bool(self._failovers_ns)
-        return Scene(self._offer, self._kinds, self._nodes, self.unit_ns, self._recovery_ns, fails_over, draw)
+    # One episode.
 
-    def _append(self, scene: Scene, name: str) -> int:
-        """Returns the time at which the scenario starts."""
-        start_ns = (self.world.now_ns() // MILLISECOND + 2) * MILLISECOND
-        self._background.update(len(self.plan.faults) + place for place in scene.background)
-        for fault in scene.faults:
-            at_ns = None if fault.at_ns is None else start_ns + fault.at_ns
-            self._last_until((at_ns or start_ns) + GRID_NS)
-            placed = replace(fault, at_ns=at_ns, from_ns=start_ns, scenario=name)
-            self.plan = replace(self.plan, faults=(*self.plan.faults, placed))
-            self._add(placed)
-        self._last_until(start_ns + scene.least_ns)
-        self._count += bool(scene.faults)
-        return start_ns
+    def _episode(self) -> Episode:
+        draw = stream(f"{self.plan.seed}/storm/episode/{self._now_ns}/{len(self.plan.faults)}")
+        return Episode(self._offer, self._kinds, len(self._names), self._knowledge, draw)
 
-    def _play(self, scene: Scene, name: str) -> Steps:
-        first, start_ns = len(self.plan.faults), self._append(scene, name)
-        own = set(range(first, len(self.plan.faults))) - self._background
-        yield lambda: self._now_ns > start_ns + scene.least_ns and not (own and own <= set(self._triggers.waiting()))
-        yield self._idle
-        if name == "isolated-leader" and first in self.waited_ns:
-            self._failovers_ns.append(self.waited_ns[first])
-        if not scene.chance(self._hasty) or name.startswith("first"):
-            yield from self._recovery()
-        quiet_until_ns = self._now_ns + 2 * scene.draw() * self._gap * min(self.unit_ns, 2 * SECOND)
-        yield lambda: self._now_ns >= quiet_until_ns and self._idle()
+    def _next_start_ns(self) -> int:
+        return (self.world.now_ns() // MILLISECOND + 2) * MILLISECOND
 
-    def _idle(self) -> bool:
-        """No fault is active or due. Some may still wait for their triggers."""
-        return self._background >= {*self._active, *(index for _, _, index in self._due)}
+    def _start(self, episode: Episode) -> _Running:
+        from_ns = self._next_start_ns()
+        lead_ns = -min([0, *(fault.wait_ns if fault.at_ns is None else fault.at_ns for fault in episode.faults)])
+        running = self._running = _Running(episode, from_ns, active_ns=from_ns + lead_ns + episode.open_ns)
+        running.indexes = self.append(episode.faults, from_ns, from_ns + lead_ns, episode.label)
+        self._count += bool(episode.faults)
+        episode.faults.clear()
+        return running
 
-    def _recovery(self) -> Steps:
-        """Wait until changes succeed, however long that takes: further faults could hide that the system is stuck. Then wait
-        for every running node to answer, but not much longer than that has ever taken."""
-        began_ns = self._now_ns
-        yield lambda: self._now_ns >= began_ns + GRID_NS and bool(self._client_totals())
-        before = dict(self._client_totals())
-        yield lambda: self._served_since(before, began_ns)
-        if not self._offer.names_leader and self._nodes > 1 and self._now_ns - began_ns > 2 * self.unit_ns:
-            self._failovers_ns.append((self._now_ns - began_ns) // 2)  # it includes the restart
+    def _extend(self, running: _Running) -> None:
+        """Add the faults that have been written since. Their times count from now."""
+        episode = running.episode
+        running.indexes += self.append(episode.faults, running.from_ns, self.world.now_ns() + SOON_NS, episode.label)
+        episode.faults.clear()
 
-        def lagging() -> set[int]:
-            totals = self._client_totals()
-            counted = {view.id: f"answers {view.id}" for view in self.world.agents() if view.up}
-            return {node for node, key in counted.items() if key in before and totals.get(key, 0) <= before[key]}
+    def _play(self, episode: Episode, follow_up: str = "") -> Steps:
+        running = self._start(episode)
+        open_ns = running.active_ns
+        yield lambda: self._wake_at(open_ns - 1)
+        self._survey.begin(episode.context, lines=episode.context == episode.stimulus)
+        yield lambda: running.struck is not None or self._settled(running)
+        names, first = self.names_at(running.from_ns), running.indexes[:1]
+        plain = episode.label == ELECTION and first[0] in self.waited_ns
+        self._survey.end(self._roles(names, episode.subject), election=plain)
+        self._knowledge.add(Memory(failovers_ns=[self.waited_ns[first[0]]] if plain else []))
+        episode.part = FOLLOW_UP
+        if running.struck is not None:
+            node = _alias(names, self._names[running.struck])
+            self._survey.begin(aftermath(episode.strike), lines=False)
+            if follow_up == follow_ups.AGAIN:
+                follow_ups.strike_again(episode, node)
+                self._extend(running)
+            yield lambda: self._settled(running)
+        yield from self._finish(running)
+        if running.struck is not None:
+            self._survey.end({running.struck: SUBJECT})
+            if follow_up == follow_ups.RELY_LATER:
+                follow_ups.rely_on_it_later(episode, node)
+                self._extend(running)
+                yield lambda: self._settled(running)
+                yield from self._finish(running)
+        self._knowledge.add(Memory(episodes=1))
 
-        bound_ns = min(self.plan.settle_ns, max(3 * self._recovery_ns, 4 * self.unit_ns, 5 * SECOND))
-        yield lambda: lagging() <= self._silent or self._now_ns > began_ns + bound_ns
-        self._silent = lagging()
-        self._recovery_ns = max(self._recovery_ns, min(self._now_ns - began_ns, bound_ns))
+    def _wake_at(self, time_ns: int) -> bool:
+        self._tick_ns = min(self._tick_ns, time_ns) if self._now_ns < time_ns else self._tick_ns
+        return self._now_ns >= time_ns
 
-    def _served_since(self, before: dict[str, int], began_ns: int) -> bool:
-        if self._now_ns > began_ns + self.plan.settle_ns:
-            self._extending = False
-        return successes(self._client_totals()) > successes(before)
+    def _settled(self, running: _Running) -> bool:
+        """Only backgrounds are still active, and the sites have had time to appear."""
+        faults, busy = self.plan.faults, self.busy()
+        if any(
+            index in busy and (faults[index].duration_ns >= 0 or index not in self._active) for index in running.indexes
+        ):
+            running.active_ns = max(running.active_ns, self._now_ns)
+            return False
+        patient = not self.waiting().isdisjoint(running.indexes) or (running.struck is None and running.episode.context)
+        return self._now_ns >= running.active_ns + (running.episode.patience_ns if patient else 0)
+
+    def _finish(self, running: _Running) -> Steps:
+        """Close the episode, and verify that the system works. A further fault could cure a node that is stuck."""
+        episode = running.episode
+        for index in self.waiting().intersection(running.indexes):
+            if (fault := self.plan.faults[index]).name == STRIKE:
+                self._knowledge.note(f"missed in {episode.stimulus}: {event_of(fault.trigger)}")
+        self.cut_off(running.indexes)
+        yield lambda: not self.busy() and not self.waiting()
+        if running.indexes:
+            began_ns = self._now_ns
+            episode.faults.append(Fault(VERIFY, "all", at_ns=0))
+            self._extend(running)
+            yield lambda: not self.busy()
+            self._knowledge.add(Memory(recoveries_ns=[self._now_ns - began_ns]))
+
+    def _roles(self, names: dict[str, str], subject: str) -> dict[int, str]:
+        roles = {}
+        if self._offer.names_leader:
+            leader = self.world.leader()
+            roles = {} if leader is None else {leader: SUCCESSOR}
+            roles[self._names.index(names[LEADER])] = LEADING
+        return roles | ({self._names.index(names[subject]): SUBJECT} if subject else {})
+
+
+def _alias(names: dict[str, str], node: str) -> str:
+    return next(alias for alias, name in names.items() if name == node and alias != "@followers")

@@ -12,13 +12,18 @@ from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, PlanError, Storm, SystemUsed, validate
 from nemesis.port import AgentView, LinkRule
-from nemesis.storm.scenarios import SCENARIOS
-from nemesis.storm.scene import Offer
+from nemesis.sites import SiteWatcher
+from nemesis.storm.backgrounds import BACKGROUNDS, CALM
+from nemesis.storm.episode import Offer
+from nemesis.storm.follow_ups import FOLLOW_UPS, NOTHING
+from nemesis.storm.memory import Memory
 from nemesis.storm.scheduler import StormScheduler
+from nemesis.storm.stimuli import STIMULI
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 
 OFFERED = tuple(kind for kind in KINDS if kind not in ("members", "rot", "upgrade", "verify"))
+ACTIONS = ("compact", "remove", "add")
 TICK_NS = 20 * MILLISECOND
 
 
@@ -32,6 +37,10 @@ class Model:
         self.paused: set[int] = set()
         self.cuts: dict[int, set[tuple[int, int]]] = {}
         self.rows: list[tuple[Any, ...]] = []
+        self.sites = SiteWatcher()
+        self.verification = 0
+        self.actions: dict[str, str] = {}
+        self.members = set(range(nodes))
 
     def __getattr__(self, name: str) -> Callable[..., dict[str, Any]]:
         """Every other fault is accepted and changes nothing."""
@@ -76,10 +85,29 @@ class Model:
         return {"dropped": 1}
 
     def order_clients(self, word: str) -> None:
-        pass
+        order, *arguments = word.split()
+        self.verification += order == "verify"
+        if order == "act":
+            self.actions[arguments[0]] = "done"
 
     def client_report(self) -> dict[str, Any]:
-        return {"changes": self.changes, "paused": self.now, "surges": defaultdict(lambda: 1)}
+        return {
+            "changes": self.changes,
+            "paused": self.now,
+            "surges": defaultdict(lambda: 1),
+            "actions": self.actions,
+            "verification": {"number": self.verification, "stage": "done" if self._works() else "operations"},
+        }
+
+    def _works(self) -> bool:
+        return self._healthy(self.leads)
+
+    def sites_seen(self):
+        return self.sites.sites_seen()
+
+    def _reach(self, scheduler, node, sites):
+        for site in sites:
+            scheduler.observe(node, "replica", site, 0, self.now)
 
     def _healthy(self, node: int) -> bool:
         cut = set().union(*self.cuts.values())
@@ -88,7 +116,7 @@ class Model:
 
     def run(self, scheduler: ChainedScheduler) -> Plan:
         scheduler.start()
-        while self.now < scheduler.plan.duration_ns:
+        while self.now < scheduler.plan.duration_ns and not scheduler.verification.failed:
             tick_ns, due_ns = (self.now // TICK_NS + 1) * TICK_NS, scheduler.next_time_ns()
             self.now = max(self.now, min(tick_ns, scheduler.plan.duration_ns, tick_ns if due_ns is None else due_ns))
             if self.now == tick_ns:
@@ -98,13 +126,20 @@ class Model:
         return scheduler.plan
 
     def _tick(self, scheduler: ChainedScheduler) -> None:
+        self.sites.watch(scheduler.watched_kinds)
         if self._healthy(self.leads):
             self.healthy_ns, self.changes = self.now, self.changes + 1
-            scheduler.observe(self.leads, "replica", "synced", 0, self.now)
+            for node in filter(self._healthy, range(self.nodes)):
+                self._reach(scheduler, node, ["sent", *self.sites.file_operation(node, "sync", "log")])
+                if self.changes % 20 == 0:
+                    self._reach(
+                        scheduler, node, self.sites.file_operation(node, "rename", "new", f"snap-{self.changes}")
+                    )
         elif self.now >= self.healthy_ns + self.failover_ns:
             for node in filter(self._healthy, range(self.nodes)):
                 self.leads, self.healthy_ns = node, self.now
                 self.rows.append((self.now, "leader", -1, "", (f"n{node + 1}",), {}))
+                self._reach(scheduler, node, self.sites.log_lines(node, b"won at %d\n" % self.now))
                 if self.names_leader:
                     scheduler.observe(node, "replica", "leader", 0, self.now)
                 break
@@ -124,17 +159,27 @@ def plan_of(nodes: int = 3, seconds: int = 10, **fields: Any) -> Plan:
 
 
 def storm(
-    model: Model, seed: int, kinds: tuple[str, ...] = (), offered: Collection[str] = OFFERED, **more: Any
+    model: Model, seed: int, kinds: tuple[str, ...] = (), offered: Collection[str] = OFFERED, known=None, **more: Any
 ) -> Plan:
     plan = plan_of(model.nodes, seed=seed, storm=Storm(kinds), **more)
     offer = Offer(
-        tuple(offered), ("synced",), (), ("compact",), model.names_leader, 45 * SECOND, processes=(("n1", "store"),)
+        tuple(offered),
+        ("sent",),
+        (),
+        ACTIONS,
+        model.names_leader,
+        45 * SECOND,
+        processes=(("n1", "store"),),
+        undoes={"add": "remove"},
     )
-    return model.run(StormScheduler(plan, model, model.record, offer))
+    return model.run(StormScheduler(plan, model, model.record, offer, known=known))
 
 
-def only(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
-    monkeypatch.setattr("nemesis.storm.scheduler.SCENARIOS", [one for one in SCENARIOS if one.name == name])
+@pytest.fixture(scope="module")
+def campaign():
+    """The models and stored plans of runs that share a memory."""
+    memory, models = Memory(), [Model() for _ in range(12)]
+    return memory, models, [storm(model, seed, seconds=30, known=memory) for seed, model in enumerate(models)]
 
 
 @pytest.mark.parametrize(("nodes", "names_leader"), [(1, False), (2, True), (3, True), (3, False), (5, True)])
@@ -148,13 +193,92 @@ def test_the_stored_plan_repeats_the_run(nodes: int, names_leader: bool) -> None
         assert second.rows == first.rows
 
 
-def test_runs_vary_among_what_is_offered_and_harmless() -> None:
-    offered = set(OFFERED) - {"clock_jump"}
-    plans = [storm(Model(), seed, offered=sorted(offered), seconds=30) for seed in range(40)]
-    used = {fault.kind for plan in plans for fault in plan.faults}
-    assert used <= offered - {"corrupt", "wipe"}
-    assert len(used) >= 15
-    assert {fault.scenario for plan in plans for fault in plan.faults} >= {one.name for one in SCENARIOS}
+def test_plans_generated_with_a_memory_replay_without_it(campaign):
+    _, models, plans = campaign
+    for model, plan in zip(models[-4:], plans[-4:], strict=True):
+        validate(plan)
+        again = Model()
+        again.run(ChainedScheduler(plan, again, again.record))
+        assert again.rows == model.rows
+
+
+def test_a_campaign_uses_every_part_and_every_harmless_kind(campaign):
+    faults = [fault for plan in campaign[2] for fault in plan.faults]
+    assert {fault.kind for fault in faults if fault.name == "strike"} == set(OFFERED) - {"corrupt", "wipe"}
+    parts = {part for fault in faults for part in fault.scenario.split(" + ")}
+    assert parts >= {*BACKGROUNDS, *STIMULI, *FOLLOW_UPS, "action compact"} - {CALM, NOTHING, "long outage"}
+
+
+def test_a_rare_site_is_struck_about_as_often_as_a_frequent_one(campaign):
+    strikes = {site: sum(kinds.values()) for site, kinds in campaign[0].strikes.items()}
+    assert strikes["file:rename new -> snap-*"] > strikes["file:sync log"] / 3  # it occurs 20 times less often
+
+
+def test_the_line_of_a_new_leader_is_learned_and_ends_outages(campaign):
+    assert any(fault.until == "log:won at" for fault in campaign[2][-1].faults)
+
+
+def test_only_the_first_runs_of_a_campaign_measure_the_failover(campaign):
+    assert [plan.faults[0].scenario == "first failover" for plan in campaign[2][:4]] == [True, True, False, False]
+
+
+def test_every_episode_is_verified_before_the_next_begins(campaign):
+    for model, plan in zip(*campaign[1:], strict=True):
+        unverified = None
+        for _, edge, index, kind, _, evidence in model.rows:
+            if edge == "begin":
+                assert unverified in (None, plan.faults[index].from_ns)
+                unverified = plan.faults[index].from_ns
+            elif kind == "verify" and evidence.get("outcome") == "passed":
+                unverified = None
+
+
+def test_no_fault_follows_a_failed_verification():
+    class Stuck(Model):
+        def client_report(self):
+            stuck = {"number": self.verification, "missing": [("write", 0)]}
+            return super().client_report() | ({"verification": stuck} if self.verification == 3 else {})
+
+    plan = storm(Stuck(), 1, seconds=60)
+    assert [fault.kind for fault in plan.faults].count("verify") == 3
+    assert plan.faults[-1].kind == "verify"
+
+
+def test_an_action_is_undone_on_the_same_node(campaign):
+    removals = undone = 0
+    for model, plan in zip(*campaign[1:], strict=True):
+        begun = [
+            (plan.faults[row[2]].params["name"], row[4])
+            for row in model.rows
+            if row[1] == "begin" and row[3] == "action"
+        ]
+        for place, (name, nodes) in enumerate(begun):
+            removals += name == "remove"
+            undone += name == "remove" and all(("add", (node,)) in begun[place:] for node in nodes)
+    assert undone > removals * 0.6 > 3  # a run may end first
+
+
+def test_relying_on_a_node_leaves_only_it_and_the_lagging_minority(campaign):
+    checked = 0
+    for model, plan in zip(*campaign[1:], strict=True):
+        begun = {row[2]: row for row in model.rows if row[1] == "begin"}
+        for index, fault in enumerate(plan.faults):
+            if fault.name == "follow-up" and fault.target.startswith("others:") and index in begun:
+                episode = [one for one in begun if plan.faults[one].from_ns == fault.from_ns]
+                lagging = next(
+                    begun[one][4]
+                    for one in episode
+                    if plan.faults[one].until == "fault:strike" and plan.faults[one].name == "background"
+                )
+                assert not {*lagging, begun[index][5]["triggered_by"]} & set(begun[index][4])
+                checked += 1
+    assert checked > 5
+
+
+def test_without_a_leader_method_an_outage_lasts_until_the_others_serve():
+    model = Model(failover_ns=20 * SECOND, names_leader=False)
+    storm(model, 1, ("partition",), seconds=9)
+    assert model.failovers() >= 1
 
 
 @pytest.mark.parametrize("kind", OFFERED)
@@ -162,54 +286,6 @@ def test_every_kind_can_be_asked_for(kind: str) -> None:
     model = Model()
     storm(model, 1, (kind,), seconds=1)
     assert {begun for begun, _ in model.begun()} == {kind}
-
-
-def test_a_paused_leader_wakes_while_replies_from_before_the_election_are_on_their_way(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    only(monkeypatch, "late-replies")
-    model = Model()
-    plan = storm(model, 1)
-    times = {(row[1], row[2]): row[0] for row in model.rows}
-    pause = next(index for index, fault in enumerate(plan.faults) if fault.kind == "pause")
-    asleep_ns, awake_ns = times["begin", pause], times["end", pause]
-    assert any(row[1] == "leader" and asleep_ns < row[0] < awake_ns for row in model.rows)
-    arrivals_ns = {
-        asleep_ns + int(fault.params["delay_ns"])
-        for index, fault in enumerate(plan.faults)
-        if fault.params.get("peer") and times["begin", index] <= asleep_ns < times["end", index]
-    }
-    assert len(arrivals_ns) == 2 and min(arrivals_ns) >= awake_ns - TICK_NS
-
-
-class Compacting(Model):
-    def _tick(self, scheduler):
-        super()._tick(scheduler)
-        if self.now % (300 * MILLISECOND) == 0:
-            for node in filter(self._healthy, range(self.nodes)):
-                scheduler.observe(node, "replica", "renamed", 0, self.now)
-
-
-def test_when_a_node_compacts_the_leader_goes_away_and_a_lagging_node_returns(monkeypatch):
-    only(monkeypatch, "housekeeping")
-    model, offer = Compacting(), Offer(OFFERED, ("renamed",), (), (), True, 45 * SECOND)
-    plan = model.run(StormScheduler(plan_of(seed=1, storm=Storm()), model, model.record, offer))
-    times = {(row[1], row[2]): row[0] for row in model.rows}
-    faults = list(enumerate(plan.faults))
-    returns = {times["end", index] for index, one in faults if one.until and one.target == "agent:@follower2"}
-    departures = {times.get(("begin", index)) for index, one in faults if one.trigger and "@leader" in one.target}
-    assert len(returns & departures) >= 3
-    assert all(time_ns % (300 * MILLISECOND) == 0 for time_ns in returns & departures)
-
-
-def test_a_log_event_of_an_action_is_awaited_only_with_that_action() -> None:
-    offer = Offer(OFFERED, ("synced",), ("transfer_leadership",), ("transfer_leadership",), True, 45 * SECOND)
-    awaiting = set()
-    for seed in range(10):
-        model = Model()
-        plan = model.run(StormScheduler(plan_of(seed=seed, storm=Storm()), model, model.record, offer))
-        awaiting |= {fault.scenario for fault in plan.faults if "said:" in f"{fault.trigger} {fault.until}"}
-    assert awaiting == {"operator-action"}
 
 
 def test_a_run_goes_on_for_a_while_if_nobody_was_served_during_a_fault():

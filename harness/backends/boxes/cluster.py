@@ -42,11 +42,15 @@ from harness.backends.boxes.orders import (
     Help,
     Order,
     Place,
+    Reached,
     Ready,
     Renew,
     Said,
     Setup,
     Started,
+    Survey,
+    Surveyed,
+    Watch,
 )
 from harness.backends.boxes.supervisor import Supervisor
 from harness.backends.contract import BackendError, CannotRun
@@ -68,6 +72,7 @@ from nemesis.faults.interference import NEEDS_VIRTUAL_TIME
 from nemesis.plan import Plan, members
 from nemesis.port import Evidence, LinkRule, NotSupported
 from nemesis.processes import Tree
+from nemesis.sites import FILE, LOG, Sighting
 
 NO_CLOCKS = "boxes cannot change a program's clock; leave clock faults out, or use torture simulate"
 START_S = 60.0
@@ -103,6 +108,7 @@ class BoxedCluster(RealTimeBackend[BoxedNode]):
         self._helpers: list[Helper] = []
         self._watched: frozenset[str] = frozenset()
         self._ready = False
+        self._surveyed: list[Sighting] | None = None
 
     @property
     def started_ns(self) -> int:
@@ -222,6 +228,10 @@ class BoxedCluster(RealTimeBackend[BoxedNode]):
             elif isinstance(notice, Said):
                 if f"said:{notice.event}" in self._watched:
                     self.events.append(WatchedEvent(notice.number, f"said:{notice.event}", 0, 0))
+            elif isinstance(notice, Reached):
+                self.events += [WatchedEvent(notice.number, notice.site, 0, 0)] if notice.site in self._watched else []
+            elif isinstance(notice, Surveyed):
+                self._surveyed = notice.sightings
             elif isinstance(notice, Failed):
                 self._on_failed(notice)
             elif isinstance(notice, Ready):
@@ -312,18 +322,29 @@ class BoxedCluster(RealTimeBackend[BoxedNode]):
     # -- what nodes tell ----------------------------------------------------------------------------------------------
 
     def watch(self, kinds: Iterable[str]) -> None:
-        """Report these moments, and no others: started, said:NAME; a disk waits at appended and synced until ``go_on``."""
+        """Report these events and no others. A disk waits at a watched file operation until ``go_on``."""
         if self._watched == frozenset(kinds):
             return
         self._watched = frozenset(kinds)
+        if self._supervisor is not None:
+            self._supervisor.tell(Watch(sorted(kind for kind in self._watched if kind.startswith(LOG))))
         for member in self._members:
             if member.disk is not None:
                 member.disk.watch(self._watched)
 
+    def sites_seen(self) -> list[Sighting]:
+        """See ``nemesis.sites.SiteHost``. A plain folder shows no file operations."""
+        assert self._supervisor is not None
+        self._surveyed = None
+        self._supervisor.tell(Survey())
+        self._wait(lambda: self._surveyed is not None, START_S)
+        disks = ((member.id, member.disk) for member in self._members if member.disk is not None)
+        return [*(self._surveyed or ()), *(Sighting(node, *one) for node, disk in disks for one in disk.sites_seen())]
+
     def go_on(self, event: WatchedEvent) -> None:
         """Let the disk answer the operation that it holds; nothing for events at which nobody waits."""
         disk = self._members[event.agent].disk
-        if event.kind in MOMENTS and disk is not None:
+        if (event.kind in MOMENTS or event.kind.startswith(FILE)) and disk is not None:
             disk.go_on(event.kind, event.number)
 
     def stop_agents(self) -> None:

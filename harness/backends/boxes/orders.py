@@ -13,6 +13,7 @@ from typing import Literal
 import msgspec
 
 from harness.images.root import Root
+from nemesis.sites import Sighting
 
 MESSAGE_BYTES_MAX = 1 << 16
 """Longer orders come in a file of their own, as the last descriptor, behind the message LONG."""
@@ -131,6 +132,29 @@ class Help(msgspec.Struct, frozen=True, tag=True):
     """Pickled: the function, and its arguments."""
 
 
+class Watch(msgspec.Struct, frozen=True, tag=True):
+    """Report the log lines that match these sites, and no others."""
+
+    sites: list[str]
+
+
+class Survey(msgspec.Struct, frozen=True, tag=True):
+    """Answer with ``Surveyed``."""
+
+
+class Surveyed(msgspec.Struct, frozen=True, tag=True):
+    """The log sites that the nodes have reached since the previous ``Survey``."""
+
+    sightings: list[Sighting]
+
+
+class Reached(msgspec.Struct, frozen=True, tag=True):
+    """A node has printed a line that matches a watched site."""
+
+    number: int
+    site: str
+
+
 class Ready(msgspec.Struct, frozen=True, tag=True):
     """Setup is carried out."""
 
@@ -180,8 +204,8 @@ class Failed(msgspec.Struct, frozen=True, tag=True):
     incarnation: int = 0
 
 
-Order = Setup | Start | Revive | Began | Renew | Help
-Notice = Ready | Started | Ended | Exited | Said | Failed
+Order = Setup | Start | Revive | Began | Renew | Help | Watch | Survey
+Notice = Ready | Started | Ended | Exited | Said | Failed | Surveyed | Reached
 encode = msgspec.msgpack.Encoder().encode
 decode_order = msgspec.msgpack.Decoder(Order).decode
 decode_notice = msgspec.msgpack.Decoder(Notice).decode

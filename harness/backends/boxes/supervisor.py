@@ -77,6 +77,7 @@ from harness.ipc.children import Children, print_to, wait_or_kill
 from harness.ipc.seq_queue import SeqQueue
 from harness.moved import keep_old_names
 from harness.record import assertions
+from nemesis.sites import SIGHTINGS_PER_MESSAGE, SiteWatcher
 
 CLIENTS = "clients"
 CLOSE_S = 1.0
@@ -121,6 +122,7 @@ class _Server:
         self.channels: dict[int, _Channel] = {}
         self.assertion_files = AssertionFiles()
         self.poll = select.poll()
+        self.sites = SiteWatcher()
 
     def run(self) -> None:
         """Until the harness closes its end."""
@@ -152,6 +154,10 @@ class _Server:
                 self._revive(order)
             elif isinstance(order, Renew):
                 self._close_box(self._setup.nodes[order.node].address)
+            elif isinstance(order, orders.Watch):
+                self.sites.watch(order.sites)
+            elif isinstance(order, orders.Survey):
+                self._tell(orders.Surveyed(self.sites.sites_seen()[:SIGHTINGS_PER_MESSAGE]))
             elif isinstance(order, Began):
                 self.setup = msgspec.structs.replace(self._setup, started_ns=order.started_ns)
                 for output in self.outputs.values():
@@ -302,14 +308,20 @@ class _Server:
             fcntl.fcntl(near[-1], fcntl.F_SETPIPE_SZ, OUTPUT_BYTES)
         path = Path(setup.directory) / "logs" / program.log
         kept = NodeOutput(near, path, setup.log_events, setup.started_ns)
+        kept.on_lines = lambda lines: self._report_sites(order.node, lines)
         self.outputs[kept.fileno()] = _Output(order.node, order.incarnation, program.name, kept)
         self.poll.register(kept, select.POLLIN)
         return far
+
+    def _report_sites(self, node: int, lines: bytes) -> None:
+        for site in self.sites.log_lines(node, lines):
+            self._tell(orders.Reached(node, site))
 
     def _listen_to(self, output: _Output) -> bool:
         """One piece of what it says; whether more may come."""
         events = output.kept.read()
         for event in events or ():
+            self.sites.count(output.node, f"said:{event}")
             self._tell(Said(output.node, output.incarnation, event))
         if events is None:
             self.poll.unregister(output.kept)

@@ -43,6 +43,7 @@ from nemesis.faults import DISK_COUNTERS, KINDS, Parameter, beyond_disks, steps_
 from nemesis.faults.disks import DiskCondition, DiskSteps
 from nemesis.plan import MILLISECOND, SECOND, Plan, Virtual, encode_plan, members
 from nemesis.port import AgentView, Evidence, LinkRule, MemberChange, NotSupported
+from nemesis.sites import Sighting
 
 GRID_NS = 50 * MILLISECOND
 REPLACE_S = 10.0
@@ -52,7 +53,7 @@ ONLY_BUILT_IN = "only the built-in Paxos has this fault"
 
 class VirtualBackend(WithLoad):
     nodes_listen = True
-    moments = ("appended", "synced", "created", "renamed", "sent")
+    moments = ("sent",)
 
     def __init__(self, plan: Plan, directory: Path, data: Path, note: Note) -> None:
         self.plan, self.system, self.note = plan, system_of(plan), note
@@ -215,6 +216,9 @@ class VirtualBackend(WithLoad):
     def watch(self, kinds: Iterable[str]) -> None:
         self._watched = frozenset(kinds)
         self._code.watch(self._watched)
+
+    def sites_seen(self) -> list[Sighting]:
+        return list(self._call("scheduler.sites.sites_seen"))
 
     def survey_code(self, skip: Collection[str] | None) -> None:
         """From now on, note when each node first reaches each of its own lines, except the sites in ``skip``. None ends it."""

@@ -55,6 +55,7 @@ class Disk:
         self.device = home.stat().st_dev
         (home / "store").mkdir()
         self.volume = Volume(home / "store", 0, 0, now_ns=lambda: machine.scheduler.now)
+        self.volume.observer = self._report_sites
         self.counts = Counter(dict.fromkeys(COUNTS, 0))
         self.slow_sync_ns = 0
         self.fail_next_sync = False
@@ -67,6 +68,13 @@ class Disk:
         """The synced size of files that were created with O_TMPFILE, by their real numbers."""
         self.mappings = Mappings(machine, self.volume, self.device)
         self.space = Space(self.volume, machine.virtual.disk_mb << 20, lambda: self._inodes.values())
+
+    def _report_sites(self, operation: str, *paths: str) -> None:
+        machine = self.machine
+        for site in (
+            machine.scheduler.sites.file_operation(machine.number, operation, *paths) if machine.processes else ()
+        ):
+            machine.scheduler.report(machine.number, site)
 
     def inode(self, number: int) -> Inode | None:
         """None for a file that has no name, now or after a power cut."""

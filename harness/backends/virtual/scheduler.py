@@ -15,6 +15,7 @@ from typing import Any
 from harness.backends.virtual.messages import BOOT_NS
 from harness.backends.virtual.tracee import Process, Thread, Waiting
 from harness.backends.virtual.x86_64 import NUMBERS
+from nemesis.sites import SiteWatcher
 
 CALL_NS = 2_000
 """The virtual time that a system call takes. Computing takes none."""
@@ -34,6 +35,7 @@ class Scheduler:
         self.events: list[tuple[int, str]] = []
         """Watched events that the harness has not seen yet: node and kind. Nothing runs until it has."""
         self.watched: frozenset[str] = frozenset()
+        self.sites = SiteWatcher()
         self.suspended: Thread | None = None
         """The thread that caused the events. It runs next."""
         self.running: Thread | None = None

@@ -100,6 +100,7 @@ class Simulation:
 
     def run(self, until_ns: int, watched: frozenset[str]) -> None:
         self.scheduler.watched, began_ns = watched, self.scheduler.now
+        self.scheduler.sites.watch(watched)
         self.scheduler.run(until_ns)
         if self.scheduler.now // CHECK_EVERY_NS != began_ns // CHECK_EVERY_NS:
             for machine in self.nodes:
@@ -167,8 +168,15 @@ class Simulation:
         events = self.setup.log_events if machine.number >= 0 else {}
         log = OutputLog(self.directory / "logs" / log_name, events, started_ns, lambda: self.scheduler.now, decimals=6)
 
+        def report_sites(lines: bytes) -> None:
+            for site in self.scheduler.sites.log_lines(machine.number, lines) if machine.number >= 0 else ():
+                self.scheduler.report(machine.number, site)
+
+        log.on_lines = report_sites
+
         def take(stream: int, data: bytes) -> None:
             for event in log.take(data, stream):
+                self.scheduler.sites.count(machine.number, f"said:{event}")
                 self.scheduler.report(machine.number, f"said:{event}")
 
         def prepare_all() -> None:

@@ -20,6 +20,7 @@ import msgspec
 
 from harness.errors import HarnessFault
 from nemesis.port import Evidence
+from nemesis.sites import FILE
 
 ANSWER_S = 60.0
 """Longest wait for an answer; a power cut on gigabytes takes seconds."""
@@ -40,7 +41,8 @@ class DiskGone(HarnessFault):
 class DiskEvent(msgspec.Struct, frozen=True, tag=True):
     """A watched moment. The disk stands still until ``go_on``, ``let_go`` or ``power_off``."""
 
-    kind: Moment
+    kind: str
+    """One of ``MOMENTS``, or a file site."""
     number: int
     """Which write or sync of this disk, counted from 1."""
     file: str
@@ -95,7 +97,11 @@ class DiskControl:
 
     def watch(self, kinds: Iterable[str]) -> None:
         """Report these moments from now on, and no others; words that are no moments of a disk are passed over."""
-        self.ask("watch", [kind for kind in MOMENTS if kind in frozenset(kinds)])
+        self.ask("watch", sorted(kind for kind in kinds if kind in MOMENTS or kind.startswith(FILE)))
+
+    def sites_seen(self) -> list[tuple[str, int]]:
+        """Each file site since the previous call, and how often it was reached."""
+        return [(site, times) for _, site, times in self.ask("sites_seen")]
 
     def ping(self) -> None:
         """Returns when the server has answered."""

@@ -32,6 +32,7 @@ from harness.backends.boxes.disk.requests import WRITE_BYTES_MAX, Reply, Request
 from harness.backends.boxes.disk.volume import Coverage, Inode
 from nemesis.draws import stream
 from nemesis.port import Evidence
+from nemesis.sites import SIGHTINGS_PER_MESSAGE, Sighting, SiteWatcher
 
 HOLD_S = 2.0
 HOST_FAILURES = (errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EROFS, errno.EMFILE, errno.ENFILE, errno.ENOMEM)
@@ -99,6 +100,10 @@ class Server:
         self.power = True
         self.ended = self.close_asked = False
         self.buffer = memoryview(bytearray(WRITE_BYTES_MAX + 4096))
+        self._sites = SiteWatcher()
+        self._reached: list[str] = []
+        """The watched sites of the operation that is being answered."""
+        self.volume.observer = lambda *operation: self._reached.extend(self._sites.file_operation(0, *operation))
         self.requests = Requests(self.volume)
         self.answers = self.requests.answers | {
             Operation.WRITE: self.write,
@@ -182,6 +187,11 @@ class Server:
         self.reply(unique, b"", number)
 
     def reply(self, unique: int, body: bytes, error: int = 0) -> None:
+        """The answer is held back at each watched site that the operation has reached."""
+        while self._reached:
+            if self._holds_at(site := self._reached.pop(0)) and not error and self.held is None:
+                self._hold(wire.DiskEvent(site, unique, ""), unique, lambda: self.reply(unique, body))
+                return
         head = protocol.ANSWER.pack(protocol.ANSWER.size + len(body), -error, unique)
         try:
             os.writev(self.fuse_fd, [head, body])
@@ -200,7 +210,9 @@ class Server:
         synced = flags & os.O_DSYNC and not self.fail_sync
         """The kernel asks for a sync too, and it is that one that fails or is slow."""
         reply = protocol.WRITTEN.pack(written, 0)
-        if self._holds_at("appended") and not way & protocol.WRITE_FROM_MAPPING:
+        if way & protocol.WRITE_FROM_MAPPING:  # holding it would keep a page locked
+            self._reached.clear()
+        elif self._holds_at("appended"):
             return self.hold("appended", counts["writes"], inode, reply, synced=bool(synced))
         if synced:
             self.volume.sync(inode, data_only=True)
@@ -292,7 +304,7 @@ class Server:
         if self.close_asked:
             self.tell(wire.Answer())
 
-    def _holds_at(self, kind: wire.Moment) -> bool:
+    def _holds_at(self, kind: str) -> bool:
         return self.attended and kind in self.watched
 
     def hold(self, kind: wire.Moment, number: int, inode: Inode, reply: bytes, synced: bool = False) -> Reply:
@@ -304,13 +316,19 @@ class Server:
                 self.volume.sync(inode, data_only=True)
             self.reply(unique, reply)
 
-        event = wire.DiskEvent(kind, number, inode.name.decode(errors="backslashreplace"))
+        self._hold(wire.DiskEvent(kind, number, inode.name.decode(errors="backslashreplace")), unique, answer)
+        return None
+
+    def _hold(self, event: wire.DiskEvent, unique: int, answer: Callable[[], None]) -> None:
         self.held = _Held(event, unique, answer, time.monotonic_ns() + int(HOLD_S * 1e9))
         self.tell(event)
-        return None
 
     def watch(self, kinds: Iterable[str]) -> None:
         self.watched = frozenset(kinds)
+        self._sites.watch(self.watched)
+
+    def sites_seen(self) -> list[Sighting]:
+        return self._sites.sites_seen()[:SIGHTINGS_PER_MESSAGE]
 
     def go_on(self, kind: str = "", number: int = 0) -> None:
         """Answer the held request; if a moment is named, only if that one is still held."""
@@ -351,6 +369,7 @@ class Server:
         names = list(self.volume.top.entries)
         self.requests.forget_all()
         evidence = change()
+        self._reached.clear()
         self.power = True
         forget = [protocol.invalidate_entry(ROOT_NODE, name) for name in {*names, *self.volume.top.entries}]
         self._tell_kernel([*forget, protocol.invalidate_inode(ROOT_NODE)])
@@ -404,6 +423,7 @@ class Server:
     _orders: dict[str, Callable[..., Any]] = {  # noqa: RUF012
         "ping": lambda self: None,
         "watch": watch,
+        "sites_seen": sites_seen,
         "go_on": go_on,
         "let_go": let_go,
         "power_off": power_off,

@@ -55,6 +55,10 @@ _NO_REPLACE, _EXCHANGE = 1, 2
 _ZEROS = bytes(1 << 20)
 
 
+DEPTH_MAX = 64
+"""Reported paths are cut to this many names."""
+
+
 class Inode:
     """A file, folder, symbolic link, pipe or socket."""
 
@@ -65,6 +69,7 @@ class Inode:
         "device",
         "entries",
         "fd",
+        "folder",
         "gid",
         "held",
         "links",
@@ -96,7 +101,8 @@ class Inode:
         self.target = b""
         """Of a symbolic link."""
         self.name = b""
-        """Its latest, for reports."""
+        self.folder: Inode | None = None
+        """Its latest name and the folder of that name, for reports."""
         self.links = 0
         """Names it has now."""
         self.held = 0
@@ -118,6 +124,14 @@ class Inode:
     @property
     def is_folder(self) -> bool:
         return stat.S_ISDIR(self.mode)
+
+    def relative_path(self, *below: bytes) -> str:
+        """Its latest path below the top folder, or the path of the name ``below`` it."""
+        names, inode = list(below), self
+        while inode.folder is not None and len(names) < DEPTH_MAX:
+            names.append(inode.name)
+            inode = inode.folder
+        return b"/".join(reversed(names)).decode(errors="replace") or "."
 
 
 class NameChange:
@@ -153,6 +167,8 @@ class Volume:
         self.store = store
         self.top = Inode(TOP, stat.S_IFDIR | 0o755, uid, gid, self.now_ns())
         self.top.links = 1
+        self.observer: Callable[..., None] | None = None
+        """Called after each operation with its name and its paths, as ``nemesis.sites`` has them."""
         self.full = False
         self.refused = 0
         """Changes that found the disk full."""
@@ -173,6 +189,10 @@ class Volume:
         self._newest: tuple[Inode, int, int] | None = None
         """File, start and end of the write that was synced last."""
 
+    def _observe(self, operation: str, inode: Inode, *below: bytes) -> None:
+        if self.observer is not None:
+            self.observer(operation, inode.relative_path(*below))
+
     # -- names --------------------------------------------------------------------------------------------------------
 
     def find(self, folder: Inode, name: bytes) -> Inode:
@@ -186,6 +206,7 @@ class Volume:
         self._need_free(folder, name)
         inode = self.make_nameless(mode, uid, gid, folder)
         self._change_names((folder, name, inode))
+        self._observe("create", folder, name)
         return inode
 
     def make_nameless(self, mode: int, uid: int, gid: int, folder: Inode) -> Inode:
@@ -200,11 +221,13 @@ class Volume:
     def link(self, inode: Inode, folder: Inode, name: bytes) -> None:
         self._need_free(folder, name)
         self._change_names((folder, name, inode))
+        self._observe("create", folder, name)
 
     def remove(self, folder: Inode, name: bytes) -> None:
         if self.find(folder, name).entries:
             raise OSError(errno.ENOTEMPTY, "folder not empty")
         self._change_names((folder, name, None))
+        self._observe("remove", folder, name)
 
     def rename(self, folder: Inode, name: bytes, new_folder: Inode, new_name: bytes, flags: int = 0) -> None:
         inode, there = self.find(folder, name), new_folder.entries.get(new_name)
@@ -212,13 +235,14 @@ class Volume:
             raise OSError(errno.EINVAL, "unknown way to rename")
         if flags & _EXCHANGE:
             self._change_names((new_folder, new_name, inode), (folder, name, self.find(new_folder, new_name)))
-            return
-        if there is not None and flags & _NO_REPLACE:
+        elif there is not None and flags & _NO_REPLACE:
             raise FileExistsError(errno.EEXIST, "name is taken")
-        if there is not None and there.entries:
+        elif there is not None and there.entries:
             raise OSError(errno.ENOTEMPTY, "folder not empty")
-        if there is not inode:
+        elif there is not inode:
             self._change_names((new_folder, new_name, inode), (folder, name, None))
+        if self.observer is not None:
+            self.observer("rename", folder.relative_path(name), new_folder.relative_path(new_name))
 
     def _need_free(self, folder: Inode, name: bytes) -> None:
         if name in folder.entries:
@@ -255,7 +279,7 @@ class Volume:
     def _set_name(self, folder: Inode, name: bytes, inode: Inode | None) -> None:
         if inode is not None:
             inode.links += 1
-            inode.name = name
+            inode.name, inode.folder = name, folder
         previous = folder.entries.pop(name, None)
         if previous is not None:
             previous.links -= 1
@@ -314,6 +338,7 @@ class Volume:
         old = os.pread(fd, min(end, size) - offset, offset) if offset < size else b""
         written = os.pwrite(fd if through < 0 else through, data, offset)
         self.note_write(inode, offset, written, old, size)
+        self._observe("write", inode)
         return written
 
     def note_write(self, inode: Inode, offset: int, written: int, old: bytes, size: int) -> None:
@@ -349,6 +374,7 @@ class Volume:
         os.ftruncate(fd, size)
         inode.size = size
         inode.mtime_ns = inode.ctime_ns = now
+        self._observe("truncate", inode)
 
     def allocate(self, inode: Inode, offset: int, length: int, mode: int) -> None:
         """fallocate(2): reserves space, which a full disk still lets you write, or writes zeros."""
@@ -438,6 +464,8 @@ class Volume:
             self._forget_changes(inode, count)
         if self._names:
             self._sync_names(last_name)
+        if files:
+            self._observe("sync", files[0] if len(files) == 1 else self.top)
 
     def fail_sync(self, inode: Inode) -> None:
         """Writeback failed, and the kernel has dropped the pages: they read as before, or as zeros where the file grew.

@@ -1,0 +1,60 @@
+"""The files in which a run and a campaign store what the search has learned. Both have ``sites.json``."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any, TypeVar
+
+import msgspec
+
+from nemesis.storm.memory import Memory
+
+SITES, SEARCH = "sites.json", "search.json"
+T = TypeVar("T")
+
+
+class Step(msgspec.Struct, frozen=True):
+    """The totals of a search after one of its runs."""
+
+    episodes: int
+    sites: int
+    """File and log sites that are known."""
+    pairs: int
+    """Pairs of such a site and a fault kind that have been tried."""
+    lines_stalled: int
+    lines_covered: int
+
+
+class Search(msgspec.Struct):
+    """What a later campaign needs in order to continue this one."""
+
+    system: str = ""
+    """As ``--system`` takes it; empty for an object that was passed to the Python API."""
+    name: str = ""
+    options: dict[str, Any] = {}
+    next_seed: int = 0
+    progress: list[Step] = []
+    """One for each run, including those of the campaigns that this one continues."""
+
+
+def write_json(path: Path, content: object) -> None:
+    """Atomically, since a campaign may be killed at any time."""
+    scratch = path.with_suffix(".tmp")
+    scratch.write_bytes(msgspec.json.encode(content))
+    scratch.replace(path)
+
+
+def _read(path: Path, kind: type[T]) -> T | None:
+    try:
+        return msgspec.json.decode(path.read_bytes(), type=kind)
+    except (OSError, msgspec.DecodeError):
+        return None
+
+
+def read_sites(directory: Path) -> Memory | None:
+    """None if the file is missing or damaged."""
+    return _read(directory / SITES, Memory)
+
+
+def read_search(directory: Path) -> Search | None:
+    return _read(directory / SEARCH, Search)

@@ -1,0 +1,106 @@
+"""Backgrounds: conditions that begin before the stimulus. They last until the episode is closed, unless they say otherwise."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import msgspec
+
+from nemesis.aliases import LEADER
+from nemesis.faults.fault import LONGEST_NS
+from nemesis.plan import MILLISECOND
+from nemesis.storm.episode import OUTAGES, STRUCK, UNTIL_CLOSED, Episode, group
+from nemesis.storm.memory import STEADY
+from nemesis.storm.parameters import Parameters
+
+CALM, LAGGING, BUSY = "no background", "lagging minority", "busy clients"
+DEGRADING = ("drop", "duplicate", "reorder", "throttle", "stutter", "hog", "starve", "hold", "clock_drift")
+
+
+def lagging_minority(episode: Episode) -> None:
+    """A minority misses what the stimulus causes, and perhaps earlier writes. It returns at the strike."""
+    lead_ns = episode.span(0.2, 1)
+    if episode.stimulus != STEADY and episode.chance(0.6):
+        lead_ns = 0
+    until = {"until": STRUCK} if episode.strike else {}
+    at_ns = max(0, episode.open_ns - episode.unit_ns) - lead_ns
+    episode.take_away(group(episode.minority), UNTIL_CLOSED, at_ns=at_ns, **until)
+
+
+def isolated_leader(episode: Episode) -> None:
+    """The leader is on the small side of a partition. Usually it does not know yet when the stimulus begins."""
+    side = [LEADER, *episode.minority[1:]] if episode.chance(0.5) else [LEADER]
+    lead_ns = episode.span(0.005, 0.2) if episode.chance(0.75) else episode.span(1, 1.5)
+    episode.replace(group(side), episode.span(0.2, 1), "partition", at_ns=-lead_ns)
+
+
+def cut_links(episode: Episode) -> None:
+    """Two nodes cannot reach each other, or the network has another partial partition."""
+    lead_ns = episode.span(0.005, 0.3)
+    if episode.chance(0.6) and episode.has("drop"):
+        source = episode.pick(episode.nodes)
+        target = episode.pick([node for node in episode.nodes if node != source])
+        way = episode.pick(("both", "both", "out"))
+        episode.link("drop", source, target, UNTIL_CLOSED, -lead_ns, way=way, probability=1.0)
+    else:
+        episode.add("partition", episode.node(), UNTIL_CLOSED, at_ns=-lead_ns)
+
+
+def slow_links(episode: Episode) -> None:
+    """Widens the windows between the steps of a protocol."""
+    hop_ns = min(episode.span(0.02, 0.15), 100 * MILLISECOND)
+    episode.add("delay", "all", UNTIL_CLOSED, at_ns=-3 * hop_ns, params={"delay_ns": hop_ns, "way": "in"})
+
+
+def late_links(episode: Episode) -> None:
+    """The messages to or from one node take about as long as a timeout, so they arrive in a later round."""
+    node, lead_ns = episode.node(), episode.span(0.005, 0.5)
+    way = episode.pick(("in", "in", "out"))
+    for peer in [one for one in episode.nodes if one != node] if episode.chance(0.5) else [""]:
+        late: Parameters = {"delay_ns": min(episode.span(0.25, 2), LONGEST_NS), "way": way, "peer": peer}
+        episode.add("delay", node, UNTIL_CLOSED, at_ns=-lead_ns, params=late)
+
+
+def slow_disks(episode: Episode) -> None:
+    """Makes a node's background work overlap with its requests."""
+    delay_ns = min(episode.span(0.01, 0.1), 100 * MILLISECOND)
+    target = "all" if episode.chance(0.5) else episode.subject or episode.node()
+    episode.add("slow_sync", target, UNTIL_CLOSED, at_ns=-2 * delay_ns, params={"delay_ns": delay_ns})
+
+
+def wrong_clock(episode: Episode) -> None:
+    episode.add("clock_jump", episode.subject or episode.node(), UNTIL_CLOSED, at_ns=-episode.span(0.005, 0.2))
+
+
+def degraded(episode: Episode) -> None:
+    episode.add(episode.kind(*DEGRADING), episode.node(), UNTIL_CLOSED, at_ns=-episode.span(0.05, 0.5))
+
+
+def busy_clients(episode: Episode) -> None:
+    """Every node gets writes around the strike, so that short windows hold some."""
+    load: Parameters = {"clients": 2, "per_second": 40}
+    episode.surge("all", episode.span(0.5, 1), at_ns=episode.open_ns - episode.unit_ns // 20, params=load)
+
+
+class Background(msgspec.Struct, frozen=True):
+    write: Callable[[Episode], None]
+    weight: float
+    needs: tuple[str, ...]
+    nodes: int = 2
+    takes_minority: bool = False
+    disrupts: bool = True
+    """It may cause elections or errors by itself."""
+
+
+BACKGROUNDS = {
+    CALM: Background(lambda _: None, 3.0, (), nodes=1, disrupts=False),
+    LAGGING: Background(lagging_minority, 2.0, OUTAGES, nodes=3, takes_minority=True),
+    "isolated leader": Background(isolated_leader, 1.0, ("partition",), nodes=3, takes_minority=True),
+    "cut links": Background(cut_links, 1.0, ("partition", "drop"), nodes=3),
+    "slow links": Background(slow_links, 1.5, ("delay",), disrupts=False),
+    "late links": Background(late_links, 1.5, ("delay",)),
+    "slow disks": Background(slow_disks, 1.0, ("slow_sync",), nodes=1, disrupts=False),
+    "wrong clock": Background(wrong_clock, 0.7, ("clock_jump",), nodes=1),
+    "degraded": Background(degraded, 0.5, DEGRADING, nodes=1),
+    BUSY: Background(busy_clients, 0.7, ("surge",), nodes=1, disrupts=False),
+}

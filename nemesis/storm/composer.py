@@ -1,0 +1,128 @@
+"""Chooses the parts of the next episode. Each choice depends on the earlier ones, and takes the option that has been tried
+least for its weight, so a campaign covers the combinations evenly instead of by chance."""
+
+from __future__ import annotations
+
+from nemesis.aliases import LEADER
+from nemesis.storm import stimuli
+from nemesis.storm.backgrounds import BACKGROUNDS, BUSY, CALM, LAGGING
+from nemesis.storm.episode import BACKGROUND, FOLLOW_UP, STIMULUS, STRIKE, Episode
+from nemesis.storm.follow_ups import FOLLOW_UPS, NOTHING, RESTART
+from nemesis.storm.memory import LINES_KNOWN, STEADY
+from nemesis.storm.stimuli import ACTION, ACTIONS_WEIGHT, ELECTION, LONG_OUTAGE, STIMULI, Stimulus
+from nemesis.storm.strikes import STALL, class_of, stall_at_lines, strike
+
+NEVER_STRUCK = 4.0
+"""Factor for a fault kind that the campaign has not used as a strike."""
+UNDOING_NOTHING = 0.1
+"""Factor for an action that undoes another, when there is nothing to undo."""
+SECOND_BACKGROUND = 0.3
+WITH_LINES = 6.0
+"""Factor for stalls if the program's source lines are known."""
+
+
+def compose(episode: Episode, action: tuple[str, str] | None = None) -> str:
+    """Write an episode, and return the name of its follow-up. ``action``: the stimulus must be this action, on this node."""
+    name = episode.stimulus = f"{ACTION} {action[0]}" if action else _choose_stimulus(episode)
+    stimulus = STIMULI.get(name) or Stimulus(lambda one: stimuli.action(one, name.partition(" ")[2]), 0, alone=0.3)
+    surveyed = name in episode.knowledge.known.observed
+    alone = stimulus.alone if surveyed else 0.7
+    if episode.choose(f"strike in {name}", {"no": alone, "yes": 1 - alone}) == "yes":
+        episode.strike = _choose_strike(episode)
+    follow_up = _choose_follow_up(episode)
+    backgrounds = _choose_backgrounds(episode, stimulus, follow_up) if surveyed or episode.strike else []
+    episode.lagging = LAGGING in backgrounds
+    episode.context = " with ".join([name, *[one for one in backgrounds if BACKGROUNDS[one].disrupts][:1]])
+    if name.startswith(ACTION):
+        episode.subject = action[1] if action else _choose_subject(episode, backgrounds)
+
+    episode.part = STIMULUS
+    stimulus.write(episode)
+    episode.part = BACKGROUND
+    for background in backgrounds:
+        BACKGROUNDS[background].write(episode)
+    episode.part = STRIKE
+    if episode.strike and not (episode.strike == STALL and stall_at_lines(episode, follow_up == RESTART)):
+        strike(episode, brief=follow_up != NOTHING)
+    episode.part = FOLLOW_UP
+    if write := FOLLOW_UPS[follow_up].write:
+        write(episode)
+    parts = (*backgrounds, name, episode.strike, follow_up)
+    episode.label = " + ".join(part for part in parts if part not in ("", CALM, NOTHING))
+    return follow_up
+
+
+def single(episode: Episode, kind: str | None) -> Episode:
+    """An episode that has one fault of this kind, and nothing else."""
+    episode.part, episode.strike, episode.label = STRIKE, kind or "", f"single {kind}"
+    strike(episode, brief=False, at_site=False)
+    return episode
+
+
+def _possible(episode: Episode, needs: tuple[str, ...], nodes: int) -> bool:
+    return len(episode.nodes) >= nodes and (not needs or episode.has(*needs))
+
+
+def _choose_stimulus(episode: Episode) -> str:
+    weights = {name: one.weight for name, one in STIMULI.items() if _possible(episode, one.needs, one.nodes)}
+    if LONG_OUTAGE in weights:  # it matters most if shorter outages have made no difference
+        weights[LONG_OUTAGE] *= 0 if not episode.offer.failover_ns else 1 if episode.knowledge.failover_ns else 10
+    actions = episode.offer.actions if episode.has(ACTION) else ()
+    shares = {name: UNDOING_NOTHING if name in episode.offer.undoes else 1.0 for name in actions}
+    weights |= {f"{ACTION} {name}": ACTIONS_WEIGHT * share / sum(shares.values()) for name, share in shares.items()}
+    if _knows_lines(episode):
+        weights[STEADY] *= 1.5
+    return episode.choose("stimulus", weights)
+
+
+def _knows_lines(episode: Episode) -> bool:
+    return episode.knowledge.count(LINES_KNOWN) > 0
+
+
+def _choose_strike(episode: Episode) -> str:
+    weights = {
+        kind: weight * (1.0 if episode.knowledge.count(f"strike: {kind}") else NEVER_STRUCK)
+        for kind, weight in episode.kinds.items()
+    }
+    if STALL in weights and _knows_lines(episode):
+        weights[STALL] *= WITH_LINES * (3 if episode.stimulus == STEADY else 1)
+    kind = episode.choose(f"kind in {episode.stimulus}", weights)
+    episode.knowledge.note(f"strike: {kind}")
+    return kind
+
+
+def _choose_follow_up(episode: Episode) -> str:
+    if not episode.strike:
+        return NOTHING
+    strike_class = class_of(episode.strike)
+    weights = {
+        name: one.weights.get(strike_class, 0.0)
+        for name, one in FOLLOW_UPS.items()
+        if _possible(episode, one.needs, one.nodes)
+    }
+    return episode.choose(f"follow-up of {strike_class} in {episode.stimulus}", weights)
+
+
+def _choose_backgrounds(episode: Episode, stimulus: Stimulus, follow_up: str) -> list[str]:
+    weights = {
+        name: one.weight
+        for name, one in BACKGROUNDS.items()
+        if _possible(episode, one.needs, one.nodes) and not (one.takes_minority and stimulus.takes_minority)
+    }
+    if episode.stimulus == ELECTION:
+        weights.pop("isolated leader", None)
+    if LAGGING in weights:
+        weights[LAGGING] *= FOLLOW_UPS[follow_up].lagging
+    weights[CALM] *= 4 if stimulus.takes_minority or episode.strike == STALL else 1
+    chosen = [episode.choose(f"background of {episode.stimulus} with {follow_up}", weights)]
+    rest = {name: weight for name, weight in weights.items() if not BACKGROUNDS[name].takes_minority}
+    rest = {name: weight * (3 if name == BUSY else 1) for name, weight in rest.items() if name not in (CALM, *chosen)}
+    if rest and episode.chance(SECOND_BACKGROUND):
+        chosen.append(episode.choose(f"second background with {chosen[0]}", rest))
+    return chosen
+
+
+def _choose_subject(episode: Episode, backgrounds: list[str]) -> str:
+    """The node that an action is called for. A background may have taken the last follower away."""
+    nodes = dict.fromkeys([LEADER, *episode.followers[:1], *episode.followers[-1:]], 1.0)
+    return episode.choose(f"subject of {episode.stimulus} with {backgrounds[:1]}", nodes)

@@ -1,0 +1,201 @@
+"""The vocabulary of episodes: what the system and the backend offer, and random choices sized by the failover time."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any, TypeVar
+
+import msgspec
+
+from nemesis.aliases import LEADER, follower_aliases
+from nemesis.draws import Draw, choice, weighted
+from nemesis.faults import KINDS, Fault, Parameter
+from nemesis.plan import MILLISECOND, SECOND
+from nemesis.storm.memory import Knowledge
+from nemesis.storm.parameters import log_uniform, parameters
+from nemesis.triggers import FAILOVER, FAULT, SAID, SERVED
+
+T = TypeVar("T")
+BACKGROUND, STIMULUS, STRIKE, FOLLOW_UP = "background", "stimulus", "strike", "follow-up"
+"""The ``name`` of a fault says which part of its episode it belongs to."""
+STRUCK = FAULT + STRIKE
+UNTIL_CLOSED = -1
+"""The duration of a background. The scheduler replaces it when the rest of the episode is over."""
+USUAL_UNIT_NS = 500 * MILLISECOND
+"""Stands for the failover time until one is measured."""
+SHORTEST_UNIT_NS = 250 * MILLISECOND
+LONGEST_SPAN_NS = 4 * SECOND
+"""Limit on a drawn length, unless that is less than two failovers."""
+LONGEST_SURGE_NS = SECOND
+CRASHES = ("kill", "power", "terminate")
+OUTAGES = ("partition", "pause", *CRASHES)
+"""Kinds that take a node away from the others."""
+_ELECTION = re.compile(r"elect|leader|promot|primary|master", re.IGNORECASE)
+
+
+class Offer(msgspec.Struct, frozen=True):
+    """What the backend and the system offer to a strategy."""
+
+    kinds: tuple[str, ...]
+    """Fault kinds that the backend can inject and that mean something for this system."""
+    moments: tuple[str, ...] = ()
+    """Trigger events that need not be learned, such as ``sent``."""
+    log_events: tuple[str, ...] = ()
+    actions: tuple[str, ...] = ()
+    names_leader: bool = False
+    failover_ns: int = 0
+    """The longest that a failover may take; 0: the system does not fail over."""
+    excluded: tuple[str, ...] = ()
+    """Kinds that the system does not claim to tolerate."""
+    processes: tuple[tuple[str, str], ...] = ()
+    """(node, name) of each process of the nodes that have several."""
+    undoes: dict[str, str] = {}
+    """Action -> the action that it undoes."""
+
+
+class Episode:
+    """Collects the faults of one episode. Times count from the start of the stimulus, so a background has negative ones."""
+
+    def __init__(self, offer: Offer, kinds: Mapping[str, float], nodes: int, knowledge: Knowledge, draw: Draw) -> None:
+        """``kinds``: those of this run, with their weights."""
+        self.offer = offer
+        self.kinds = kinds
+        self.knowledge = knowledge
+        self.draw = draw
+        self.unit_ns = max(SHORTEST_UNIT_NS, knowledge.failover_ns or USUAL_UNIT_NS)
+        """The time of a failover."""
+        self.fails_over = offer.names_leader and knowledge.failover_ns is not None
+        self.followers = follower_aliases(nodes)
+        self.nodes = [LEADER, *self.followers]
+        spare = max(1, len(self.followers) // 2)
+        self.minority, self.witnesses = self.followers[-spare:], self.followers[:-spare]
+        """As many followers as the others can do without, and the remaining followers."""
+        self.faults: list[Fault] = []
+        self.part = STIMULUS
+        """The part that is being written."""
+        self.label = ""
+        self.stimulus = ""
+        self.context = ""
+        """The name under which its sites are remembered: the stimulus, with the background if that causes sites of its own."""
+        self.subject = ""
+        """The node that the stimulus acts on, if there is one."""
+        self.lagging = False
+        """The background keeps the minority away, so the cluster has no node to spare."""
+        self.open_ns = 0
+        """When the strike begins to wait for its site."""
+        self.window_ns = self.unit_ns // 2
+        """For how long after that a strike without a site may fall."""
+        self.patience_ns = self.unit_ns // 2
+        """How long triggers are still awaited after the last fault has ended."""
+        self.strike = ""
+        """The kind of the strike; empty if there is none."""
+        self.struck: list[str] = []
+        """The nodes that are struck, where that is known in advance."""
+
+    # Random choices.
+
+    def chance(self, probability: float) -> bool:
+        return self.draw() < probability
+
+    def pick(self, items: Sequence[T]) -> T:
+        return choice(self.draw, items)
+
+    def choose(self, decision: str, weights: Mapping[str, float]) -> str:
+        return self.knowledge.choose(decision, weights, self.draw)
+
+    def span(self, lowest: float, highest: float) -> int:
+        """A time between these multiples of the failover time. Each order of magnitude is equally likely."""
+        highest_ns = min(highest * self.unit_ns, max(LONGEST_SPAN_NS, 2 * self.unit_ns))
+        return int(log_uniform(self.draw, min(lowest * self.unit_ns, highest_ns), highest_ns)) // 1000 * 1000
+
+    def instant(self) -> int:
+        """The delay between an event and the fault that it triggers: none, or about as long as a few messages take."""
+        return 0 if self.chance(0.6) else int(log_uniform(self.draw, 0.2 * MILLISECOND, 0.1 * self.unit_ns))
+
+    def downtime(self) -> int:
+        return 0 if self.chance(0.5) else self.span(0.02, 0.6)
+
+    def node(self) -> str:
+        """Any node, the leader about half of the time."""
+        return LEADER if self.chance(0.3) else self.pick(self.nodes)
+
+    def kind(self, *among: str) -> str | None:
+        """One of these kinds; None if the run has none of them."""
+        weights = {kind: weight for kind, weight in self.kinds.items() if kind in among}
+        return weighted(self.draw, weights) if weights else None
+
+    def has(self, *kinds: str) -> bool:
+        return not self.kinds.keys().isdisjoint(kinds)
+
+    def election_events(self) -> list[str]:
+        """Events that mark a new leader: the system's own, or else learned ones. Both come sooner than ``failover``."""
+        names = [name for name in self.offer.log_events if _ELECTION.search(name) and name not in self.offer.actions]
+        return [SAID + name for name in names] or self.knowledge.election_sites()
+
+    def election(self) -> str | None:
+        events = self.election_events()
+        return self.pick(events) if events else FAILOVER if self.fails_over else None
+
+    # Faults.
+
+    def add(
+        self,
+        kind: str | None,
+        target: str,
+        length_ns: int,
+        *,
+        at_ns: int = 0,
+        on: str | None = None,
+        params: Mapping[str, Parameter] | None = None,
+        **fields: Any,
+    ) -> None:
+        """Add a fault, unless the run lacks its kind. It starts at ``at_ns``, or at the first event ``on`` after that time."""
+        if kind is None or kind not in self.kinds or not target:
+            return
+        fields |= {"at_ns": at_ns, "after_ns": 0} if on is None else {"trigger": on, "wait_ns": at_ns}
+        drawn = parameters(kind, self.draw, self.unit_ns, self.offer.actions) | dict(params or {})
+        if length_ns != UNTIL_CLOSED and (KINDS[kind].lasts or kind == "pause" or fields.get("until")):
+            length_ns = max(length_ns, self.unit_ns // 20)
+        target = f"agent:{target}" if target.startswith("@") else target
+        self.faults.append(Fault(kind, target, duration_ns=length_ns, params=drawn, name=self.part, **fields))
+
+    def crash_kind(self) -> str | None:
+        """A power cut shows most of what a kill shows, and more."""
+        return "power" if "power" in self.kinds and self.chance(0.4) else self.kind(*CRASHES)
+
+    def crash(self, target: str, length_ns: int | None = None, **when: Any) -> None:
+        self.add(self.crash_kind(), target, self.downtime() if length_ns is None else length_ns, **when)
+
+    def take_away(self, target: str, length_ns: int, kind: str | None = None, **when: Any) -> None:
+        """Make the target useless to the others, by any kind that can."""
+        kind = kind or self.kind(*OUTAGES)
+        shape: dict[str, Parameter] = {"shape": "isolate"}
+        if self.chance(0.2):
+            shape = {"shape": "one_way", "direction": self.pick(("mute", "mute", "deaf"))}
+        self.add(kind, target, length_ns, params=shape if kind == "partition" else None, **when)
+
+    def replace(self, target: str, linger_ns: int, kind: str | None = None, **when: Any) -> None:
+        """Take the leader away until another node has led for ``linger_ns``."""
+        if election := self.election():
+            self.take_away(target, 4 * self.unit_ns + linger_ns, kind, until=election, linger_ns=linger_ns, **when)
+        else:
+            self.do_without(target, linger_ns + self.unit_ns, kind, **when)
+
+    def do_without(self, target: str, linger_ns: int, kind: str | None = None, **when: Any) -> None:
+        """Take any nodes away until the others have served writes for ``linger_ns``."""
+        bound_ns = 4 * self.unit_ns + self.knowledge.recovery_ns // 2 + linger_ns
+        self.take_away(target, bound_ns, kind, until=SERVED, linger_ns=linger_ns, **when)
+
+    def surge(self, target: str, length_ns: int, **when: Any) -> None:
+        """More writes for a while. They are the most expensive part of a run, so it is a short while."""
+        self.add("surge", target, min(length_ns, LONGEST_SURGE_NS), **when)
+
+    def link(self, kind: str, source: str, target: str, length_ns: int, at_ns: int = 0, **params: Parameter) -> None:
+        """A fault on the messages from one node to another, or with ``way="both"`` between them."""
+        self.add(kind, source, length_ns, at_ns=at_ns, params={"way": "out", "peer": target, **params})
+
+
+def group(nodes: Sequence[str]) -> str:
+    """Several nodes as one target."""
+    return ",".join(nodes)

@@ -1,0 +1,84 @@
+"""Follow-ups: a strike rarely breaks a promise by itself. These make the damage matter before the cluster can repair it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+import msgspec
+
+from nemesis.storm.episode import CRASHES, OUTAGES, STRUCK, Episode, group
+from nemesis.storm.strikes import CRASH, DISTURBANCE, ERROR, OUTAGE, STALL, aftermath, class_of, trigger_for
+
+NOTHING, RESTART, RELY, ABANDON = "no follow-up", "restart it", "rely on it", "go on without it"
+AGAIN, RELY_LATER = "strike again", "rely on it later"
+
+
+def _others(episode: Episode) -> str:
+    """The nodes that know what the struck node knows."""
+    return f"others:{group(episode.minority)}" if episode.lagging else "others"
+
+
+def restart_it(episode: Episode) -> None:
+    """The struck node crashes while it is stalled, or soon after another strike, and recovers from its disk."""
+    kind, after_ns = episode.crash_kind(), episode.span(0.15, 0.7)
+    if episode.strike == STALL and episode.has("kill") and episode.chance(0.5):
+        kind = "kill"  # keeps what the other threads have written meanwhile
+    for event in [f"agent {node} {STRUCK}" for node in episode.struck] or [STRUCK]:
+        episode.add(kind, "it", episode.downtime() // 4, on=event, after_ns=after_ns)
+
+
+def rely_on_it(episode: Episode) -> None:
+    """The other up-to-date nodes go away. The struck node and the lagging minority must continue from what it has kept."""
+    after_ns = episode.span(0.1, 0.4) if class_of(episode.strike) == ERROR else 0
+    if class_of(episode.strike) != CRASH and episode.chance(0.7):
+        episode.crash("it", 0, on=STRUCK, after_ns=after_ns)
+    episode.do_without(_others(episode), episode.span(0.1, 0.6), on=STRUCK, after_ns=after_ns)
+
+
+def go_on_without_it(episode: Episode) -> None:
+    """The struck node stays away until the others serve again. They may restart first, and keep only what is on their disks."""
+    kind = episode.strike if episode.strike in OUTAGES else episode.kind("partition") or episode.kind(*OUTAGES)
+    episode.do_without("it", episode.span(0.1, 1), kind, on=STRUCK)
+    if episode.chance(0.8 if episode.lagging else 0.4):
+        episode.crash(_others(episode), episode.span(0.005, 0.05), on=STRUCK)
+
+
+def strike_again(episode: Episode, node: str) -> None:
+    """The node is struck once more while it deals with the first strike."""
+    kind = episode.crash_kind() if episode.chance(0.7) else episode.kind(*OUTAGES, "io_error", STALL)
+    if kind is not None and (trigger := trigger_for(episode, kind, aftermath(episode.strike), node)):
+        episode.add(kind, "it", episode.span(0.02, 0.4), on=trigger)
+        episode.patience_ns = episode.unit_ns + episode.knowledge.recovery_ns // 2
+
+
+def rely_on_it_later(episode: Episode, node: str) -> None:
+    """After its recovery, the node acknowledges writes that a minority misses. Then it restarts and is their only source.
+    What a recovery leaves on the disk shows only in the next one."""
+    others = [one for one in episode.nodes if one != node]
+    lagging, leaving = others[-len(episode.minority) :], others[: -len(episode.minority)]
+    when: dict[str, Any] = {"at_ns": episode.span(0.5, 1.2)}
+    episode.take_away(group(lagging), when["at_ns"])
+    episode.crash(node, episode.span(0.005, 0.1), **when)
+    episode.do_without(group(leaving), episode.span(0.1, 0.6), **when)
+
+
+class FollowUp(msgspec.Struct, frozen=True):
+    write: Callable[[Episode], None] | None
+    weights: dict[str, float]
+    """By the class of the strike."""
+    needs: tuple[str, ...] = ()
+    nodes: int = 1
+    lagging: float = 1.0
+    """Factor on the weight of the background ``lagging minority``."""
+
+
+FOLLOW_UPS = {
+    NOTHING: FollowUp(None, {CRASH: 2.0, OUTAGE: 3.0, ERROR: 1.0, STALL: 2.0, DISTURBANCE: 3.0}),
+    RESTART: FollowUp(restart_it, {OUTAGE: 0.5, ERROR: 4.0, STALL: 5.0, DISTURBANCE: 1.0}, CRASHES),
+    RELY: FollowUp(rely_on_it, {CRASH: 4.0, OUTAGE: 0.5, ERROR: 1.5, STALL: 0.2, DISTURBANCE: 0.5}, OUTAGES, 3, 30.0),
+    ABANDON: FollowUp(go_on_without_it, {CRASH: 2.0, OUTAGE: 4.0, STALL: 0.5, DISTURBANCE: 2.0}, OUTAGES, 2, 6.0),
+    AGAIN: FollowUp(None, {CRASH: 1.5, OUTAGE: 0.3, ERROR: 0.7}, CRASHES),
+    RELY_LATER: FollowUp(None, {CRASH: 1.5, OUTAGE: 0.7, ERROR: 1.0, DISTURBANCE: 0.5}, CRASHES, 3),
+}
+"""The last two need to know the struck node, so the scheduler adds them during the episode."""

@@ -1,0 +1,131 @@
+"""What the search has seen and tried. All of it is counts, so the memories of runs can be added in any order."""
+
+from __future__ import annotations
+
+import statistics
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
+
+import msgspec
+
+from nemesis.draws import Draw
+from nemesis.sites import CODE
+
+STEADY, SURGE = "steady load", "surge"
+"""The contexts without faults."""
+SUBJECT, LEADING, SUCCESSOR, OTHER = "subject", "leader", "successor", "other"
+"""The role of a node in an episode: the one that the stimulus acts on, the leader before it or after it, or any other."""
+LINES_KNOWN = "lines known"
+"""In ``Memory.tried`` once source lines have been observed."""
+TIMES_KEPT = 15
+MOST_SITES = 30_000
+"""Limit on the sites of one context."""
+
+
+class Memory(msgspec.Struct, omit_defaults=True):
+    """The content of ``sites.json``. A *context* is a stimulus, a stimulus with a background, or the aftermath of a strike."""
+
+    episodes: int = 0
+    observed: dict[str, int] = {}
+    """Context -> how often its sites were surveyed."""
+    sites: dict[str, dict[str, dict[str, tuple[int, int]]]] = {}
+    """Context -> site -> role -> how many nodes reached it, and how often in all."""
+    strikes: dict[str, dict[str, int]] = {}
+    """Site -> fault kind -> how often it struck there."""
+    tried: dict[str, int] = {}
+    """A choice of the composer -> how often it was made."""
+    election_votes: dict[str, int] = {}
+    """Log site -> evidence that only a new leader prints it."""
+    failovers_ns: list[int] = []
+    recoveries_ns: list[int] = []
+    """How long recent verifications took."""
+
+    def add(self, other: Memory) -> None:
+        self.episodes += other.episodes
+        _add_counts(self.observed, other.observed)
+        _add_counts(self.tried, other.tried)
+        _add_counts(self.election_votes, other.election_votes)
+        for site, kinds in other.strikes.items():
+            _add_counts(self.strikes.setdefault(site, {}), kinds)
+        for context, sites in other.sites.items():
+            known = self.sites.setdefault(context, {})
+            for site, roles in sites.items():
+                if site in known or len(known) < MOST_SITES:
+                    mine = known.setdefault(site, {})
+                    for role, (nodes, times) in roles.items():
+                        before = mine.get(role, (0, 0))
+                        mine[role] = (before[0] + nodes, before[1] + times)
+        self.failovers_ns = (self.failovers_ns + other.failovers_ns)[-TIMES_KEPT:]
+        self.recoveries_ns = (self.recoveries_ns + other.recoveries_ns)[-TIMES_KEPT:]
+
+    def all_sites(self) -> set[str]:
+        return {*self.strikes, *(site for sites in self.sites.values() for site in sites)}
+
+    def observable_sites(self) -> set[str]:
+        """The known sites other than source lines."""
+        return {site for site in self.all_sites() if not site.startswith(CODE)}
+
+
+def _add_counts(counts: dict[str, int], more: Mapping[str, int]) -> None:
+    for key, count in more.items():
+        counts[key] = counts.get(key, 0) + count
+
+
+class Observation(NamedTuple):
+    site: str
+    role: str
+    times: int
+
+
+class Knowledge:
+    """A run's view of the memory. ``known`` includes earlier runs; ``learned`` is what this run adds."""
+
+    def __init__(self, known: Memory | None = None) -> None:
+        self.known = known or Memory()
+        self.learned = Memory()
+
+    def add(self, news: Memory) -> None:
+        self.known.add(news)
+        self.learned.add(news)
+
+    def count(self, choice: str) -> int:
+        return self.known.tried.get(choice, 0)
+
+    def note(self, choice: str) -> None:
+        self.add(Memory(tried={choice: 1}))
+
+    def choose(self, decision: str, weights: Mapping[str, float], draw: Draw) -> str:
+        """The option that is furthest behind its share. Unlike a random choice, this leaves no option out for long."""
+        options = (option for option, weight in weights.items() if weight > 0)
+        chosen = min(options, key=lambda option: (self.count(f"{decision}: {option}") + draw()) / weights[option])
+        self.note(f"{decision}: {chosen}")
+        return chosen
+
+    def observe(self, context: str, observations: Iterable[Observation]) -> None:
+        sites: dict[str, dict[str, tuple[int, int]]] = {}
+        for site, role, times in observations:
+            before = sites.setdefault(site, {}).get(role, (0, 0))
+            sites[site][role] = (before[0] + 1, before[1] + times)
+        self.add(Memory(observed={context: 1}, sites={context: sites}))
+
+    def observe_election(self, observations: list[Observation]) -> None:
+        """A line marks a new leader if every successor prints it once or twice, and no other node prints it."""
+        marks = {site for site, role, times in observations if role == SUCCESSOR and times <= 2}
+        marks -= {site for site, role, _ in observations if role != SUCCESSOR}
+        candidates = {*self.known.election_votes, *(one.site for one in observations)}
+        self.add(Memory(election_votes={site: 1 if site in marks else -3 for site in sorted(candidates)}))
+
+    def election_sites(self) -> list[str]:
+        """The best signs of a new leader so far."""
+        best = max(self.known.election_votes.values(), default=0)
+        return sorted(site for site, votes in self.known.election_votes.items() if votes == best > 0)
+
+    @property
+    def failover_ns(self) -> int | None:
+        return int(statistics.median(self.known.failovers_ns)) if self.known.failovers_ns else None
+
+    @property
+    def recovery_ns(self) -> int:
+        """How long the system needs after most episodes."""
+        times_ns = sorted(self.known.recoveries_ns)
+        return times_ns[len(times_ns) * 3 // 4] if times_ns else 0

@@ -1,0 +1,152 @@
+"""Stimuli: what makes a system run code other than its steady state. Each says when and for how long a strike may come."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import msgspec
+
+from nemesis.aliases import LEADER
+from nemesis.draws import between
+from nemesis.faults.fault import LONGEST_NS
+from nemesis.plan import MILLISECOND
+from nemesis.storm.episode import CRASHES, OUTAGES, STRUCK, UNTIL_CLOSED, Episode
+from nemesis.storm.memory import STEADY, SURGE
+from nemesis.triggers import ordinal
+
+ELECTION, ACTION, LONG_OUTAGE = "election", "action", "long outage"
+
+
+def steady_load(episode: Episode) -> None:
+    episode.window_ns = episode.patience_ns = min(episode.unit_ns, 600 * MILLISECOND)
+
+
+def surge(episode: Episode) -> None:
+    """Writes pile up until the nodes compact, rotate or flush their files."""
+    episode.surge(LEADER, 4 * episode.unit_ns, until=STRUCK)
+
+
+def election(episode: Episode) -> None:
+    """The leader is away until another node has taken over, and returns with writes that nobody else has."""
+    episode.subject, episode.window_ns = LEADER, 2 * episode.unit_ns
+    if episode.lagging or (episode.chance(0.1) and episode.has(*CRASHES)):  # the election needs its vote
+        episode.crash(LEADER, episode.span(0.01, 0.2))
+        episode.patience_ns = 2 * episode.unit_ns
+        return
+    kind, linger_ns = episode.kind(*OUTAGES), episode.span(0.1, 1.2)
+    if episode.chance(0.2) and episode.has("pause"):  # it wakes with stale timers and waiting requests, still cut off
+        episode.replace(LEADER, linger_ns // 2, "pause")
+        kind, linger_ns = episode.kind("partition"), linger_ns // 2 + episode.span(0.2, 0.6)
+    episode.replace(LEADER, linger_ns, kind)
+    if kind == "partition" and episode.chance(0.4):
+        episode.surge(LEADER, episode.unit_ns // 4)
+
+
+def leader_churn(episode: Episode) -> None:
+    """Each new leader is cut off within its first few round trips, and its predecessor returns. Logs diverge over several
+    terms. A known latency lets the cuts fall between the steps of the protocol."""
+    event, unit_ns = episode.election(), episode.unit_ns
+    episode.subject, episode.window_ns = LEADER, 3 * unit_ns
+    if event is None:
+        for number in range(between(episode.draw, 2, 4)):
+            episode.take_away(episode.nodes[number % len(episode.nodes)], episode.span(1, 2), at_ns=number * unit_ns)
+        return
+    kind = "partition" if episode.chance(0.8) and episode.has("partition") else None
+    hop_ns = min(episode.span(0.02, 0.04), 20 * MILLISECOND) if episode.chance(0.85) else 0
+    if hop_ns:
+        episode.add("delay", "all", UNTIL_CLOSED, params={"delay_ns": hop_ns, "jitter_ns": 0, "way": "in"})
+    episode.take_away(LEADER, 4 * unit_ns, kind, until=event)
+    if episode.chance(0.8):
+        episode.surge(LEADER, unit_ns // 2)
+    at_once = episode.chance(0.8)
+    for number in range(1, between(episode.draw, 3, 5)):
+        after_ns = 0 if at_once else int(hop_ns * (1 + 6 * episode.draw())) or episode.instant()
+        episode.take_away("it", 4 * unit_ns, kind, until=event, on=f"{ordinal(number)} {event}", after_ns=after_ns)
+        at_once = episode.chance(0.1 if at_once else 0.6)
+
+
+def restart(episode: Episode) -> None:
+    """One node recovers from its disk."""
+    episode.subject = episode.pick([LEADER, *(episode.witnesses or episode.followers)])
+    episode.open_ns = episode.downtime()
+    episode.crash(episode.subject, episode.open_ns)
+    episode.patience_ns += episode.knowledge.recovery_ns // 2
+
+
+def blackout(episode: Episode) -> None:
+    """All nodes crash at once, and return in any order."""
+    kind = episode.crash_kind()
+    for node in episode.nodes:
+        episode.add(kind, node, episode.span(0.05, 2) if node == LEADER else episode.downtime())
+    episode.window_ns = episode.patience_ns = 2 * episode.unit_ns
+
+
+def catch_up(episode: Episode) -> None:
+    """A follower returns after it has fallen far behind, perhaps behind a snapshot."""
+    episode.subject, episode.open_ns = episode.followers[0], episode.span(1, 5)
+    episode.take_away(episode.subject, episode.open_ns)
+    if episode.chance(0.8):
+        episode.surge(LEADER, episode.open_ns)
+    episode.patience_ns = episode.unit_ns
+
+
+def late_delivery(episode: Episode) -> None:
+    """What the leader sends a follower is stuck for longer than a connection is trusted, and arrives after newer messages. The
+    follower sleeps meanwhile, so that no election makes those messages obsolete."""
+    node, silent_ns, at_ns = episode.followers[0], episode.span(3.5, 8), episode.span(0.1, 0.4)
+    stuck_ns = min(silent_ns + episode.span(0.5, 2), LONGEST_NS)
+    if episode.has("hold") and (episode.chance(0.15) or not episode.has("delay")):
+        episode.add("hold", node, stuck_ns, at_ns=at_ns)
+    else:
+        length_ns = int(silent_ns * (0.4 + 0.4 * episode.draw()))
+        episode.link("delay", LEADER, node, length_ns, at_ns, delay_ns=stuck_ns, jitter_ns=0)
+    if episode.chance(0.9):
+        episode.add("pause", node, silent_ns)
+    if not episode.lagging:
+        episode.surge(LEADER, silent_ns)
+    episode.subject, episode.open_ns = node, at_ns + stuck_ns - episode.unit_ns // 20
+    episode.window_ns, episode.patience_ns = episode.unit_ns // 10, silent_ns // 2
+
+
+def action(episode: Episode, name: str) -> None:
+    """An operator acts on the subject. Another action may overlap it, on a node of its own."""
+    episode.add("action", episode.subject, episode.span(0.4, 0.8), params={"name": name})
+    episode.window_ns = episode.patience_ns = episode.unit_ns // 4
+    if episode.chance(0.25):
+        episode.add("action", episode.pick(episode.nodes), episode.span(0.4, 0.8), at_ns=episode.span(0.003, 0.3))
+
+
+def long_outage(episode: Episode) -> None:
+    """A node is away for as long as a failure detector may need."""
+    episode.subject = episode.node()
+    episode.open_ns = int(episode.offer.failover_ns * (0.25 + 0.75 * episode.draw()))
+    episode.take_away(episode.subject, episode.open_ns)
+    episode.patience_ns = episode.unit_ns
+
+
+class Stimulus(msgspec.Struct, frozen=True):
+    write: Callable[[Episode], None]
+    weight: float
+    needs: tuple[str, ...] = ()
+    """The run must have one of these kinds."""
+    nodes: int = 2
+    """The smallest cluster."""
+    alone: float = 0.15
+    """The share of its episodes that have no strike."""
+    takes_minority: bool = False
+    """It takes nodes away itself, so that no background can."""
+
+
+STIMULI = {
+    STEADY: Stimulus(steady_load, 3.0, nodes=1, alone=0.02),
+    SURGE: Stimulus(surge, 1.5, ("surge",), nodes=1, alone=0.02),
+    ELECTION: Stimulus(election, 4.0, OUTAGES, alone=0.3),
+    "leader churn": Stimulus(leader_churn, 1.5, OUTAGES, alone=0.8, takes_minority=True),
+    "restart": Stimulus(restart, 0.8, CRASHES, nodes=1),
+    "blackout": Stimulus(blackout, 0.5, CRASHES, alone=0.4),
+    "catch-up": Stimulus(catch_up, 1.0, OUTAGES, takes_minority=True),
+    "late delivery": Stimulus(late_delivery, 0.7, ("delay", "hold"), alone=0.6),
+    LONG_OUTAGE: Stimulus(long_outage, 0.04, OUTAGES, alone=0.7, takes_minority=True),
+}
+ACTIONS_WEIGHT = 5.0
+"""Shared by all actions of a system."""

@@ -1,0 +1,178 @@
+"""Strikes: one fault, aimed at a site that the episode's stimulus is known to reach.
+
+Sites are chosen uniformly rather than by how often they occur, so the one rename of a snapshot gets as much attention as
+ten thousand appends. Untried pairs of a site and a kind come first, and sites that need the stimulus come before steady ones.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from typing import Any
+
+from nemesis.aliases import LEADER
+from nemesis.draws import sample, weighted
+from nemesis.faults import KINDS, KINDS_ON_PROCESS
+from nemesis.sites import CODE, LOG
+from nemesis.storm.episode import CRASHES, OUTAGES, Episode
+from nemesis.storm.memory import LEADING, OTHER, STEADY, SUBJECT, SUCCESSOR, SURGE
+from nemesis.storm.parameters import log_uniform
+from nemesis.triggers import SAID, ordinal
+
+STALL = "stall"
+CRASH, OUTAGE, ERROR, DISTURBANCE = "crash", "outage", "I/O error", "disturbance"
+"""The classes of strike, with ``STALL``."""
+ERRORS = ("io_error", "sync_error", "disk_full")
+AFFINITY = {CRASH: (3.0, 1.0), ERROR: (3.0, 0.3), OUTAGE: (0.5, 1.0), STALL: (1.0, 1.0), DISTURBANCE: (0.5, 1.0)}
+"""Class of strike -> the weight of a file site and of a log site."""
+UNTRIED, DECLARED, USUAL, FREQUENT = 6.0, 8.0, 0.1, 0.3
+"""Factors for a site that this kind has never struck; one that the system file names or that marks a new leader; one that
+needs no fault, in an episode that has some; and a line that is printed all the time."""
+LATEST_OCCURRENCE = 30
+LINES_SAMPLED = 200
+LINES_BEFORE_CRASH, LINES_ALONE = 4, 12
+"""Stalls in one episode: on each node that then crashes, or in all. Most lines are harmless, and a stall costs little."""
+
+Roles = Mapping[str, tuple[int, int]]
+
+
+def class_of(kind: str) -> str:
+    if kind in (*CRASHES, "wipe", "corrupt"):
+        return CRASH
+    return OUTAGE if kind in OUTAGES else ERROR if kind in ERRORS else STALL if kind == STALL else DISTURBANCE
+
+
+def aftermath(kind: str) -> str:
+    """The context of the sites that follow a strike of this kind."""
+    return f"after {class_of(kind)}"
+
+
+def trigger_for(episode: Episode, kind: str, context: str, node: str = "") -> str | None:
+    """A trigger at a file or log site of that context, on ``node`` or on one that tends to reach it; None if none is known."""
+    knowledge, memory = episode.knowledge, episode.knowledge.known
+    known = memory.sites.get(context, {})
+    sites: dict[str, Roles] = {site: roles for site, roles in known.items() if not site.startswith(CODE)}
+    if node:
+        sites = {site: roles for site, roles in sites.items() if SUBJECT in roles}
+    if sites:
+        sites |= {moment: {OTHER: (1, 12), LEADING: (1, 12)} for moment in episode.offer.moments}
+    usual = set() if context in (STEADY, SURGE) else {*memory.sites.get(STEADY, ()), *memory.sites.get(SURGE, ())}
+    marks = episode.election_events()
+    file_weight, log_weight = AFFINITY[class_of(kind)]
+
+    def weight(site: str) -> float:
+        reach = min(1.0, 3 * max(nodes for nodes, _ in sites[site].values()) / memory.observed[context])
+        value = (log_weight if site.startswith((LOG, SAID)) else file_weight) * (reach if site in known else 1.0)
+        value *= DECLARED if site.startswith(SAID) or site in marks else 1.0
+        value *= USUAL if site in usual else 1.0
+        value *= (
+            FREQUENT
+            if site.startswith(LOG) and any(times > 5 * nodes for nodes, times in sites[site].values())
+            else 1.0
+        )
+        value *= 1.0 if kind in memory.strikes.get(site, ()) else UNTRIED
+        return value / (
+            1
+            + knowledge.count(f"{kind} in {context}: {site}")
+            + knowledge.count(f"missed in {episode.stimulus}: {site}")
+        )
+
+    if not sites:
+        return None
+    site = weighted(episode.draw, {site: weight(site) for site in sites})
+    knowledge.note(f"{kind} in {context}: {site}")
+    roles = sites[site]
+    role = SUBJECT if node and SUBJECT in roles else weighted(episode.draw, {role: roles[role][0] for role in roles})
+    nodes, times = roles[role]
+    nth = math.floor(log_uniform(episode.draw, 1, min(times / nodes, LATEST_OCCURRENCE) + 1))
+    node = node or _node_in(episode, role, roles)
+    return " ".join([*([ordinal(nth)] if nth > 1 else []), *(["agent", node] if node else []), site])
+
+
+def _node_in(episode: Episode, role: str, roles: Roles) -> str:
+    """Empty if nobody can say in advance which node will reach the site."""
+    if role in (SUBJECT, LEADING):
+        return episode.subject if role == SUBJECT else LEADER
+    bystanders = [node for node in episode.witnesses or episode.followers if node != episode.subject]
+    return "" if role == SUCCESSOR or not bystanders or not roles.keys() & {SUBJECT, LEADING} else bystanders[0]
+
+
+def _lines(episode: Episode, count: int, role: str) -> list[str]:
+    """Source lines that a node in that role reaches, those first at which no thread has been stalled."""
+    memory = episode.knowledge.known
+    context, missed = episode.stimulus if episode.chance(0.7) else STEADY, f"missed in {episode.stimulus}"
+    for sites in (memory.sites.get(context, {}), memory.sites.get(STEADY, {})):
+        if lines := [site for site, roles in sites.items() if role in roles and site.startswith(CODE)]:
+            drawn = sample(episode.draw, lines, LINES_SAMPLED)
+
+            def tries(site: str) -> int:
+                return memory.strikes.get(site, {}).get(STALL, 0) + episode.knowledge.count(f"{missed}: {site}")
+
+            return sorted(drawn, key=tries)[:count]
+    return []
+
+
+def stall_at_lines(episode: Episode, before_crash: bool) -> bool:
+    """Returns False if no lines are known."""
+    nodes = episode.nodes if episode.chance(0.7) else [episode.subject or episode.node()]
+    for node in nodes:
+        role = (
+            SUBJECT if node == episode.subject else LEADING if node == LEADER and episode.offer.names_leader else OTHER
+        )
+        for line in _lines(episode, LINES_BEFORE_CRASH if before_crash else LINES_ALONE // len(nodes) or 1, role):
+            # A stalled leader leaves the followers without work, so theirs comes first.
+            wait_ns = episode.unit_ns // 8 if node == LEADER and len(nodes) > 1 and episode.stimulus == STEADY else 0
+            length_ns = episode.unit_ns if before_crash else episode.span(0.02, 1)
+            episode.add(STALL, "it", length_ns, on=f"agent {node} {line}", at_ns=episode.open_ns + wait_ns)
+            episode.struck += [] if node in episode.struck else [node]
+    return bool(episode.struck)
+
+
+def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
+    """``brief``: a follow-up takes over, so the strike must hit the node at the site and leave it available."""
+    kind = episode.strike
+    context = (
+        episode.context
+        if episode.context in episode.knowledge.known.sites and episode.chance(0.3)
+        else episode.stimulus
+    )
+    trigger = trigger_for(episode, kind, context) if at_site and episode.chance(0.9) else None
+    if trigger is None and kind == STALL:  # it needs a thread, which only an event has
+        trigger = episode.pick(episode.offer.moments) if episode.offer.moments else None
+    target = "it" if trigger else episode.subject if episode.subject and episode.chance(0.6) else episode.node()
+    if kind != STALL and not brief and episode.followers:
+        target = episode.choose(f"target of {class_of(kind)}", _TARGETS[class_of(kind)]).replace("here", target)
+    when: dict[str, Any] = {"on": trigger, "at_ns": episode.open_ns}
+    if trigger is None:
+        when["at_ns"] += int(episode.window_ns * episode.draw() ** 2)
+        target = "majority" if target == "others" else target
+    elif class_of(kind) not in (STALL, ERROR):
+        when["after_ns"] = episode.instant()
+    if kind in ("wipe", "corrupt") and target in ("all", "others", "majority"):
+        target = LEADER
+    if episode.offer.processes and kind in KINDS_ON_PROCESS and episode.chance(0.6):
+        node, when["process"] = episode.pick(episode.offer.processes)
+        everywhere = sum(name == when["process"] for _, name in episode.offer.processes) == len(episode.nodes)
+        target = target if everywhere else f"agent:{node}"
+    if kind == "partition" and episode.chance(0.85):
+        episode.take_away(target, _length(episode, kind, brief), kind, **when)
+    else:
+        episode.add(kind, target, _length(episode, kind, brief), **when)
+
+
+_TARGETS = {
+    CRASH: {"here": 6.0, "all": 1.0, "others": 1.0, LEADER: 1.0},
+    OUTAGE: {"here": 4.0, LEADER: 3.0, "others": 0.5},
+    ERROR: {"here": 8.0, "all": 1.0},
+    DISTURBANCE: {"here": 4.0, LEADER: 2.0, "all": 0.5},
+}
+
+
+def _length(episode: Episode, kind: str, brief: bool) -> int:
+    if kind in CRASHES:
+        return episode.span(0.005, 0.1) if brief else episode.downtime()
+    if kind in ERRORS:
+        return episode.span(0.1, 0.5)
+    if KINDS[kind].device == "clients":  # a lease may have to run out
+        return episode.span(0.4, 1) if kind in ("action", "surge") else episode.span(2, 14)
+    return episode.span(0.05, 0.4) if brief and kind in OUTAGES else episode.span(0.3, 2.5)

@@ -1,0 +1,78 @@
+"""Learning and matching file and log sites."""
+
+from fnmatch import fnmatchcase
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from nemesis.sites import MOST_SIGHTINGS, SiteWatcher, file_site, log_site, matches
+from nemesis.triggers import TriggerError, parse_trigger
+
+
+@pytest.mark.parametrize(
+    ("lines", "site"),
+    [
+        (
+            ["2026-01-01T00:00:01.5Z [INFO]  raft: won: term=5", "2027-03-02T10:00:00.25Z [INFO] raft: won: term=112"],
+            "log:[INFO] raft: won: term",
+        ),
+        (["8e9e05c5 became leader at term 2", "f1a2 became leader at term 31"], "log:became leader at term"),
+        (['{"level":"info","ts":1.5,"msg":"saved snapshot 7","path":"/a"}'], "log:saved snapshot"),
+        (['time=12 level=info msg="lost peer n2" err=eof'], "log:lost peer"),
+        (['applied 3: {"op": "write"}', 'applied 4: {"op": "cas"}'], "log:applied"),
+        (["\tat org.example.Main.run(Main.java:5)", "12 34", ""], ""),
+    ],
+)
+def test_lines_of_one_statement_have_one_template(lines, site):
+    assert {log_site(line) for line in lines} == {site}
+
+
+def test_numbers_and_temporary_names_in_paths_are_masked():
+    assert file_site("sync", ("wal/0000-00a1.wal",)) == "file:sync wal/*.wal"
+    assert file_site("rename", ("snap/tmpxkqjzwab", "snap/7.db")) == "file:rename snap/tmp* -> snap/*.db"
+
+
+@given(st.text(st.characters(exclude_categories=["Cs"], exclude_characters="\n"), max_size=200))
+def test_a_learned_log_site_is_a_valid_trigger_that_matches_its_line(line):
+    if site := log_site(line):
+        watcher = SiteWatcher()
+        watcher.watch([parse_trigger(f"2nd agent n1 {site}").kind])
+        assert watcher.log_lines(0, line.encode() + b"\n") == [site]
+
+
+@given(st.sampled_from(["create", "rename"]), st.lists(st.text("ab1./ -*@", min_size=1, max_size=12), min_size=2))
+def test_a_learned_file_site_matches_its_operation(operation, names):
+    paths = tuple(names[: 1 + (operation == "rename")])
+    watcher, site = SiteWatcher(), file_site(operation, paths)
+    watcher.watch([parse_trigger(site).kind])
+    assert watcher.file_operation(0, operation, *paths) == [site]
+
+
+@given(st.text("ab*", max_size=6), st.text("ab", max_size=8))
+def test_wildcards_match_like_the_shell(pattern, text):
+    assert matches(pattern, text) == fnmatchcase(text, pattern)
+
+
+@pytest.mark.parametrize("site", ["file:rename *.tmp", "file:rename snap", "file:rename *.tmp -> snap", "file:rename"])
+def test_a_rename_matches_by_either_name(site):
+    watcher = SiteWatcher()
+    watcher.watch([site])
+    assert watcher.file_operation(0, "rename", "1.tmp", "snap") == [site]
+    assert watcher.file_operation(0, "remove", "1.tmp") == []
+
+
+@pytest.mark.parametrize(
+    ("trigger", "advice"), [("file:renam x", "rename"), ("log: *", "followed"), ("n1 log:x", "agent")]
+)
+def test_a_mistake_in_a_site_is_named(trigger, advice):
+    with pytest.raises(TriggerError, match=advice):
+        parse_trigger(trigger)
+
+
+def test_a_survey_of_random_text_is_bounded():
+    watcher = SiteWatcher()
+    watcher.sites_seen()
+    letters = str.maketrans("0123456789", "abcdefghij")
+    watcher.log_lines(0, "\n".join(f"key {number}".translate(letters) for number in range(3000)).encode())
+    assert len(watcher.sites_seen()) == MOST_SIGHTINGS
