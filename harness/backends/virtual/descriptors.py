@@ -307,6 +307,11 @@ class Queue(Emulated):
         self.items: deque[Any] = deque()
         self._tokens = 0
 
+    def prepare(self, ours: RawSocket, theirs: RawSocket) -> None:
+        if not self.is_socket:  # a full send buffer keeps it from being writable
+            theirs.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1)
+            theirs.send(bytes(2048))
+
     def put(self, item: Any) -> None:
         self.items.append(item)
         if self.end is not None:

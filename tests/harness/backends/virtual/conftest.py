@@ -33,10 +33,14 @@ class Cluster:
         return reply.result
 
     def start(self, node, *probe):
+        self.start_command(node, (sys.executable, "-S", "-u", str(PROBES), *probe))
+
+    def start_command(self, node, command, **environment):
         self.starts[node] += 1
         self.exit_codes.pop(node, None)
-        command = (sys.executable, "-S", "-u", str(PROBES), *probe)
-        self.call("start", node, Program("", command, {"PATH": "/usr/bin:/bin"}, self._log(node).name, 0, 0))
+        self.call(
+            "start", node, Program("", command, {"PATH": "/usr/bin:/bin", **environment}, self._log(node).name, 0, 0)
+        )
 
     def advance(self, seconds, until=lambda: False, watched=()):
         end_ns = self.now_ns + int(seconds * 1e9)

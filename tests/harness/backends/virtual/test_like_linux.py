@@ -1,25 +1,26 @@
-"""Each probe states how Linux behaves. It must pass on the real kernel, and in virtual time."""
+"""Each program in ``like_linux.py`` must pass on the real kernel, and in virtual time. All of them share one run."""
 
+import json
 import re
 import subprocess
 import sys
 from pathlib import Path
 
-import pytest
-
-PROBES = Path(__file__).with_name("probes.py")
-NAMES = re.findall(r"^def (like_linux_\w+)", PROBES.read_text(), re.MULTILINE)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", NAMES)
-def test_on_linux(name, tmp_path, virtual_time):
-    ended = subprocess.run(
-        [sys.executable, "-S", PROBES, name], cwd=tmp_path, capture_output=True, text=True, timeout=60
-    )
-    assert ended.returncode == 0, ended.stderr
+PROGRAMS = Path(__file__).with_name("like_linux.py")
+NAMES = re.findall(r"^def (like_linux_\w+)", PROGRAMS.read_text(), re.MULTILINE)
+COMMAND = (sys.executable, "-S", "-B", str(PROGRAMS))
 
 
-@pytest.mark.parametrize("name", NAMES)
-def test_in_virtual_time(name, new_cluster):
-    assert new_cluster(seed=NAMES.index(name)).run(0, name) == []
+def assert_all_passed(lines):
+    outcomes = dict(map(json.loads, lines))
+    assert outcomes == dict.fromkeys(NAMES, ""), "".join(f"{name}: {text}\n" for name, text in outcomes.items() if text)
+
+
+def test_on_linux(virtual_time, tmp_path):
+    ended = subprocess.run(COMMAND, cwd=tmp_path, capture_output=True, text=True, timeout=600, check=True)
+    assert_all_passed(ended.stdout.splitlines())
+
+
+def test_in_virtual_time(cluster):
+    cluster.start_command(0, COMMAND)
+    assert_all_passed(cluster.finish(0))
