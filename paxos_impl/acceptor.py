@@ -49,7 +49,7 @@ PAGES_AT_ONCE = 4
 
 
 def promise_pages_at_once(config: Config) -> int:
-    """The number of promise pages sent per Prepare. The proposer asks for more after it has received them."""
+    """Promise pages sent per Prepare. The proposer asks for more after receiving them."""
     return max(PAGES_AT_ONCE, config.pages_at_once)
 
 
@@ -61,7 +61,7 @@ class Acceptor(Grants):
         self.promised: Ballot = NO_BALLOT
         self.votes: dict[int, tuple[Ballot, Value]] = {}
         self.voted: Ballot = NO_BALLOT
-        """No vote was cast in a higher ballot."""
+        """The highest ballot in which a vote may have been cast."""
         self.decided: dict[int, Value] = {}
         """Values known to be chosen. In a collapsed replica this is its learner's dictionary."""
         self.floor = 0
@@ -90,7 +90,7 @@ class Acceptor(Grants):
             self.promised_ns = self.context.now_ns
             self.make_promise(message.ballot)
         elif message.told > message.slot:
-            self.leader_heard_ns = self.context.now_ns  # phase 1 goes on: others need not try
+            self.leader_heard_ns = self.context.now_ns  # phase 1 is progressing, so refuse other candidates
         for promise in islice(self.promise_pages(message), promise_pages_at_once(self.config)):
             self.send(source, promise)
 
@@ -111,9 +111,8 @@ class Acceptor(Grants):
         self.trace("promised", ballot)
 
     def log_promise(self, ballot: Ballot) -> None:
-        """The promise is durable before the answer is sent: the send barrier holds the answer back until this record is
-        synced (PTP section 2.3, nextBal).
-        """
+        """The promise is durable before the answer is sent: the send barrier waits for this record (PTP section 2.3,
+        nextBal)."""
         self.context.log.append(PromiseRecord(ballot))
 
     def promise_content(self, slot: int) -> list[PastVote]:
@@ -136,7 +135,7 @@ class Acceptor(Grants):
         first = start
         for vote in self.promise_content(first):
             if vote.slot < first:
-                continue  # what nobody asked for could fill all pages of each answer
+                continue  # unrequested votes could fill every page of the answer
             votes.append(vote)
             size += 32 + value_bytes(vote.value)
             if size >= self.config.page_bytes:
@@ -159,9 +158,8 @@ class Acceptor(Grants):
         )
 
     def holds_since(self, ballot: Ballot) -> bool:
-        """What was reported with the promise of ``ballot`` still holds if no vote was cast since. Such a vote would have
-        that ballot or a higher one (P1a).
-        """
+        """A promise for ``ballot`` is still accurate if no vote was cast since. Such a vote would have that ballot or
+        higher (P1a)."""
         return self.precedes(self.voted, ballot)
 
     # -- phase 2b -----------------------------------------------------------------------------------------------------
@@ -195,9 +193,8 @@ class Acceptor(Grants):
         return not self.precedes(ballot, self.promised)
 
     def may_vote_in(self, slot: int) -> bool:
-        """Called only for slots before this node's readmission. It must not vote there, because it may have voted for another
-        value before it lost its disk.
-        """
+        """A readmitted node must not vote in earlier slots: it may have voted for another value there before it lost its
+        disk."""
         return False
 
     def raise_promise(self, ballot: Ballot) -> None:
@@ -230,8 +227,7 @@ class Acceptor(Grants):
         self.context.log.append(VoteRecord(ballot, slot, value, self.chosen_in_log()))
 
     def chosen_in_log(self) -> int:
-        """Every slot up to this is chosen, and this log has its chosen value, so that a restart needs no other node for
-        it."""
+        """Every slot up to this is chosen and has its value in this log, so a restart can recover it locally."""
         return self.local.chosen_in_log()
 
     # -- election and heartbeats --------------------------------------------------------------------------------------
@@ -262,9 +258,8 @@ class Acceptor(Grants):
         return self.precedes(ballot, self.promised)
 
     def may_confirm(self, message: Heartbeat) -> bool:
-        """A readmitted node does not confirm a leader that is still in slots before the readmission, because it may have
-        promised a higher ballot there.
-        """
+        """A readmitted node does not confirm a leader that is still in earlier slots, where it may have promised a higher
+        ballot."""
         return message.commit + 1 >= self.context.votes_from
 
     def on_heartbeat(self, source: int, message: Heartbeat) -> None:
@@ -286,12 +281,8 @@ class Acceptor(Grants):
             self.on_stable()
 
     def on_stable(self) -> None:
-        """A majority of the learners has durable snapshots up to ``stable``, so values up to there need not be kept
-        here.
-
-        Only in the classic deployment. The log of a collapsed replica holds its state too, and is cut after its own
-        snapshots (``Replica.checkpoint``).
-        """
+        """A majority of the learners has durable snapshots up to ``stable``, so a classic acceptor can compact up to there.
+        A replica's log also holds its state, and is compacted after its own snapshots (``Replica.checkpoint``)."""
         if (
             not self.config.collapsed
             and self.config.snapshot_every
@@ -318,8 +309,7 @@ class Acceptor(Grants):
         self.trace("cut", None, floor)
 
     def checkpoint(self, slot: int, state: bytes, round_: int, chosen: tuple[tuple[int, Value], ...]) -> Checkpoint:
-        """The checkpoint contains the promise and the votes that still matter, since it replaces the log that held
-        them."""
+        """The checkpoint replaces the log, so it contains the promise and the votes that still matter."""
         votes = tuple((at, *self.votes[at]) for at in slots_above(self.votes, slot))
         return Checkpoint(slot, state, self.promised, round_, self.floor, votes, chosen, self.chosen_in_log(), 0)
 
@@ -353,11 +343,11 @@ class Acceptor(Grants):
                 self.recover_vote(record)
             elif isinstance(record, PromiseRecord):
                 self.recover_promise(record)
-        self.voted = self.promised  # perhaps; the log does not tell of votes that were cut
+        self.voted = self.promised  # an upper bound, since compacted votes are not in the log
         if not self.context.forgot:
             self.tell_recovered()
 
     def tell_recovered(self) -> None:
-        """What this acceptor knows of its promises and votes, for the record."""
+        """Trace the recovered promise and votes."""
         votes = [(slot, vote[0]) for slot, vote in sorted(self.votes.items())]
         self.trace("recovered", self.promised, self.floor, None, votes)

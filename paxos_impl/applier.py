@@ -30,7 +30,7 @@ from paxos_impl.messages import (
 from paxos_impl.sessions import APPLIED, DUPLICATE, Outcome, StateMachine
 
 FORGET_EVERY = 64
-"""The number of slots after which the sessions drop old, large results."""
+"""Sessions drop old, large results at every multiple of this slot."""
 _encode = msgspec.msgpack.Encoder().encode
 
 
@@ -86,7 +86,7 @@ class Applier(Agent):
         self.on_applied(slot)
 
     def on_applied(self, slot: int) -> None:
-        """``slot`` is the last one applied now."""
+        """Called after each slot is applied."""
 
     def answers_clients(self) -> bool:
         """Among collapsed replicas, only the leader answers clients."""

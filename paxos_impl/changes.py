@@ -37,7 +37,7 @@ from paxos_impl.promises import PromiseBook
 
 WISHES_KEPT = 1024
 ANSWER_TIMEOUTS = 5
-"""Election timeouts within which an operator that is still there hears that its change is done."""
+"""Election timeouts within which a live operator learns that its change is done."""
 
 
 class Changes(Leases):
@@ -46,24 +46,23 @@ class Changes(Leases):
         self.proposed: Command | None = None
         """The decree of the last change that this leader proposed."""
         self.newcomers: dict[int, int] = {}
-        """Agent that is no member -> the incarnation since which it remembers everything."""
+        """Non-member -> the incarnation since which it remembers everything."""
         self.applied_by: dict[int, tuple[int, int]] = {}
-        """Agent -> the slot that it has applied, and when it said so. Only of agents that hear this leader."""
+        """Agent -> (applied slot, time of the report), for the agents that answer this leader."""
         self.beat_of: dict[int, int] = {}
-        """Each of them -> the heartbeat that it answered last; ``NO_BEAT``: it takes no part."""
+        """Agent -> the last heartbeat that it answered; ``NO_BEAT`` if it abstains."""
         self.commits: deque[tuple[int, int]] = deque()
-        """(when, the commit index then) of the heartbeats of the last election timeout."""
+        """(time, commit index) of each heartbeat in the last election timeout."""
         self.unanswered: tuple[ChangeMembers, int] | None = None
-        """The last change that this node proposed, and when, until its operator is told that it is done."""
+        """(request, time) of the last change proposed here, until its operator has been told that it is done."""
         self.asked_after: dict[tuple[int, int], int] = {}
-        """(operator, number of its wish) -> the last heartbeat before this leader heard of that."""
+        """(operator, seq) -> the last heartbeat before this leader first saw the request."""
         if self.config.by_decree:
             self.handlers[Join] = self.on_join
             self.handlers[ChangeMembers] = self.on_change_members
 
     def on_join(self, source: int, message: Join) -> None:
-        """A node that lost its memory asks to be a new member. That takes a decree, which is chosen like any other value. A
-        node that is no member says only that it is there."""
+        """A node that lost its memory asks for readmission, which takes a decree. A non-member only announces itself."""
         members = self.local.members().latest
         if source not in members:
             self.newcomers[source] = message.since
@@ -74,7 +73,7 @@ class Changes(Leases):
             self.queue.append(decree)
 
     def is_under_way(self, decree: Command) -> bool:
-        """It waits for a slot, or is proposed in one that is not chosen yet."""
+        """The decree is queued, or proposed and not chosen yet."""
         raise AssertionError("the proposer knows")
 
     # -- what an operator asks for ------------------------------------------------------------------------------------
@@ -136,7 +135,8 @@ class Changes(Leases):
         return BUSY, "proposed"
 
     def would_undo(self, members: Membership) -> bool:
-        """These members would undo a change whose operator has not had the time to hear of it. Both would go on asking."""
+        """Whether these members would undo a change before its operator has heard of it. Both operators would then retry
+        forever."""
         if self.unanswered is None:
             return False
         wish, since_ns = self.unanswered
@@ -144,7 +144,7 @@ class Changes(Leases):
         return is_recent and self.is_done(wish, self.local.members().latest) and not self.is_done(wish, members)
 
     def problem_with_change(self, message: ChangeMembers) -> str:
-        """Why it can never be done; empty: it can."""
+        """Why the change is invalid, or ""."""
         if message.add == message.remove:
             return "it names nobody, or the same agent twice"
         for node in (message.add, message.remove):
@@ -155,18 +155,18 @@ class Changes(Leases):
         return ""
 
     def is_done(self, message: ChangeMembers, members: Membership) -> bool:
-        """An operator wants a result, whoever asked for it first."""
+        """Whether the members are as requested, no matter who caused the change."""
         return (message.add < 0 or message.add in members) and message.remove not in members
 
     def can_do_without_the_old(self) -> bool:
-        """A quorum of the latest members knows that all slots before theirs are chosen. So any quorum of them can elect a
-        leader."""
+        """A quorum of the latest members knows that all earlier slots are chosen, so they can elect a leader without the
+        old ones."""
         members = self.local.members()
         know = [one for one, (applied, _) in self.applied_by.items() if applied >= members.last_change - 1]
         return self.is_quorum_among(members.latest, [one for one in know if self.can_vote(one, members.latest)])
 
     def can_vote(self, node: int, members: Membership) -> bool:
-        """One that has lost its memory votes only when its decree is in force, which takes a quorum without it."""
+        """A node that lost its memory votes only after its readmission, which needs a quorum without it."""
         return node in members and self.beat_of.get(node) != NO_BEAT
 
     def knows_latest_members(self) -> bool:
@@ -176,7 +176,7 @@ class Changes(Leases):
         return applied >= self.last_open
 
     def why_not(self, change: Change, members: Membership) -> str:
-        """Why the change has to wait, since the cluster would serve nobody meanwhile; empty: it need not."""
+        """Why the change must wait to keep the cluster available, or ""."""
         if change.add >= 0 and not self.has_caught_up(change.add):
             return f"{self.config.names[change.add]} has not caught up"
         if not self.would_serve(members):
@@ -189,13 +189,13 @@ class Changes(Leases):
         return ""
 
     def would_serve(self, members: Membership) -> bool:
-        """A quorum of these members is there and has caught up."""
+        """A quorum of these members is reachable and has caught up."""
         there = [node for node in members if self.has_caught_up(node) and self.can_vote(node, members)]
         return self.is_quorum_among(members, there)
 
     def has_caught_up(self, node: int) -> bool:
-        """It has answered within an election timeout, and has applied what was chosen when that began (Ongaro's thesis, section
-        4.2.1), and all that this leader took over."""
+        """The node has answered within the last election timeout, and has applied all inherited slots and all that was
+        chosen before that timeout began (Ongaro's thesis, section 4.2.1)."""
         if node == self.node:
             return True
         since_ns = self.context.now_ns - self.config.election_timeout_ns

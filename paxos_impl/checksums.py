@@ -35,47 +35,45 @@ from paxos_impl.state_sum import StateSum
 from paxos_impl.tally import QuorumTest, Tally
 
 TIMES_SLOWER = 3
-"""A leader waits for a majority's checksums so many times as long as its own took."""
+"""A leader waits for a majority's checksums this many times as long as its own checksum took."""
 SLOTS_KEPT = 1024
-"""Of so many decrees a learner remembers what it was told. One that stays further behind the others compares nothing."""
+"""Checksums are kept for this many decrees. A learner that lags further compares nothing."""
 
 
 class Checksums(SnapshotTransfer):
-    """The part of a learner that compares its state with those of the others."""
-
     def __init__(self, context: Context, machine: StateMachine, make_tally: Callable[[QuorumTest], Tally]) -> None:
         super().__init__(context, machine, make_tally)
         self.decree_slot = 0
-        """The last checksum decree that was applied."""
+        """The slot of the last applied checksum decree."""
         self.summed_at = 0
-        """The slot that was applied when the last checksum was done."""
+        """The applied slot when the last checksum was finished."""
         self.sum_began_ns = 0
         self.stood_at = 0
-        """The slot that was applied when the others were last asked for their checksums."""
+        """The applied slot when the peers were last asked for their checksums."""
         self.told: dict[int, dict[int, int]] = {}
         """Slot -> learner -> checksum of its state after that slot."""
         self.summing: StateSum | None = None
         self.undecided = 0
         """The last slot whose own checksum no majority has confirmed or refuted yet; 0: none."""
         self.confirmed: list[int] = []
-        """The last slots after which the state was that of a majority."""
+        """The latest slots whose checksum a majority confirmed."""
         self.unconfirmed: tuple[int, bytes, int | None] | None = None
-        """A snapshot that does not count yet: (slot, content, digest)."""
+        """(slot, content, digest) of a snapshot that waits for its checksum to be confirmed."""
         self.turns_waited = 0
-        """Decrees at which a large snapshot was due, and it was the turn of another process."""
+        """How many decrees have passed at which a large snapshot was due but it was another process's turn."""
         self.extra_slot = 0
-        """Slot of the last snapshot for which somebody could not wait."""
+        """The slot of the last snapshot that was taken outside the regular slots."""
         self.damaged = 0
-        """The slot after which the state was found to be damaged, until a good one goes as far."""
+        """The slot at which damage was detected; 0 once the state is rebuilt that far."""
         self.doubted = 0
-        """The slot after which others have another state and there is no majority; 0: there is no doubt."""
+        """The slot at which checksums differ without a majority; 0 if there is none."""
         self.on_timer("checksum", self.on_piece_of_sum_due)
         self.on_timer("compare", self.on_comparison_due)
         self.on_timer("slower_sums", lambda: None)
         self.on_timer("rebuild", self.on_rebuild_due)
 
     def is_sound(self) -> bool:
-        """As far as is known here, the state is that of a majority."""
+        """The state is neither damaged nor in doubt."""
         return not self.damaged and not self.doubted
 
     def answers_clients(self) -> bool:
@@ -97,14 +95,14 @@ class Checksums(SnapshotTransfer):
             self.note_repair()
 
     def is_needed_for(self, slot: int) -> bool:
-        """Others may wait for this checksum to end their doubt, so an earlier one is given up. A member without memory could
-        not lead in their place, and so does not wait until it has heard both."""
+        """Whether to abandon the running checksum for this one, because peers in doubt may be waiting for it. A member that
+        has lost its memory could not lead in their place, so it does not wait for two differing checksums."""
         cannot_lead = self.context.forgot and self.node in self.judges()
         return len(set(self.told.get(slot, {}).values())) > (0 if cannot_lead else 1)
 
     def begin_checksum(self) -> None:
-        """Of the state as it is now, between two slots. That of a large state is computed in pieces, and a decree that comes
-        meanwhile is left out."""
+        """Checksum the state between two slots. A large state is processed in pieces, and decrees that arrive meanwhile are
+        skipped."""
         frozen = self.image.entries if self.image is not None and self.image.slot == self.applied else None
         self.summing = StateSum(self.machine, self.applied, self.outcomes, frozen)
         self.sum_began_ns = self.context.now_ns
@@ -135,12 +133,13 @@ class Checksums(SnapshotTransfer):
         return self.summing is not None or super().reads_frozen_entries()
 
     def awaits_checksums(self) -> bool:
-        """Its own, or for a while those of slower learners. As ``last_checksum``, but by the clock: reads may take no slots."""
+        """Whether this learner is computing a checksum, or slower ones may be. Measured by the clock, since reads may use
+        no slots."""
         return self.summing is not None or (self.undecided > 0 and "slower_sums" in self.context.timers)
 
     def last_checksum(self) -> int:
-        """From here a leader counts the slots to the next decree. The checksum of a large state takes many slots, and learners
-        that each left out other decrees would have nothing to compare. So it also waits a while for slower ones."""
+        """The slot from which a leader counts to the next decree. It allows for slower learners: if each skipped different
+        decrees, they would have nothing to compare."""
         if self.summing is None and self.undecided:
             return max(self.decree_slot, self.summed_at + TIMES_SLOWER * (self.summed_at - self.undecided))
         return self.applied if self.summing is not None else max(self.decree_slot, self.summed_at)
@@ -148,7 +147,7 @@ class Checksums(SnapshotTransfer):
     # -- comparing ----------------------------------------------------------------------------------------------------
 
     def note_checksum(self, learner: int, slot: int, checksum: int) -> None:
-        """By slot and learner, for the last few slots."""
+        """Store a checksum by slot and learner, for the last ``SLOTS_KEPT`` slots."""
         self.told.setdefault(slot, {})[learner] = checksum
         while len(self.told) > SLOTS_KEPT:
             del self.told[min(self.told)]
@@ -165,8 +164,8 @@ class Checksums(SnapshotTransfer):
         self.compare(message.slot)
 
     def make_up_for(self, slot: int) -> None:
-        """Another learner waits for a checksum that was not computed here. That is possible while the state is at this slot.
-        Who is in doubt may have no leader, and so learns from the question that the slot is chosen."""
+        """A peer asks for a checksum that was skipped here: compute it if the state is still at that slot. A learner in
+        doubt may have no leader, so it also learns from the request that the slot is chosen."""
         if slot == self.applied and self.summing is None and not self.damaged:
             self.begin_checksum()
         elif self.doubted and slot > max(self.known_commit, self.learned):
@@ -174,7 +173,7 @@ class Checksums(SnapshotTransfer):
             self.set_timer("catch_up", 0)
 
     def compare(self, slot: int) -> None:
-        """Own checksum of a slot and those of the others. Only checksums of one slot say anything about each other."""
+        """Compare this learner's checksum with the others' for the same slot."""
         told = self.told.get(slot, {})
         if self.node not in told or slot <= (self.confirmed[-1] if self.confirmed else 0):
             return
@@ -189,19 +188,19 @@ class Checksums(SnapshotTransfer):
             self.on_damaged(slot, [told[self.node], agreed])
 
     def agreed_by_majority(self, told: Mapping[int, int]) -> int | None:
-        """The checksum that a majority has: of all that are asked, not of those that have told theirs. None: there is none yet,
-        and nobody guesses."""
+        """The checksum of a majority of all learners, not just of those that have answered; None if there is none yet."""
         judges = self.judges()
         told_by_judges = Counter(checksum for learner, checksum in told.items() if learner in judges)
         return next((one for one, count in told_by_judges.items() if count > len(judges) // 2), None)
 
     def judges(self) -> Collection[int]:
-        """Whose majority counts: that of the members. One that was removed may never come back. In the classic deployment it is
-        that of the learners."""
+        """The learners whose majority counts: the current members, because a removed node may never return. In the classic
+        deployment, all learners."""
         return self.machine.members.latest if self.config.collapsed else self.config.learners
 
     def on_comparison_due(self) -> None:
-        """Ask those that have not told their checksum, until a majority has. If others differ meanwhile, be careful."""
+        """Ask the learners that have not answered, until a majority agrees. If checksums differ meanwhile, the state is in
+        doubt."""
         told = self.told.get(self.undecided, {})
         if self.node not in told:
             return
@@ -218,20 +217,20 @@ class Checksums(SnapshotTransfer):
             self.begin_checksum()
 
     def on_confirmed(self, slot: int) -> None:
-        """The state after this slot was that of a majority."""
+        """A majority has confirmed the state after this slot."""
         self.confirmed = [*self.confirmed[1 - SLOTS_KEPT :], slot]
         if self.doubted and slot >= self.doubted:
             self.doubted = 0
             self.trace("state_trusted", None, slot)
         if self.unconfirmed is not None and self.unconfirmed[0] <= slot:
             snapshot, self.unconfirmed = self.unconfirmed, None
-            if snapshot[0] == slot and slot >= self.snapshot_slot:  # the one for a rejoin may have overtaken it
+            if snapshot[0] == slot and slot >= self.snapshot_slot:  # the snapshot for a rejoin may be newer
                 super().on_snapshot_taken(*snapshot)
 
     # -- snapshots ----------------------------------------------------------------------------------------------------
 
     def wants_snapshot(self, slot: int) -> bool:
-        """Where a checksum is, so that the others can confirm it."""
+        """Snapshots are taken at checksum slots, so that the peers can confirm them."""
         if not self.config.checksum_every:
             return self.is_snapshot_slot(slot)
         latest = self.snapshot_slot if self.unconfirmed is None else self.unconfirmed[0]
@@ -243,7 +242,7 @@ class Checksums(SnapshotTransfer):
         return slot == self.decree_slot and self.summing is None and not (self.damaged or self.recovering)
 
     def is_worth_it(self, slot: int) -> bool:
-        """Decrees are not evenly spaced, and may miss the slots of this process each time. So it waits one round at most."""
+        """Decrees are unevenly spaced and may always miss this process's turn, so it waits at most one round."""
         outgrown = self.config.checksum_every and self.grown_bytes() >= len(self.snapshot_data)
         self.turns_waited = self.turns_waited + 1 if outgrown else 0
         return super().is_worth_it(slot) or self.turns_waited >= len(self.config.learners)
@@ -259,7 +258,7 @@ class Checksums(SnapshotTransfer):
         return max(super().slots_apart(), self.config.checksum_every + 1)
 
     def take_extra_snapshot(self) -> None:
-        """A node that lost its memory cannot wait for a decree. Its state has just come from others."""
+        """A node that lost its memory cannot wait for a decree. Its state has just been fetched from peers."""
         if self.image is None:
             self.extra_slot = self.applied
         super().take_extra_snapshot()
@@ -271,11 +270,12 @@ class Checksums(SnapshotTransfer):
             self.unconfirmed = (slot, data, digest)
 
     def counts_at_once(self, slot: int) -> bool:
-        """If there are no checksums; or if it is confirmed already, since a large one takes longer than its checksum."""
+        """A snapshot is usable immediately if checksums are off, or if its checksum was confirmed while it was being
+        encoded."""
         return not self.config.checksum_every or slot in (*self.confirmed, self.extra_slot)
 
     def may_send_snapshots(self) -> bool:
-        """Not while the own state is damaged."""
+        """A damaged state is never sent."""
         return not self.damaged
 
     def begin_transfer(self, target: int) -> None:
@@ -285,7 +285,7 @@ class Checksums(SnapshotTransfer):
     # -- repairing ----------------------------------------------------------------------------------------------------
 
     def on_damaged(self, slot: int, checksums: list[int]) -> None:
-        """A majority has another state after this slot: throw the own one away."""
+        """A majority has a different state after this slot: discard this one."""
         self.damaged, self.doubted = slot, 0
         self.context.gate.withdraw_answers()
         self.trace("state_damaged", None, slot, None, checksums)
@@ -293,8 +293,7 @@ class Checksums(SnapshotTransfer):
         self.discard_state()
 
     def discard_state(self) -> None:
-        """Know nothing, like a learner with an empty disk. Chosen values that are not cut stay: they are no part of the
-        state."""
+        """Reset to an empty state. Uncompacted chosen values are kept, because they are not part of the state."""
         self.forget_checksums()
         self.machine.clear()
         self.image = None
@@ -304,7 +303,7 @@ class Checksums(SnapshotTransfer):
         self.applied = self.learned = self.floor = self.outcomes = 0
 
     def forget_checksums(self) -> None:
-        """Those of a state that was replaced say nothing about the new one."""
+        """The checksums of a replaced state say nothing about the new one."""
         self.summing = self.unconfirmed = None
         self.undecided = 0
         for told in self.told.values():
@@ -319,7 +318,7 @@ class Checksums(SnapshotTransfer):
         return slot in self.decided and not (self.damaged and "rebuild" in self.context.timers)
 
     def on_rebuild_due(self) -> None:
-        """Begin anew with the chosen values that are known here. What is missing comes as for any learner that is behind."""
+        """Reapply the chosen values known here, and fetch the rest like any lagging learner."""
         while self.learned + 1 in self.decided:
             self.learned += 1
         self.apply_ready()
@@ -332,7 +331,7 @@ class Checksums(SnapshotTransfer):
             self.trace("state_trusted", None, self.applied)
 
     def on_checkpoint_durable(self, slot: int) -> None:
-        """While the state is learned anew, nothing of the log is cut: it is needed for that."""
+        """The log is not compacted while the state is being rebuilt from it."""
         if self.damaged:
             self.durable_slot = max(self.durable_slot, slot)
         else:

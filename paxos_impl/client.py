@@ -36,7 +36,7 @@ from paxos_impl.messages import (
 )
 
 OUTDATED = "a new epoch has begun"
-"""Why an operation that was bound to an epoch has failed."""
+"""The error of an operation that was bound to an old epoch."""
 LOCAL_READ = "local-read"
 """A client-side operation: read the state of any learner, but never an older state than this client has seen."""
 
@@ -57,8 +57,6 @@ class ClientConfig(msgspec.Struct, frozen=True):
 
 
 class Finished(msgspec.Struct, frozen=True):
-    """How an operation ended."""
-
     type: OutcomeType
     result: Any
     node: int
@@ -66,9 +64,8 @@ class Finished(msgspec.Struct, frozen=True):
 
 
 class ClientSession:
-    """A client with one operation at a time. The host takes ``outbox``, delivers replies, and calls ``on_time`` at
-    ``deadline_ns``.
-    """
+    """A client with one operation at a time. The host sends ``outbox``, delivers replies, and calls ``on_time`` at
+    ``deadline_ns``."""
 
     def __init__(self, client: int, config: ClientConfig, draw: Callable[[], float]) -> None:
         self.client = client
@@ -90,7 +87,7 @@ class ClientSession:
         self._unanswered = 0
         self._refused = 0
         self._pointed = False
-        """A refusal named the server to ask next, and it was not asked since."""
+        """A refusal has named the next server, which has not been asked yet."""
 
     @property
     def busy(self) -> bool:
@@ -114,7 +111,7 @@ class ClientSession:
     # -- events -------------------------------------------------------------------------------------------------------
 
     def on_reply(self, now_ns: int, source: int, reply: Reply) -> Finished | None:
-        """Handle an answer. Returns how the operation ended, or None if it goes on or the answer is an old one."""
+        """Handle a reply. Returns the outcome, or None if the operation continues or the reply is stale."""
         operation = self._operation
         if operation is None or reply.client != self.client:
             return None
@@ -163,13 +160,13 @@ class ClientSession:
         return None
 
     def answers(self, reply: Reply, operation: Command) -> bool:
-        """Whether this answers the present operation (or the opening of the session), not an earlier one."""
+        """Whether the reply is for the current operation (or the opening of the session), not an earlier one."""
         if self._is_open and self.session:
             return reply.seq == ASKS_EPOCH
         return reply.seq == (operation.seq if self.session or operation.f == LOCAL_READ else 0)
 
     def on_local_value(self, source: int, message: LocalValue) -> Finished | None:
-        """An answer to a local read; None if it is an old one."""
+        """Handle the reply to a local read. Returns None if it is stale."""
         operation = self._operation
         if operation is None or operation.f != LOCAL_READ or message.seq != operation.seq:
             return None
@@ -181,7 +178,7 @@ class ClientSession:
         self.version = max(self.version, version)
 
     def on_time(self, now_ns: int) -> Finished | None:
-        """The deadline has come: try again, or give up."""
+        """Called at the deadline: retry or give up."""
         if self._operation is None:
             self.deadline_ns = None
             return None
@@ -245,14 +242,12 @@ class ClientSession:
         self.deadline_ns = min(self._give_up_ns, now_ns + self.config.retry_ns)
 
     def bind(self, operation: Command) -> Command:
-        """Bind the operation once, to the latest known epoch, so that all attempts name the same one (Paxos Made Live,
-        section 5.3).
-        """
+        """Bind the operation to the latest known epoch only once, so that all attempts name the same (Paxos Made Live,
+        section 5.3)."""
         return operation if self.epoch is None or not is_open(operation) else bound_to(operation, self.epoch)
 
     def _ask_reader(self, operation: Command, now_ns: int) -> None:
-        """A local read needs no session and no leader. Any reader will do, and another one after a refusal or without
-        an answer."""
+        """A local read needs no session or leader. Each attempt goes to a random reader."""
         reader = self.config.readers[int(self._draw() * len(self.config.readers))]
         self._unanswered += 1
         self.outbox.append((reader, LocalRead(self.client, operation.seq, operation.key, self.version)))

@@ -16,12 +16,11 @@ CHECKSUM = "checksum"
 EPOCH = "epoch"
 """A new leader begins a new epoch (``epochs.py``)."""
 DECREES = frozenset({MEMBER, CHANGE, CHECKSUM, EPOCH})
-"""The function of a command tells that it is one."""
+"""The values of ``Command.f`` that mark a decree."""
 
 
 CHECKSUMS, EPOCHS = 1, 2
-"""What stands for the client in these decrees, so that no two are alike. The number of a checksum decree is its slot; that of
-an epoch has the round and the node of its leader."""
+"""The client ids of checksum and epoch decrees, which keep decrees unique. Their seq is the slot, or the leader's ballot."""
 
 
 def is_decree(command: Command) -> bool:

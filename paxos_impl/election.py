@@ -38,7 +38,7 @@ ROUNDS_APART = 1000
 
 
 class Election(Agent):
-    """Timers, pre-vote, backoff, check-quorum. ``Proposer`` adds what a candidate and a leader do."""
+    """Timers, pre-vote, backoff and check-quorum. ``Proposer`` adds phases 1 and 2."""
 
     __slots__ = (
         "ballot", "beat", "failures", "heard_ns", "leader", "leader_ballot", "must_hear", "polled", "pre_votes", "round",
@@ -59,7 +59,7 @@ class Election(Agent):
         self.pre_votes: set[int] = set()
         self.failures = 0
         self.wait_ns = 0
-        """The election timeout drawn last. It starts again whenever the leader is heard."""
+        """The current random election timeout. It restarts whenever the leader is heard."""
         self.beat = 0
         self.heard_ns: dict[int, int] = {}
         self.must_hear: Collection[int] = self.config.acceptors
@@ -85,7 +85,7 @@ class Election(Agent):
         self.set_timer("election", self.wait_ns)
 
     def election_wait_ns(self) -> int:
-        """Randomised; longer after each failed try."""
+        """The timeout is random, and longer after each failed election."""
         return self.randomised_ns(self.config.election_timeout_ns) * self.backoff_factor()
 
     def backoff_factor(self) -> int:
@@ -145,9 +145,8 @@ class Election(Agent):
         return True
 
     def may_stand(self) -> bool:
-        """Called when this node has lost its disk. It must not campaign, because it could reuse a ballot for another value
-        (PTP section 2.3, lastTried).
-        """
+        """A node that has lost its disk must not campaign: it could reuse a ballot for another value (PTP section 2.3,
+        lastTried)."""
         return False
 
     def on_phase_1_timeout(self) -> None:
@@ -186,9 +185,7 @@ class Election(Agent):
         return self.is_quorum(self.pre_votes)
 
     def counts_pre_vote(self, message: PreVoteReply) -> bool:
-        """A pre-vote counts only if it is granted, and for the current ballot. The answer to an earlier request may be out
-        of date.
-        """
+        """A pre-vote counts only if it is granted for the current ballot. The answer to an earlier request may be stale."""
         return self.state == POLLING and message.granted and message.ballot == self.polled
 
     def next_ballot(self) -> Ballot:
@@ -198,8 +195,7 @@ class Election(Agent):
         return (self.round + 1, self.node)
 
     def log_round(self, ballot: Ballot) -> None:
-        """The round is durable before its Prepare leaves. Otherwise the node could use the same ballot for another
-        value after a restart."""
+        """The round is durable before its Prepare is sent, or a restart could reuse the ballot for another value."""
         self.context.log.append(RoundRecord(ballot[0]))
 
     def begin_phase_1(self) -> None:
@@ -259,7 +255,7 @@ class Election(Agent):
             self.step_down(f"node {source} promised {message.promised}")
 
     def is_refused(self, message: Nack) -> bool:
-        """The refusal is about the ballot that this node tries or leads now, not about an earlier one."""
+        """The refusal is about this node's current ballot, not an earlier one."""
         return self.state in (PREPARING, LEADING) and message.ballot == self.ballot
 
     def must_yield(self, promised: Ballot) -> bool:
@@ -286,9 +282,7 @@ class Election(Agent):
     # -- recovery -----------------------------------------------------------------------------------------------------
 
     def begin_as_new_member(self) -> None:
-        """Reusing a ballot from before the disk loss would be safe, because it was used in other slots. A new one is easier
-        to read in the record.
-        """
+        """Start well above all rounds seen. Reusing a ballot would be safe in other slots, but would confuse the record."""
         self.round += ROUNDS_APART
         self.trace("recovered_round", (self.round, self.node))
 

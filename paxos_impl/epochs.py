@@ -21,34 +21,33 @@ from paxos_impl.messages import Command
 from paxos_impl.multi_op import number
 
 EPOCH_KEY = "\0epoch"
-"""Of the entry. With epochs no client can write it; without them it may hold anything."""
+"""The key under which the epoch is stored. Clients cannot write it while epochs are on."""
 IN_EPOCH = "epoch"
-"""The test of a guard."""
+"""The guard test that binds a command to an epoch."""
 WHICH_EPOCH = "which-epoch"
-"""What a client asks a leader for. That takes no slot."""
+"""The function with which a client asks the leader for the epoch. It takes no slot."""
 ASKS_EPOCH = -1
-"""The number of that request: it is none of the session's."""
+"""The seq of that request, outside the session's numbering."""
 
 
 def epoch_of(command: Command) -> int | None:
-    """The epoch to which a command is bound; None: to none, or it is not known yet."""
+    """The epoch to which a command is bound; None if it is unbound or the epoch is not known yet."""
     return next((operand for _, operand in _tests(command)), None)
 
 
 def is_open(command: Command) -> bool:
-    """Whether it is to be bound to an epoch that its client does not know yet."""
+    """Whether the command must be bound to an epoch that its client does not know yet."""
     return command.f == "multi" and any(operand is None for _, operand in _tests(command))
 
 
 def bound_to(command: Command, epoch: int | None) -> Command:
-    """The same command, bound to that epoch; None: to one that is not known yet."""
+    """A copy of the command, bound to ``epoch``."""
     places = {place for place, _ in _tests(command)}
     guard = [[IN_EPOCH, "", epoch] if place in places else test for place, test in enumerate(command.expected)]
     return msgspec.structs.replace(command, expected=guard)
 
 
 def writes_epoch(command: Command) -> bool:
-    """Whether a command of a client would change the entry."""
     operations = (
         [part for part in command.value for part in part] if command.f == "multi" else [[command.f, command.key, None]]
     )
@@ -56,7 +55,7 @@ def writes_epoch(command: Command) -> bool:
 
 
 def _tests(command: Command) -> list[tuple[int, Any]]:
-    """(place in the guard, epoch) of the tests for an epoch."""
+    """(index in the guard, epoch) of each epoch test."""
     if command.f != "multi" or not isinstance(command.expected, list | tuple):
         return []
     return [
@@ -67,19 +66,19 @@ def _tests(command: Command) -> list[tuple[int, Any]]:
 
 
 class Epochs:
-    """The part of the state machine that knows the epoch. ``entries``: those of the store."""
+    """The part of the state machine that tracks the epoch. ``entries`` returns the store's entries."""
 
     def entries(self) -> MutableMapping[str, Any]:
         raise NotImplementedError
 
     def epoch(self) -> int:
-        """The present one; 0: no leader has begun any."""
+        """The current epoch; 0 before the first."""
         return number(self.entries().get(EPOCH_KEY))
 
     def begin_epoch(self, slot: int) -> None:
-        """Each new leader has another one than all before it."""
+        """The slot of the decree is the epoch, so each leader has a new one."""
         self.entries()[EPOCH_KEY] = slot
 
     def is_outdated(self, command: Command) -> bool:
-        """Asked when the command is executed. Another leader may have begun since it was taken."""
+        """Checked when the command is executed, because the leader may have changed since it was received."""
         return command.f == "multi" and any(epoch not in (None, self.epoch()) for _, epoch in _tests(command))

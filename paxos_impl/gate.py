@@ -17,8 +17,7 @@ from paxos_impl.messages import FIRST_CLIENT_ADDRESS, Accept, AnyMessage
 
 
 class Gate:
-    """Outgoing messages of one agent, in order. Those in ``outbox`` may leave; those in ``loopback`` are for the agent
-    itself."""
+    """An agent's outgoing messages, in order. ``outbox`` is ready to be sent; ``loopback`` is for the agent itself."""
 
     def __init__(self, node: int, log: Log) -> None:
         self.node = node

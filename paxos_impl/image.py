@@ -19,12 +19,12 @@ from paxos_impl.sessions import StateMachine
 
 PIECE_BYTES = 262_144
 MOST_KEYS = 4096
-"""Encoded in one call."""
+"""The most keys encoded in one call."""
 
 
 class Pieces:
-    """The entries of a store, a few at a time. How many follows from the size of those before, and grows slowly: one may be a
-    long list."""
+    """Yields a store's entries in batches. The batch size follows the size of earlier entries, and grows slowly in case one
+    is huge."""
 
     def __init__(self, entries: Mapping[str, Any]) -> None:
         self.left = len(entries)
@@ -37,7 +37,7 @@ class Pieces:
         return taken
 
     def note(self, size_bytes: int) -> None:
-        """Those taken last were so long."""
+        """Adapt the batch size to the encoded size of the last batch."""
         self._keys = max(1, min(MOST_KEYS, 4 * self._keys, PIECE_BYTES // 4 * self._keys // size_bytes))
 
 
@@ -45,11 +45,11 @@ class ImageInPieces:
     """The content of the snapshot that ``StateMachine.image`` would give now, except for the order of keys."""
 
     def __init__(self, machine: StateMachine, slot: int, outcomes: int, room_bytes: int = 0) -> None:
-        """``room_bytes``: it will hardly be longer. Room that is not used costs nothing; moving to a larger one takes long."""
+        """``room_bytes``: the expected maximum size. Unused space costs nothing, but growing the buffer is slow."""
         self.slot = slot
         self._encode = machine.encode
         self.entries = machine.store.freeze()
-        """Of the store, after that slot."""
+        """The store's entries after ``slot``."""
         self._pieces = Pieces(self.entries)
         self._sessions = machine.encode(machine.sessions)
         self._members = machine.encode(machine.members.terms) if machine.members.terms else b""
@@ -60,7 +60,7 @@ class ImageInPieces:
 
     @property
     def content(self) -> bytes:
-        """Not a copy, which would take as long as fifty pieces."""
+        """Shares the buffer. A copy would take as long as fifty pieces."""
         return self._content.getvalue()
 
     def go_on(self) -> bool:

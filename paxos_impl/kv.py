@@ -27,13 +27,12 @@ from paxos_impl.multi_op import MultiOps, problem_with_multi
 
 MAX_LIST = 1000
 LONGEST_TEXT_BYTES = 65_536
-"""Of a key, a value or an expected value, in UTF-8. Longer ones are refused on every machine alike."""
+"""The limit for a key, a value or an expected value, in UTF-8."""
 FUNCTIONS = ("read", "write", "cas", "delete", "append", "multi")
 
 
 def problem_with(command: Command) -> str | None:
-    """Why the store could not execute the command alike on every replica, or None. Values are strings: a list could be
-    changed, and would be shared by the store and the log."""
+    """Why the command is invalid, or None. Values must be strings: a mutable list would be shared by the store and the log."""
     f = command.f
     if f not in FUNCTIONS:
         return f"unknown function {reprlib.repr(f)}; this store knows {', '.join(FUNCTIONS)}"
@@ -49,8 +48,8 @@ def problem_with(command: Command) -> str | None:
 
 
 def is_readable(value: Any) -> bool:
-    """Whether a read may return it: a text, the texts of a list, a tombstone. Plain numbers match nothing and harm nobody.
-    What is nested deeper may be too deep for the next agent that reads it."""
+    """Whether a read could return this value: a string, a list of strings or a tombstone. Numbers are harmless and match
+    nothing. Deeper nesting could overflow another agent's decoder."""
     if isinstance(value, dict):
         return value.keys() == {"tombstone"} and isinstance(value["tombstone"], str | None)
     if isinstance(value, list | tuple):
@@ -59,7 +58,7 @@ def is_readable(value: Any) -> bool:
 
 
 def problem_with_length(command: Command) -> str | None:
-    """Why the command is too long, or None. Each agent keeps and sends it as a whole."""
+    """Why the command is too long, or None."""
     for name, text in (("key", command.key), ("value", command.value), ("expected value", command.expected)):
         if text is None or (type(text) is str and len(text) <= LONGEST_TEXT_BYTES // 4):
             continue
@@ -70,7 +69,7 @@ def problem_with_length(command: Command) -> str | None:
 
 
 def length_of(value: Any) -> int:
-    """Bytes of its texts, in UTF-8."""
+    """The total size of the value's strings, in UTF-8."""
     if isinstance(value, str):
         return len(value.encode("utf-8", "surrogatepass"))
     if isinstance(value, dict):
@@ -110,8 +109,7 @@ class KeyValueStore(MultiOps):
         return list(found) if isinstance(found, list) else found
 
     def write(self, key: str, value: Any) -> None:
-        """Replaces whatever is there, also a tombstone. A list is copied, so that a later append does not change the
-        command in the log."""
+        """Replaces any value or tombstone. A list is copied, so that a later append cannot change the command in the log."""
         self.data[key] = list(value) if isinstance(value, list) else value
 
     def compare_and_set(self, key: str, expected: Any, value: Any) -> list[Any]:
@@ -123,7 +121,7 @@ class KeyValueStore(MultiOps):
         return [False, found]
 
     def delete(self, key: str, identity: Any) -> None:
-        """Leaves a tombstone, so that a deleted key can be told from one that was never written."""
+        """Leaves a tombstone, which distinguishes a deleted key from one that was never written."""
         self.data[key] = {"tombstone": identity}
 
     def matches(self, found: Any, expected: Any) -> bool:
@@ -134,7 +132,7 @@ class KeyValueStore(MultiOps):
         """Adds to the end. A list is bounded: its oldest value is removed. Returns the length."""
         items = self.data.get(key)
         items = [*items[1 - MAX_LIST :], value] if isinstance(items, list) else [value]
-        self.data[key] = items  # a new one: a snapshot that is being written may hold the old one
+        self.data[key] = items  # a new list: a snapshot in progress may hold the old one
         return len(items)
 
     def snapshot(self) -> dict[str, Any]:
@@ -142,8 +140,8 @@ class KeyValueStore(MultiOps):
         return dict(sorted(self.data.items()))
 
     def freeze(self) -> dict[str, Any]:
-        """The entries as they are now, for somebody who reads them a few at a time. What is written until ``thaw`` is kept
-        apart, since a copy of a million keys would take 80 ms. Only a second reader needs a copy."""
+        """The current entries, for incremental reading. Writes are kept separate until ``thaw``, because copying a million
+        keys takes 80 ms. Only a second reader gets a copy."""
         if isinstance(self.data, ChainMap):
             written, before = self.data.maps
             entries = {**before, **written}
@@ -153,7 +151,7 @@ class KeyValueStore(MultiOps):
         return entries
 
     def thaw(self) -> None:
-        """Nobody reads frozen entries any more."""
+        """Merge the writes made since ``freeze``."""
         if isinstance(self.data, ChainMap):
             written, self.data = self.data.maps
             self.data.update(written)

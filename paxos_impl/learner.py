@@ -59,7 +59,7 @@ class Learner(Checksums):
         self.commit_source = -1
         self.asked = self.learned_when_asked = 0
         self.pages_came = 0
-        """The number of pages of chosen values received since the last request."""
+        """Pages of chosen values received since the last request."""
         self.handlers = {
             Vote: self.on_vote,
             Heartbeat: self.on_heartbeat,
@@ -90,9 +90,7 @@ class Learner(Checksums):
                 self.tell_position()
 
     def tell_position(self) -> None:
-        """A classic learner with a large state reports what it has applied, so that the next leader's phase 1 can skip it
-        (``learner_watch.py``).
-        """
+        """With separate roles and a large state, report the applied slot, so that the next phase 1 can skip up to it."""
         if self.is_large():
             for proposer in self.config.proposers:
                 self.send(proposer, Applied(self.applied, self.summing is not None))
@@ -230,7 +228,7 @@ class Learner(Checksums):
     def on_learn(self, source: int, message: Learn) -> None:
         before = self.learned
         if message.slot > before + 1 and message.slot not in self.decided:
-            self.pages_came += 1  # it has overtaken another one
+            self.pages_came += 1  # a page that arrived out of order
         for slot, value in enumerate(message.values, message.slot):
             self.learn(slot, None, value)
         if message.commit > self.known_commit:
@@ -241,9 +239,7 @@ class Learner(Checksums):
                 self.go_on_asking(source, message)
 
     def go_on_asking(self, source: int, message: Learn) -> None:
-        """One request is answered by several pages, and the next request is sent when they have arrived. A lost page is
-        requested again after a timeout.
-        """
+        """Send the next request once all pages of this one have arrived. A lost page is requested again after a timeout."""
         self.pages_came += 1
         if self.pages_came >= self.config.pages_at_once or message.slot + len(message.values) > message.commit:
             self.ask_for_values(source)
@@ -269,9 +265,8 @@ class Learner(Checksums):
         self.known_commit = max(commit, self.learned)
 
     def recover_chosen(self, checkpoint: Checkpoint, records: list[AnyRecord]) -> tuple[int, dict[int, Value]]:
-        """(commit index, value by slot) according to the log. The value of a slot is that of its chosen record; without
-        one it is the vote that was the last when a commit index first covered the slot. A later vote may be for another
-        value (a late Accept of a ballot in between)."""
+        """Read (commit index, value by slot) from the log. A slot's value is that of its ChosenRecord, or else the last
+        vote before a commit index first covered the slot. A later vote may be a late Accept for another value."""
         commit = checkpoint.slot
         values = {slot: value for slot, _, value in checkpoint.votes}
         chosen = dict(checkpoint.chosen)

@@ -21,7 +21,7 @@ from paxos_impl.promises import PromiseBook
 from paxos_impl.reads import IN_LOG
 
 GONE_TIMEOUTS = 10
-"""A learner that was not heard for so many election timeouts counts as gone."""
+"""A learner that is silent for this many election timeouts counts as gone."""
 
 
 class LearnerWatch(OwnDecrees):
@@ -34,11 +34,11 @@ class LearnerWatch(OwnDecrees):
         self.learner_heard_ns: dict[int, int] = {}
         """Learner -> when it was heard last, or when this leadership began. Classic deployment only."""
         self.learner_applied: dict[int, tuple[int, int]] = {}
-        """Learner with a large state -> the slot that it has applied, and when it said so."""
+        """Learner with a large state -> (applied slot, time of the report)."""
         self.summing: set[int] = set()
-        """Learners that were computing a checksum then."""
+        """The learners that were computing a checksum at their last report."""
         self.missed: dict[int, tuple[int, int]] = {}
-        """Learner -> a slot that phase 1 left out, and since when it asks for it."""
+        """Learner -> (a slot that phase 1 skipped, when the learner first requested it)."""
         self.decided: dict[int, Value] = {}
         """Classic deployment: chosen values that are not in durable snapshots yet, for learners that miss them."""
         if not self.config.collapsed:
@@ -65,7 +65,7 @@ class LearnerWatch(OwnDecrees):
             self.note_position(source, message)
         self.learner_heard_ns[source] = self.context.now_ns
         if message.durable != self.learner_durable.get(source, 0) and source in self.config.learners:
-            self.learner_durable[source] = message.durable  # less than before if it has lost its disk
+            self.learner_durable[source] = message.durable  # it decreases if the learner has lost its disk
             self.count_stable(self.stable_slot())
 
     def count_stable(self, stable: int) -> None:
@@ -81,15 +81,14 @@ class LearnerWatch(OwnDecrees):
         return durable[len(self.config.learners) // 2]
 
     def count_without_the_gone(self) -> None:
-        """With each heartbeat. Counting looks through all values that are kept, so it is left out if nothing would change."""
+        """Called with each heartbeat. ``count_stable`` scans all kept values, so it is skipped if nothing would change."""
         stable = self.stable_without_the_gone()
         if stable > self.stable or self.stable > self.commit:
             self.count_stable(stable)
 
     def stable_without_the_gone(self) -> int:
-        """A learner that has not answered for long does not hold up the cut, or the log would grow as long as it is away.
-        When it comes back it fetches a snapshot of another one. So the learners that are there count, and half of them are
-        not enough. If all are silent, the one that was heard last is no more there than the others."""
+        """The stable slot of a majority of the reachable learners. Waiting for an absent learner would let the log grow
+        without bound; it fetches a snapshot when it returns. If all learners are silent, nothing becomes stable."""
         if not self.learner_durable or max(self.learner_durable.values()) <= self.stable:
             return self.stable
         since_ns = self.context.now_ns - GONE_TIMEOUTS * self.config.election_timeout_ns
@@ -100,7 +99,7 @@ class LearnerWatch(OwnDecrees):
         return durable[len(there) // 2] if is_any_heard else 0
 
     def note_stable(self, stable: int) -> None:
-        """Another leader has counted durable snapshots. What they cover stays covered."""
+        """Adopt the stable slot that another leader has counted."""
         if stable > self.stable:
             self.stable = stable
 
@@ -116,19 +115,20 @@ class LearnerWatch(OwnDecrees):
             del self.missed[source]
 
     def is_checksum_due(self, slot: int) -> bool:
-        """Not while a learner is busy with the last one. It would leave out this decree, and another learner the next."""
+        """No decree is due while a learner is busy with the last one. It would skip this decree, and another learner the
+        next."""
         since_ns = self.context.now_ns - self.config.election_timeout_ns
         busy = any(one in self.summing and at_ns >= since_ns for one, (_, at_ns) in self.learner_applied.items())
         return not busy and super().is_checksum_due(slot)
 
     def applied_by_a_learner(self) -> int:
-        """The last slot that a learner has which was heard within an election timeout. The others can get it from there."""
+        """The highest slot that a learner has reported within an election timeout. The other learners can fetch it from
+        there."""
         since_ns = self.context.now_ns - self.config.election_timeout_ns
         return max((slot for slot, at_ns in self.learner_applied.values() if at_ns >= since_ns), default=0)
 
     def left_out_too_much(self, learner: int, slot: int) -> bool:
-        """The learner has asked for this slot for an election timeout, so no peer has given it. Phase 1 left it out, and the
-        acceptors still have it."""
+        """Phase 1 skipped this slot, and no peer has supplied it for an election timeout. The acceptors still have it."""
         if not self.stable < slot < self.first_slot:
             return False
         if self.missed.get(learner, (0, 0))[0] != slot:
@@ -138,8 +138,7 @@ class LearnerWatch(OwnDecrees):
     # -- catch-up -----------------------------------------------------------------------------------------------------
 
     def on_catch_up(self, source: int, message: CatchUp) -> None:
-        """A learner misses values. The leader sends those that were chosen while it led, in as many pages as a learner
-        would."""
+        """Send a lagging learner the values chosen under this leader, in as many pages as another learner would."""
         if self.state != LEADING:
             return
         slot = message.slot

@@ -24,13 +24,13 @@ from paxos_impl.promises import PromiseBook
 from paxos_impl.reads import Reads, WaitingRead
 
 BY_LEASE = "lease"
-"""The third way of a read."""
+"""The third value of ``Config.reads``."""
 UNKNOWN = -1
-"""Holds the lease that an earlier incarnation may have granted."""
+"""The holder of a lease that an earlier incarnation may have granted."""
 
 
 class Grants(Agent):
-    """The acceptor's part."""
+    """The acceptor's side of leases."""
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
@@ -38,7 +38,7 @@ class Grants(Agent):
         """Node -> when its lease ends, on this node's clock."""
 
     def grant_lease(self, ballot: Ballot) -> None:
-        """The leader of this ballot has sent a heartbeat, and will be answered."""
+        """Called before a heartbeat of this ballot's leader is answered."""
         if self.config.reads == BY_LEASE:
             self.leased_until_ns[ballot[1]] = self.lease_end_ns()
             self.trace("leased", ballot)
@@ -48,13 +48,13 @@ class Grants(Agent):
         return self.context.now_ns + self.config.election_timeout_ns
 
     def is_leased_to_others(self, ballot: Ballot) -> bool:
-        """Whether a lease forbids to promise this ballot. Its own node may hold one: it gives up what it leads when it begins a
+        """Whether a lease forbids promising this ballot. The ballot's own node may hold one, since it steps down before a
         new ballot."""
         now_ns = self.context.now_ns
         return any(now_ns < end_ns and node != ballot[1] for node, end_ns in self.leased_until_ns.items())
 
     def must_wait_for_leases(self, ballot: Ballot) -> bool:
-        """A lease holds off the Prepare itself. A candidate may have its pre-votes from before."""
+        """A lease also blocks the Prepare, because a candidate may have collected its pre-votes earlier."""
         return self.is_leased_to_others(ballot)
 
     def recover_leases(self) -> None:
@@ -63,19 +63,19 @@ class Grants(Agent):
             self.leased_until_ns = {UNKNOWN: self.lease_end_ns()}
 
     def on_clock_set_back(self, by_ns: int) -> None:
-        """Otherwise a lease would last until the clock shows its earlier time again."""
+        """Move the expiry times, or a lease would last until the clock caught up."""
         self.leased_until_ns = {node: end_ns - by_ns for node, end_ns in self.leased_until_ns.items()}
 
 
 class Leases(Reads):
-    """The leader's part."""
+    """The leader's side of leases."""
 
     def __init__(self, context: Context, promises: PromiseBook) -> None:
         super().__init__(context, promises)
         self.beat_sent_ns: dict[int, int] = {}
-        """Number of a heartbeat -> when it was sent. Not of those that are older than a lease."""
+        """Heartbeat number -> when it was sent, for heartbeats younger than a lease."""
         self.leased_from_ns: dict[int, int] = {}
-        """Acceptor -> when the heartbeat was sent for which it granted its latest lease."""
+        """Acceptor -> the send time of the heartbeat for which it granted its latest lease."""
 
     def has_pre_votes(self) -> bool:
         """A quorum would promise, and is not about to grant a lease to the candidate that this node has just backed."""
@@ -95,24 +95,23 @@ class Leases(Reads):
             self.note_lease(source, beat)
 
     def note_lease(self, source: int, beat: int) -> None:
-        """The acceptor has granted a lease when it answered, which may be long ago. Surely it was after the heartbeat was
-        sent."""
+        """Count the lease from when the heartbeat was sent. The acceptor granted it later, but perhaps long before now."""
         sent_ns = self.beat_sent_ns.get(beat)
         if sent_ns is not None:
             self.leased_from_ns[source] = max(sent_ns, self.leased_from_ns.get(source, sent_ns))
 
     def lease_ns(self) -> int:
-        """How long to count on a lease. This clock may be slow, and that of the acceptor fast."""
+        """How long to rely on a lease, allowing for a slow clock here and a fast one at the acceptor."""
         drift = self.config.clock_drift
         return int(self.config.election_timeout_ns * (1 - drift) / (1 + drift))
 
     def holds_lease(self, slot: int) -> bool:
-        """A quorum of the members of that slot promises no ballot of another node now."""
+        """A quorum of that slot's members currently refuses the ballots of other nodes."""
         since_ns = self.context.now_ns - self.lease_ns()
         return self.is_quorum_of(slot, [one for one, from_ns in self.leased_from_ns.items() if from_ns > since_ns])
 
     def has_led_since(self, read: WaitingRead) -> bool:
-        """With a lease that holds now, nobody else has led until now."""
+        """While the lease holds, no other node can have led."""
         return self.holds_lease(read.index + 1) or super().has_led_since(read)
 
     def proof_for(self, read: WaitingRead) -> str:
@@ -127,10 +126,10 @@ class Leases(Reads):
         self.give_up_leases()
 
     def give_up_leases(self) -> None:
-        """What was granted to an earlier ballot of this node holds off the others, but says nothing about this one."""
+        """Leases granted for an earlier ballot still block other nodes, but prove nothing about this ballot."""
         self.beat_sent_ns, self.leased_from_ns = {}, {}
 
     def on_clock_set_back(self, by_ns: int) -> None:
-        """Nobody knows how long ago the heartbeats were sent."""
+        """The send times of the heartbeats are no longer meaningful."""
         super().on_clock_set_back(by_ns)
         self.give_up_leases()

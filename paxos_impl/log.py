@@ -109,7 +109,7 @@ _decode = msgspec.msgpack.Decoder(AnyRecord).decode
 
 
 class StorageFault(Exception):
-    """The disk of this agent failed, so the agent must stop. The text says which file and what to do."""
+    """The agent's disk failed, so it must stop. The message names the file and the remedy."""
 
 
 class LogCorrupted(StorageFault):
@@ -134,8 +134,8 @@ class Log:
         self._unsynced: dict[str, None] = {}
         self._directory_unsynced = False
         self._cut_unsynced = False
-        """A tail was truncated, by this recovery or by an earlier one whose process was killed, and that is not synced
-        yet. A power cut may undo it: the old bytes would then follow whatever is written there."""
+        """A tail was truncated, in this recovery or an interrupted one, and is not synced yet. A power cut could undo that,
+        and the old bytes would then follow the new ones."""
         self._covered: int | None = None
         self._started_step: str | None = None
         self._next_checkpoint = EMPTY_CHECKPOINT
@@ -159,8 +159,7 @@ class Log:
         return _START.pack(MAGIC, len(payload), zlib.crc32(body)) + body
 
     def flush(self) -> bool:
-        """Hand appended records to the operating system. False if there were none, or if they must wait until a
-        truncation is synced. Raises StorageFault."""
+        """Write the appended records. Returns False if there are none or a truncation is unsynced. Raises StorageFault."""
         if not self.pending or not self.cut_is_durable():
             return False
         name = segment_name(self._segment)
@@ -173,8 +172,7 @@ class Log:
         return True
 
     def cut_is_durable(self) -> bool:
-        """Nothing is written at a truncated place before the truncation is synced. A power cut could undo it, and the
-        old bytes would follow what is written now."""
+        """Nothing is written after a truncation until it is synced, or a power cut could bring the old bytes back behind it."""
         return not self._cut_unsynced
 
     def on_failed_append(self, name: str, error: OSError) -> None:
@@ -411,12 +409,8 @@ class Log:
         return records
 
     def durable_after_recovery(self, known: int, end: int) -> int:
-        """What was read back may have been in the page cache only. So only what was known to be durable counts, until
-        the next sync.
-
-        It is never everything, since the name of a checkpoint just renamed may be lost too: no message leaves before
-        that sync.
-        """
+        """Recovered data may have been only in the page cache, so until the next sync only ``known`` counts as durable. It
+        is never the whole log, because a checkpoint's new name may be lost too: no message leaves before that sync."""
         return min(known, end - 1)
 
     def read_record(self, data: bytes, position: int, offset: int) -> tuple[AnyRecord, int, int] | None:
@@ -447,8 +441,7 @@ class Log:
             )
 
     def _known_durable(self, names: list[str], base: int, position: int) -> int:
-        """The largest offset known to be durable, according to good records after a bad one. They are found by their
-        magic."""
+        """The largest durable offset stated by intact records after a bad one, which are found by their magic number."""
         known = 0
         for name in names:
             data = self.files.read(name)
@@ -476,9 +469,8 @@ def is_large(checkpoint: Checkpoint) -> bool:
 
 
 def frame_in_pieces(checkpoint: Checkpoint) -> Iterator[bytes]:
-    """The record of ``Log.frame(checkpoint, 0, 0)``, never all of it in memory. Empty pieces come while the checksum is
-    computed, because it is part of the header.
-    """
+    """``Log.frame(checkpoint, 0, 0)`` in pieces, without holding it all in memory. Yields empty pieces while it computes
+    the checksum."""
     crc, length = zlib.crc32(_BODY.pack(0, 0)), 0
     for piece in _joined(_encoded_parts(checkpoint), 4 * PIECE_BYTES):
         crc, length = zlib.crc32(piece, crc), length + len(piece)
@@ -508,7 +500,7 @@ def _array_head(count: int) -> bytes:
 
 
 def _joined(parts: Iterator[bytes], size: int) -> Iterator[bytes]:
-    """The same bytes, in pieces of about that size."""
+    """Regroup the bytes into pieces of about ``size``."""
     piece = bytearray()
     for part in parts:
         piece += part

@@ -25,16 +25,15 @@ import re
 from paxos_impl.files import Files
 
 FIRST_MARKER = "marker-0"
-"""What whoever creates a cluster leaves on each disk, as an empty file."""
+"""The empty file that is put on each disk when a cluster is created."""
 MOST_LINES = 4096
-"""Then the file begins anew."""
+"""The file is truncated when it has this many lines."""
 _LINE = re.compile(rb"(\d+) \1")
-"""The number stands there twice, so that a torn or damaged line is not read."""
+"""A line holds its number twice, so that a torn or damaged line is ignored."""
 _NAME = re.compile(r"marker-(\d+)(?:-(\d+))?")
 
 
 def is_marker(name: str) -> bool:
-    """Whether a file of an agent is a marker."""
     return name.startswith("marker-")
 
 
@@ -47,19 +46,18 @@ class Marker:
         self.since = 0
         """This node remembers everything since this incarnation."""
         self.votes_from = 0
-        """As a new member it votes in slots from here on; 0: it is none."""
+        """The first slot after this node's readmission; 0 if it was not readmitted."""
         self.durable = 0
-        """The log was durable up to here, at least."""
+        """A lower bound of the log's durable offset."""
         self.forgot = ""
-        """Why this node may have forgotten what it promised or voted; empty: it has not."""
+        """Why this node may have forgotten promises or votes; empty if it has not."""
         self.name = FIRST_MARKER
         self._lines = 0
         self._line_end = b""
-        """Ends a torn last line before the next one is written. Otherwise the pieces of several could read as a larger
-        number."""
+        """Terminates a torn last line before the next is written, so that fragments cannot join into a larger number."""
 
     def open(self) -> None:
-        """Read what earlier incarnations noted. The log must not have made any file yet."""
+        """Read the marker of earlier incarnations. Call it before the log creates any file."""
         names = self.files.names()
         found = [(int(match[1]), int(match[2] or 0)) for match in map(_NAME.fullmatch, names) if match]
         if found:
@@ -74,7 +72,7 @@ class Marker:
             self.files.create(self.name)
 
     def compare(self, end: int) -> None:
-        """The log was read up to ``end``."""
+        """Check the marker against a log that ends at ``end``."""
         if self.lacks(end):
             self.begin_anew(f"its log ends at byte {end}, though {self.durable} bytes were durable")
 
@@ -83,19 +81,19 @@ class Marker:
         return not any(name.startswith(("log-", "checkpoint-")) for name in names)
 
     def lacks(self, end: int) -> bool:
-        """The log ends before what was durable once."""
+        """The log ends before an offset that was once durable."""
         return end < self.durable
 
     def begin_anew(self, why: str) -> None:
-        """From now on this node remembers everything again, but not what was before. The new name is durable before anything
-        is written behind the end of the log, since names are kept in the order in which they were made."""
+        """Record that this node remembers only what happens from now on. Names become durable in order of creation, so the
+        new name is durable before anything is appended to the log."""
         self.forgot = why
         self.since, self.votes_from = self.incarnation, 0
         self._begin_file()
 
     def rejoin(self, slot: int) -> None:
-        """This node is a new member and votes in slots from ``slot`` on. If a power cut takes the new name, the node asks again
-        what the decrees say."""
+        """Record the readmission from ``slot`` on. If a power cut undoes the new name, the node derives it from the decrees
+        again."""
         self.forgot = ""
         self.votes_from, durable = slot, self.durable
         self._begin_file()
@@ -110,13 +108,13 @@ class Marker:
         self.files.create(self.name)
 
     def read(self) -> int:
-        """The number in the last line that is whole: it is the largest."""
+        """The number in the last intact line, which is the largest."""
         lines = self.files.read(self.name).split(b"\n")
         self._lines, self._line_end = len(lines), b"\n" if lines[-1] else b""
         return next((int(line.split()[0]) for line in reversed(lines) if _LINE.fullmatch(line)), 0)
 
     def note(self, durable: int) -> None:
-        """A sync has ended: the log is durable up to here. If there is no space for that, the marker goes on saying less."""
+        """Record the durable offset after a sync. If the disk is full, the marker keeps its lower value."""
         if durable <= self.durable:
             return
         self.durable = durable

@@ -25,14 +25,14 @@ Membership = Mapping[int, int]
 
 
 class Change(NamedTuple):
-    """What a decree does to the members. -1: nobody."""
+    """The effect of a decree on the membership; -1 means no node."""
 
     add: int
     since: int
     """The incarnation since which the added node remembers everything."""
     remove: int
     of: int
-    """The first slot of the members that it changes."""
+    """The first slot of the membership that it changes."""
 
     def decree(self, client: int, seq: int) -> Command:
         """The command for the log: ``+3 -2`` puts node 3 in the place of node 2."""
@@ -46,13 +46,13 @@ class Change(NamedTuple):
 
 
 class Members:
-    """The members by slot, as all decrees so far have it. Part of the state, so every snapshot has them."""
+    """The members by slot, according to all decrees so far. It is part of the state, and of every snapshot."""
 
     def __init__(self, founders: Collection[int] = (), window: int = 0) -> None:
         self.founders: Membership = dict.fromkeys(founders, 0)
         self.window = window
         self.terms: list[tuple[int, dict[int, int]]] = []
-        """(first slot, members from there on), in order; the founders until the first of them."""
+        """(first slot, members), in order. The founders vote before the first of these."""
 
     def at(self, slot: int) -> Membership:
         """Who votes in ``slot``."""
@@ -71,7 +71,7 @@ class Members:
 
     @property
     def last_change(self) -> int:
-        """The first slot of the latest membership; 0: that of the founders."""
+        """The first slot of the latest membership; 0 for the founders."""
         return self.terms[-1][0] if self.terms else 0
 
     def first_slot_of(self, node: int, since: int) -> int | None:
@@ -98,32 +98,33 @@ class Members:
         return True
 
     def is_current(self, change: Change) -> bool:
-        """A decree changes the members that it names. Two leaders may each have proposed one, and one may be chosen twice."""
+        """A decree applies only to the membership that it names. Two leaders may each propose one, and one may be chosen
+        twice."""
         return change.of == self.last_change
 
     def is_settled(self, slot: int) -> bool:
-        """One change at a time: the latest members are in force. So whoever proposes the next change has seen that they are a
-        quorum."""
+        """One change at a time: the latest members must be in force, so the next change's proposer has seen a quorum of
+        them."""
         return self.last_change <= slot
 
     def after(self, change: Change) -> dict[int, int]:
-        """The members behind that change. One node takes the place of another at once: if one came first, there would be slots
-        with a member less, or with a dead one more."""
+        """The members after the change. A replacement is one step; two steps would leave slots with a member missing or a
+        dead one extra."""
         members = {node: since for node, since in self.latest.items() if node != change.remove}
         if change.add >= 0:
             members.setdefault(change.add, change.since)
         return members
 
     def admit(self, slot: int, node: int, since: int) -> bool:
-        """The decree in ``slot``: the node is a new member since that incarnation, and its old self is none any more. False if
-        it is that member already, or a later one."""
+        """Readmit the node as a new member since that incarnation. Returns False if it already is that member or a later
+        one."""
         if node not in self.latest or self.latest[node] >= since:
             return False
         self._begin(slot, {**self.latest, node: since})
         return True
 
     def _begin(self, slot: int, members: dict[int, int]) -> None:
-        """A decree in ``slot`` makes these the latest members. Those whose last slot is over are not kept."""
+        """Make these the latest members by a decree in ``slot``, and drop memberships that have ended."""
         ended = [place for place, (first, _) in enumerate(self.terms) if first <= slot]
         del self.terms[: ended[-1] if ended else 0]
         self.terms.append((self.in_force_from(slot), members))

@@ -80,7 +80,7 @@ BUSY = "busy"
 MALFORMED = "malformed"
 NEW_EPOCH = "new_epoch"
 NO_CLIENT = "the client id names no address to which an answer could be sent"
-"""Why a command is malformed: the answer goes to whoever sent it."""
+"""The reply to such a command goes to its sender instead."""
 
 
 class Reply(Message, frozen=True, tag=2):
@@ -122,9 +122,8 @@ class LocalValue(Message, frozen=True, tag=19):
 
 
 class PreVote(Message, frozen=True, tag=3):
-    """Would you promise ``ballot``? The question changes no state, so a node that returns cannot depose a healthy
-    leader with it. ``learned``: every slot up to it was learned by the candidate; -1: it does not say (a proposer without
-    a learner)."""
+    """Would you promise ``ballot``? It changes no state, so a returning node cannot depose a healthy leader. ``learned``:
+    the candidate has learned every slot up to this; -1 for a proposer without a learner."""
 
     ballot: Ballot
     learned: int = -1
@@ -223,8 +222,7 @@ class Vote(Message, frozen=True, tag=11):
 
 
 class Nack(Message, frozen=True, tag=12):
-    """Refusal of ``ballot``: the higher ballot ``promised`` was promised. An optimisation (Paxos Made Simple, section
-    2.3)."""
+    """Refuses ``ballot`` because ``promised`` is higher. An optimisation (Paxos Made Simple, section 2.3)."""
 
     ballot: Ballot
     promised: Ballot
@@ -288,8 +286,7 @@ class Learn(Message, frozen=True, tag=15):
 
 
 class Applied(Message, frozen=True, tag=25):
-    """From a classic learner with a large state to all proposers, again and again: it has applied every slot up to this.
-    ``summing``: it is computing a checksum."""
+    """Sent periodically by a classic learner with a large state to all proposers. ``summing``: it is computing a checksum."""
 
     slot: int
     summing: bool = False
@@ -315,9 +312,8 @@ class SnapshotPage(Message, frozen=True, tag=17):
 
 
 class StateChecksum(Message, frozen=True, tag=24):
-    """The checksum of the sender's state after ``slot`` (Paxos Made Live, section 6.2). ``asks``: the sender needs the
-    receiver's checksum.
-    """
+    """The checksum of the sender's state after ``slot`` (Paxos Made Live, section 6.2). ``asks``: it wants the receiver's
+    too."""
 
     slot: int
     checksum: int
@@ -353,8 +349,7 @@ AnyMessage = (
 
 
 class Envelope(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A message on the wire. Only the *receiving agent* compares ``incarnation`` with what it has seen, never the
-    network."""
+    """A message on the wire. Only the receiving agent checks ``incarnation``, never the network."""
 
     source: int
     incarnation: int
@@ -363,7 +358,7 @@ class Envelope(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 def value_bytes(value: Value) -> int:
-    """About how many bytes a value takes on the wire, at least. Only used for limits."""
+    """A cheap lower estimate of a value's size on the wire, for limits."""
     return command_bytes(value[0]) if len(value) == 1 else sum(map(command_bytes, value))
 
 
@@ -378,7 +373,7 @@ def command_bytes(command: Command) -> int:
 
 
 def wire_bytes(value: Value) -> int:
-    """How many bytes a value takes on the wire, exactly."""
+    """The exact size of a value on the wire."""
     return len(msgspec.msgpack.encode(value))
 
 
@@ -388,7 +383,7 @@ def page_of_values(values: Mapping[int, Value], slot: int, page_bytes: int) -> t
     size = 0
     while slot in values and size < page_bytes:
         page.append(values[slot])
-        size += value_bytes(values[slot]) or 2  # no-ops take room too
+        size += value_bytes(values[slot]) or 2  # no-ops take space too
         slot += 1
     return tuple(page)
 

@@ -5,18 +5,15 @@ Rules (Paxos Made Live, section 5.6)
   the *else-list*.
 * That is atomic: guard and list see one state, and nothing of another command comes between them.
 
-======== =============================================================================
-test     holds if the key
-======== =============================================================================
-is       has this value; ``None``: was never written
-not      has another one
-at-least is a number of at least this size; a key never written counts as 0
-epoch    (no key) if the epoch is another one, not even the else-list is executed (``epochs.py``)
-======== =============================================================================
+======== ============================================================================= test     holds if the key ========
+============================================================================= is       has this value; ``None``: was never
+written not      has another one at-least is a number of at least this size; a key never written counts as 0 epoch    (no
+key) if the epoch is another one, not even the else-list is executed (``epochs.py``) ========
+=============================================================================
 
-The command has the guard as ``expected``, ``[[test, key, operand], …]``, and both lists as ``value``: ``[[[f, key, value], …],
-[…]]``. Its result is ``[guard held, [result, …]]``. If it read lists of more than 16 million characters,
-its client is only told so.
+The command has the guard as ``expected``, ``[[test, key, operand], …]``, and both lists as ``value``: ``[[[f, key, value],
+…], […]]``. Its result is ``[guard held, [result, …]]``. If it reads lists of more than 16 million characters, the client
+gets an error instead of the result.
 """
 
 from __future__ import annotations
@@ -30,21 +27,21 @@ from paxos_impl.messages import Command
 TESTS = ("is", "not", "at-least", "epoch")
 OPERATIONS = ("read", "write", "delete", "append", "add")
 MOST_PARTS = 64
-"""Tests and operations of one command."""
+"""The most tests and operations in one command."""
 LARGEST_NUMBER = 1 << 31
-"""What is added at once; so no sum ever outgrows what a snapshot can hold."""
+"""The largest operand of ``add``, so that sums always fit into a snapshot."""
 MOST_READ = 1 << 24
-"""Characters in the lists that one command reads. Every replica encodes each result, and 64 full lists would be 4 GB."""
+"""The most characters that one command may read from lists. Every replica encodes each result, and 64 full lists are 4 GB."""
 READ_TOO_MUCH = f"it was executed, but its result has more than {MOST_READ:,} characters; read fewer keys at once"
 
 
 class MultiOps:
-    """The part of the store that executes them."""
+    """The part of the store that executes MultiOps."""
 
     data: MutableMapping[str, Any]
 
     def multi(self, guard: list[Any], lists: list[Any]) -> list[Any]:
-        """Execute one of two lists, as the guard tells. The guard is looked at once, before anything is changed."""
+        """Execute one of the two lists. The guard is evaluated once, before anything is changed."""
         held = self.guard_holds(guard)
         return [held, self.execute_all(lists[0] if held else lists[1])]
 
@@ -53,19 +50,19 @@ class MultiOps:
         return all(self.test_holds(test, self.data.get(key), operand) for test, key, operand in guard)
 
     def test_holds(self, test: str, found: Any, operand: Any) -> bool:
-        """One test on what its key holds now."""
+        """Evaluate one test against the key's current value."""
         if test == "at-least":
             return bool(number(found) >= operand)
         if test == "epoch":
-            return True  # or the command would have been refused before
+            return True  # otherwise the command was refused earlier
         return bool((found == operand) == (test == "is"))
 
     def execute_all(self, operations: list[Any]) -> list[Any]:
-        """In their order: each one sees what those before it have done."""
+        """Operations run in order, and each sees the effects of the earlier ones."""
         return [self.operate(f, key, value) for f, key, value in operations]
 
     def add(self, key: str, amount: int) -> int:
-        """Adds to a number. What is no number counts as 0. Returns the sum."""
+        """Add to a number and return the sum. Any other value counts as 0."""
         self.data[key] = number(self.data.get(key)) + amount
         return int(self.data[key])
 
@@ -75,17 +72,15 @@ class MultiOps:
 
 
 def number(found: Any) -> int:
-    """What a key holds, as a number."""
     return found if type(found) is int else 0
 
 
 def reads_too_much(result: list[Any]) -> bool:
-    """Whether the result of a MultiOp is too long to be told."""
     return sum(len(text) for found in result[1] if type(found) is list for text in found if text) > MOST_READ
 
 
 def problem_with_multi(command: Command) -> str | None:
-    """Why the store could not execute it alike on every replica, or None."""
+    """Why the MultiOp is invalid, or None."""
     guard, lists = command.expected, command.value
     if not _is_list(lists) or len(lists) != 2 or not _is_list(guard) or not all(map(_is_list, lists)):
         return f"a multi has a guard and two lists of operations, not {reprlib.repr([guard, lists])}"

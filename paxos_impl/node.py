@@ -26,7 +26,6 @@ from paxos_impl.messages import AnyMessage
 from paxos_impl.parts import CORRECT, Parts
 
 T = TypeVar("T")
-"""An alias for the name that earlier releases used."""
 FREED_AT_ONCE = 32
 
 
@@ -49,7 +48,7 @@ class Node:
         self.gate = self.context.gate
         self.log = self.context.log
         self.timers = self.context.timers
-        if config.founded and config.role != "learner":  # a learner of its own promises nothing
+        if config.founded and config.role != "learner":  # a classic learner promises nothing
             self.context.marker = parts.marker(files, incarnation)
         self.marker = self.context.marker
 
@@ -66,8 +65,7 @@ class Node:
         self.finish()
 
     def postpone_timers(self, now_ns: int) -> None:
-        """Recovery took until now. The first timers count from here, or all nodes with a large state would stand for election
-        at once."""
+        """Start the first timers from the end of recovery, or all nodes with a large state would campaign at once."""
         for name in self.timers:
             self.timers[name] += max(0, now_ns - self.context.now_ns)
 
@@ -92,7 +90,7 @@ class Node:
             self._loop_back()
 
     def handle(self, batch: Iterable[tuple[tuple[int, int], AnyMessage]], now_ns: int) -> None:
-        """All messages that have arrived, each with its sender and the sender's incarnation."""
+        """Handle a batch of ((sender, incarnation), message) and finish it."""
         if now_ns < self.context.now_ns:
             self._clock_set_back(now_ns)
         self.context.now_ns = now_ns
@@ -111,7 +109,7 @@ class Node:
             self._loop_back()
 
     def finish(self) -> None:
-        """End a batch of events. Usually there is nothing to free or to settle."""
+        """End a batch of events."""
         self.agent.flush()
         self.agent.rest()
         if self.context.discarded:
@@ -180,11 +178,11 @@ class Node:
         self.settle()
 
     def fail_sync(self, error: OSError) -> None:
-        """The sync that was begun has failed."""
+        """Report that the running sync has failed."""
         self.log.on_failed_sync(error)
 
     def stop(self, now_ns: int) -> None:
-        """Record what was reached. No message is sent any more."""
+        """Trace the final state."""
         self.context.now_ns = now_ns
         self.context.trace(
             "stopped", None, 0, None, {"commit": self.agent.applied_slot(), "state_digest": self.agent.state_digest()}
@@ -201,8 +199,7 @@ class Node:
             self.agent.receive(self.id, self.incarnation, loopback.popleft())
 
     def _clock_set_back(self, now_ns: int) -> None:
-        """Move deadlines and noted times with the clock. Otherwise they would wait until it shows its earlier time
-        again."""
+        """Move deadlines and timestamps with the clock, or they would wait until it caught up."""
         by_ns = self.context.now_ns - now_ns
         for name in self.timers:
             self.timers[name] -= by_ns

@@ -16,16 +16,16 @@ from paxos_impl.messages import BUSY, MALFORMED, OK, ChangeMembers, MembersReply
 
 
 class Wish(msgspec.Struct, eq=False):
-    """One change that an operator wants, and what came of it."""
+    """A requested membership change, and its outcome."""
 
     add: int = -1
     remove: int = -1
     status: str = ""
-    """``ok``: in force; ``malformed``: never; else it goes on."""
+    """``ok``: in force; ``malformed``: rejected; otherwise still pending."""
     why: str = ""
-    """What the cluster said last."""
+    """The reason in the cluster's last reply."""
     asked: int = 0
-    """How often it was asked."""
+    """The number of requests sent."""
 
     @property
     def ended(self) -> bool:
@@ -39,21 +39,21 @@ class Operator:
         self.client = client
         self.servers = tuple(servers)
         self.retry_ns = retry_ns
-        """After this without an answer the next agent is asked."""
+        """The timeout after which the next agent is asked."""
         self.pause_ns = pause_ns
-        """From an answer to the next question."""
+        """The pause between a reply and the next request."""
         self.outbox: list[tuple[int, ChangeMembers]] = []
         self.deadline_ns: int | None = None
         self.wishes: deque[Wish] = deque()
         self.seq = 0
         self._server = 0
-        """Place in ``servers`` of the one that is asked."""
+        """The index in ``servers`` of the agent being asked."""
         self._of = -1
-        """First slot of the latest members, as far as it was told."""
+        """The first slot of the latest known membership."""
         self._answered = False
 
     def want(self, wish: Wish, now_ns: int) -> None:
-        """Begin when those before it have ended."""
+        """Queue a change. It begins when the earlier ones have ended."""
         self.wishes.append(wish)
         if len(self.wishes) == 1:
             self._begin(now_ns)
@@ -80,7 +80,7 @@ class Operator:
         self.deadline_ns = now_ns + self.pause_ns
 
     def on_time(self, now_ns: int) -> None:
-        """The deadline has come: ask again; another agent, if the last one did not answer."""
+        """Called at the deadline: ask again, or ask the next agent if there was no reply."""
         if not self.wishes:
             self.deadline_ns = None
             return

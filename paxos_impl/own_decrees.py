@@ -23,8 +23,6 @@ from paxos_impl.reads import WaitingRead
 
 
 class OwnDecrees(Changes):
-    """The part of a proposer that asks for decrees itself."""
-
     __slots__ = ("checksum_asked", "epoch", "read_in")
 
     def __init__(self, context: Context, promises: PromiseBook) -> None:
@@ -32,9 +30,9 @@ class OwnDecrees(Changes):
         self.checksum_asked = 0
         """Slot of the last checksum decree that this leader proposed."""
         self.read_in: set[int] = set()
-        """The heartbeat intervals since then in which it answered a read from its state."""
+        """The heartbeat intervals since then in which a read bypassed the log."""
         self.epoch = 0
-        """That of this leader; 0: it has none."""
+        """This leader's epoch; 0 if it has none."""
 
     def on_leading(self) -> None:
         super().on_leading()
@@ -43,7 +41,7 @@ class OwnDecrees(Changes):
             self.begin_epoch()
 
     def begin_epoch(self) -> None:
-        """In the first own slot, before any command of a client (Paxos Made Live, section 5.3)."""
+        """The epoch decree goes into the leader's first new slot, before any client command (Paxos Made Live, section 5.3)."""
         self.epoch = self.next_slot
         self.queue.appendleft(Command(EPOCHS, self.ballot[0] << 8 | self.node, 0, EPOCH, ""))
 
@@ -58,7 +56,7 @@ class OwnDecrees(Changes):
             self.send(client_address(command.client), Reply(command.client, command.seq, status, epoch, self.node))
 
     def epoch_has_begun(self) -> bool:
-        """Its decree is chosen. Before that an earlier leader's epoch holds."""
+        """The epoch begins when its decree is chosen."""
         return self.commit >= self.epoch
 
     def problem_with(self, command: Command) -> str | None:
@@ -86,8 +84,8 @@ class OwnDecrees(Changes):
                 self.ask_for_checksum(self.next_slot)
 
     def is_checksum_due(self, slot: int) -> bool:
-        """So many slots have passed since the last one. One that an earlier leader proposed may be lost, so only those count
-        that were applied here."""
+        """``checksum_every`` slots have passed since the last decree. An earlier leader's decree counts only once applied,
+        since it may be lost."""
         return (
             slot != self.epoch
             and slot > max(self.checksum_asked, self.local.last_checksum()) + self.config.checksum_every
@@ -100,7 +98,7 @@ class OwnDecrees(Changes):
             super().on_election_timeout()
 
     def may_lead(self) -> bool:
-        """Clients get their answers from the leader's state."""
+        """A leader needs a sound state, because it answers clients from it."""
         return self.local.is_sound()
 
     def answer_reads(self) -> None:
@@ -108,6 +106,6 @@ class OwnDecrees(Changes):
             super().answer_reads()
 
     def heed_state(self) -> None:
-        """The state of this process may have been found to be damaged."""
+        """Step down if the state has been found damaged or is in doubt."""
         if self.state != FOLLOWING and not self.may_lead():
             self.step_down("its state is damaged, or may be")

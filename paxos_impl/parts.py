@@ -24,8 +24,6 @@ from paxos_impl.tally import Tally
 
 @dataclasses.dataclass(frozen=True)
 class Parts:
-    """One class for each place."""
-
     acceptor: type[Acceptor] = Acceptor
     proposer: type[Proposer] = Proposer
     promise_book: type[PromiseBook] = PromiseBook
@@ -49,7 +47,6 @@ class Parts:
         return self.proposer(context, self.promise_book)
 
     def make_agent(self, context: Context) -> Agent:
-        """The agent for the role its configuration names."""
         role = context.config.role
         if role == "replica":
             return self.replica(

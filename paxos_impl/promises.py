@@ -16,15 +16,11 @@ import msgspec
 from paxos_impl.messages import Ballot, PastVote, Promise
 
 BEHIND_ALL = 1 << 62
-"""Represents the end of a last page, which covers all further slots."""
+"""The end of a last page, which covers all further slots."""
 
 
 class PromiseBook:
-    """The promises of one ballot, by sender: which slots their pages cover, and the votes that they report.
-
-    An acceptor that is asked twice may divide its answers into other pages. So pages are joined by the slots they
-    cover, not counted.
-    """
+    """The promises of one ballot, by sender: which slots their pages cover, and the votes that they report."""
 
     def __init__(self) -> None:
         self.first_slot = 1
@@ -33,7 +29,7 @@ class PromiseBook:
         """Sender -> first slot of a page -> first slot after it."""
         self.last_page: dict[int, int] = {}
         self.whole: set[int] = set()
-        """Senders whose promise is complete. That never changes, so they need not be looked at again."""
+        """Senders whose promise is complete: a cache for ``complete``."""
         self.votes: dict[int, list[PastVote]] = {}
         self.floors: dict[int, int] = {}
 
@@ -71,7 +67,7 @@ class PromiseBook:
 
 
 class Answers:
-    """The pages of one acceptor at the present ballot."""
+    """One acceptor's pages for the current ballot."""
 
     __slots__ = ("asked", "came", "came_ns", "pages")
 
@@ -96,17 +92,14 @@ class ToldBefore:
         """The pages cover the slots from the first requested one up to, but excluding, this one."""
 
     def at(self, ballot: Ballot) -> list[Promise]:
-        """Reuse these pages for the current ballot. The acceptor reports the slots after them, and does not vouch for pages
-        after a gap.
-        """
+        """These pages, relabelled for ``ballot``. Pages after a gap are dropped, because the acceptor does not vouch for
+        them."""
         held = [page for page in self.pages if page.votes and page.start < self.told]
         return [msgspec.structs.replace(page, ballot=ballot, last=False) for page in held]
 
 
 def told_up_to(pages: list[Promise], first_slot: int) -> int:
-    """The first slot that no page covers, from ``first_slot`` on. The slots after the last page's votes must be reported
-    again, because they may have votes by now.
-    """
+    """The first slot from ``first_slot`` on that no page covers. Slots after the last reported vote may have votes by now."""
     told = first_slot
     for page in sorted(pages, key=lambda one: one.start):
         if page.start <= told and page.votes:

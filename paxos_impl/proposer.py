@@ -46,25 +46,19 @@ from paxos_impl.messages import (
 from paxos_impl.promises import BEHIND_ALL, Answers, PromiseBook, ToldBefore, told_up_to
 
 RECOVERY_WINDOW = 64
-"""The maximum number of slots in flight that were inherited from earlier leaders. All were open before, so a small window
-would only slow the failover down.
-"""
+"""The most inherited slots in flight. They were all open before, so a small window would only slow the failover."""
 FLIGHT_BYTES = 1 << 18
 """No new slot is started while the values in flight have this many bytes."""
 REPEATED_BYTES = 1 << 16
 """The approximate number of bytes that are resent per retransmission interval."""
 SAME_QUESTIONS = 2
-"""How often the same promise pages may be requested without waiting. Without a limit, duplicate pages would cause ever more
-duplicates.
-"""
+"""How often the same promise pages may be requested without waiting. Otherwise duplicates would multiply."""
 PATIENCE_TIMEOUTS = 2
-"""How long a leader waits for values that others have compacted, in election timeouts without any progress. This is enough
-to ask every peer.
-"""
+"""Election timeouts without progress that a leader waits for values compacted elsewhere: enough to ask every peer."""
 
 
 class Proposal:
-    """A slot in flight: its value, who accepted it, and when it was sent last. ``members``: of the slot, if they may change."""
+    """A slot in flight. ``members`` is set only if the membership can change."""
 
     __slots__ = ("accepted_by", "members", "sent_ns", "size_bytes", "value")
 
@@ -168,7 +162,7 @@ class Proposer(LearnerWatch):
         answers.came_ns = self.context.now_ns
 
     def still_holds(self, before: ToldBefore, message: Promise) -> bool:
-        """Only the acceptor knows whether it has voted since."""
+        """Only the acceptor knows whether it has voted since that ballot."""
         return before.ballot == message.since
 
     def ask_for_more(self, source: int) -> None:
@@ -182,7 +176,7 @@ class Proposer(LearnerWatch):
                 self.send(source, prepare)
 
     def counts_promise(self, message: Promise) -> bool:
-        """Only promises of the ballot being prepared. Those of an earlier try say nothing about this one."""
+        """Only promises for the ballot being prepared count."""
         return self.state == PREPARING and message.ballot == self.ballot
 
     def become_leader(self) -> None:
@@ -248,9 +242,8 @@ class Proposer(LearnerWatch):
         return best.value
 
     def on_floor(self, source: int, floor: int) -> None:
-        """Node ``source`` has compacted its log above what is known here. In the classic deployment only slots in durable
-        snapshots are cut.
-        """
+        """Node ``source`` has compacted its log above what is known here. In the classic deployment that implies durable
+        snapshots."""
         if not self.config.collapsed:
             self.stable = max(self.stable, floor)
         self.local.behind(source, floor)
@@ -314,12 +307,11 @@ class Proposer(LearnerWatch):
             self.context.log.start_checkpoint(msgspec.structs.replace(EMPTY_CHECKPOINT, round=self.round))
 
     def is_log_long(self) -> bool:
-        """In the classic deployment a proposer logs only rounds, and a checkpoint of the last round replaces many of
-        them."""
+        """A classic proposer logs only rounds, so a checkpoint of the last round replaces the whole log."""
         return self.rounds_logged > self.config.rounds_kept and not self.config.collapsed
 
     def pump(self) -> None:
-        """Open slots as far as the window allows: first those taken over, then batches of waiting commands."""
+        """Fill the window: first with inherited slots, then with batches of waiting commands."""
         window = self.config.window
         while self.inherited and len(self.proposals) < max(window, RECOVERY_WINDOW) and self.has_room():
             if self.config.by_decree and not self.knows_members_of(self.inherited[0][0]):
@@ -336,18 +328,14 @@ class Proposer(LearnerWatch):
             self.fill_up()
 
     def has_room(self) -> bool:
-        """Limit the bytes in flight. Otherwise the acceptors would be busy for so long that the leader would consider them
-        dead.
-        """
+        """Limit the bytes in flight, or the acceptors would be busy for so long that the leader considers them dead."""
         size = 0
         for proposal in self.proposals.values():
             size += proposal.size_bytes
         return size < FLIGHT_BYTES
 
     def fill_up(self) -> None:
-        """Propose no-ops up to the first slot of the new membership. Otherwise it would take effect only when clients send
-        enough commands.
-        """
+        """Propose no-ops up to the first slot of the new membership, so that it takes effect even without client commands."""
         while self.next_slot < self.local.members().last_change and self.may_begin(self.next_slot):
             self.next_slot += 1
             self.propose(self.next_slot - 1, NO_OP)
@@ -433,9 +421,9 @@ class Proposer(LearnerWatch):
             self.step_down(f"node {source} has cut its log up to slot {message.floor}")
 
     def pass_over(self, floor: int) -> None:
-        """Slots up to ``floor`` are chosen, perhaps with other values than this leader proposed. It stops asking for
-        them and claims no value there. (With slow acceptors the learners often know first. If the leader stepped down
-        for that, so would every leader after it.)"""
+        """Slots up to ``floor`` are chosen, perhaps with other values than this leader proposed. It stops proposing there
+        and claims no value. (With slow acceptors the learners often know first. If the leader stepped down for that, so
+        would every leader after it.)"""
         for slot in [slot for slot in self.proposals if slot <= floor]:
             self.release(self.proposals.pop(slot).value)
         while self.inherited and self.inherited[0][0] <= floor:
@@ -458,7 +446,7 @@ class Proposer(LearnerWatch):
         self.set_timer("retransmit", self.config.retransmit_ns)
 
     def is_silent(self, acceptor: int) -> bool:
-        """No page of its promise has come for a retransmission interval."""
+        """No page of this acceptor's promise has arrived for a retransmission interval."""
         answers = self.answers.get(acceptor)
         return answers is None or self.context.now_ns - answers.came_ns >= self.config.retransmit_ns
 
@@ -496,7 +484,7 @@ class Proposer(LearnerWatch):
         message = Heartbeat(self.ballot, self.beat, self.commit_index(), self.stable)
         for agent in range(len(self.config.names)):
             self.send(agent, message)
-        if "heartbeat" not in self.context.timers:  # else this one was sent for a read, between two others
+        if "heartbeat" not in self.context.timers:  # unless this is an extra heartbeat for a read
             self.set_timer("heartbeat", self.config.heartbeat_ns)
 
     def commit_index(self) -> int:

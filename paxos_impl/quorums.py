@@ -26,9 +26,9 @@ class Quorums(Election):
         super().__init__(context)
         self.promises = promises
         self.answers: dict[int, Answers] = {}
-        """By acceptor, at the present ballot."""
+        """The promise pages of the current ballot, by acceptor."""
         self.told_before: dict[int, ToldBefore] = {}
-        """Acceptor -> what it told at the last ballot to which it answered. Nobody has led since."""
+        """Acceptor -> its pages for the last ballot that it answered. Cleared when any node leads."""
         self.promised_in: dict[int, int] = {}
         """Acceptor -> the incarnation in which it gave its latest promise. Only if members may change."""
         self.first_slot = 1
@@ -43,7 +43,7 @@ class Quorums(Election):
         return len(members) // 2 + 1
 
     def is_quorum_among(self, members: Membership, nodes: Collection[int]) -> bool:
-        """Whether these nodes, which are members, are a quorum of them all."""
+        """Whether ``nodes``, a subset of ``members``, is a quorum of them."""
         self.quorum_size = self.majority_of(members)
         return self.is_quorum(nodes)
 
@@ -60,22 +60,22 @@ class Quorums(Election):
         return all(self.promised_by(members) for members in self.memberships_from(self.first_slot))
 
     def memberships_from(self, slot: int) -> list[Membership]:
-        """All memberships whose members must promise, if phase 1 covers the slots from there on."""
+        """The memberships that must each promise, if phase 1 starts at ``slot``."""
         return self.local.members().since(slot)
 
     def promised_by(self, members: Membership) -> bool:
-        """A quorum of these members has promised. A promise of a node's old self does not count for the new one."""
+        """A quorum of these members has promised. A promise from before a node's readmission does not count."""
         promised_in = self.promised_in
         return self.is_quorum_among(
             members, [one for one in self.promise_quorum() if self.is_member(one, promised_in.get(one, 0), members)]
         )
 
     def is_member(self, node: int, incarnation: int, members: Membership) -> bool:
-        """Whether what the node said in that incarnation counts among these members."""
+        """Whether a message from that incarnation of the node counts among these members."""
         return node in members and incarnation >= members[node]
 
     def note_incarnation(self, source: int) -> None:
-        """All pages of a promise must come from one life of the acceptor: in the next one it may be another member."""
+        """All pages of a promise must come from one incarnation, because the next one may be a different member."""
         incarnation = self.local.incarnation_of(source)
         if self.promised_in.setdefault(source, incarnation) != incarnation:
             self.promised_in[source] = incarnation
@@ -90,14 +90,14 @@ class Quorums(Election):
         return self.is_member(source, self.local.incarnation_of(source), members)
 
     def knows_members_of(self, slot: int) -> bool:
-        """No slot is begun further than ``window`` from what is applied here: a decree that is not known yet could change its
-        members (Paxos Made Simple, section 3). And a quorum of these must have promised, with this leader among them."""
+        """A slot may begin only within ``window`` of the applied slot, or an unknown decree could change its members (Paxos
+        Made Simple, section 3). This leader must be among them, and a quorum of them must have promised."""
         applied, _ = self.local.progress()
         members = self.local.members().at(slot)
         return slot <= applied + self.config.window and self.leads_among(members) and self.promised_by(members)
 
     def leads_among(self, members: Membership) -> bool:
-        """A leader that was removed begins no slot in which it is no member."""
+        """A removed leader begins no slot in which it is not a member."""
         return self.node in members
 
     # -- elections ----------------------------------------------------------------------------------------------------
@@ -110,8 +110,8 @@ class Quorums(Election):
         return tuple(dict.fromkeys(node for members in self.memberships_from(open_from) for node in members))
 
     def may_try(self) -> bool:
-        """Whoever is a member of no slot that is still open leaves the others alone. (Ongaro's thesis, section 4.2.2: one that
-        was removed may still be needed until then.)"""
+        """A node campaigns only while it is a member of some open slot. A removed node may be needed until then (Ongaro's
+        thesis, section 4.2.2)."""
         return not self.config.by_decree or self.node in self.electors()
 
     def has_pre_votes(self) -> bool:
@@ -125,7 +125,7 @@ class Quorums(Election):
         )
 
     def voters(self) -> Collection[int]:
-        """Who must go on following this leader: the members of its first open slot."""
+        """A leader must hear from the members of its first open slot."""
         if not self.config.by_decree:
             return self.config.acceptors
         return self.local.members().at(self.commit + 1)

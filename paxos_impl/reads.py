@@ -29,19 +29,17 @@ from paxos_impl.promises import PromiseBook
 from paxos_impl.requests import Requests
 
 IN_LOG, BY_INDEX = "log", "index"
-"""Ways of a read: it takes a slot, or the leader makes sure that it still leads."""
+"""Values of ``Config.reads``: a read takes a log slot, or the leader confirms that it still leads."""
 
 
 class WaitingRead(msgspec.Struct, frozen=True):
-    """A read that waits for its answer."""
-
     command: Command
     index: int
     """The state must contain this slot."""
     beat: int
-    """The last heartbeat that was sent before the read came."""
+    """The last heartbeat sent before the read arrived."""
     slot: int
-    """Slots from here on were proposed after it came."""
+    """The first slot proposed after the read arrived."""
 
 
 class Reads(Requests):
@@ -53,15 +51,15 @@ class Reads(Requests):
     def __init__(self, context: Context, promises: PromiseBook) -> None:
         super().__init__(context, promises)
         self.reads: dict[int, WaitingRead] = {}
-        """Client -> its read that waits, in order of arrival."""
+        """Client -> its waiting read, in order of arrival."""
         self.last_open = 0
-        """Phase 1 found no open slot behind this one."""
+        """The last slot that phase 1 found open."""
         self.beat_answered: dict[int, int] = {}
         """Acceptor -> the latest heartbeat of this ballot that it has answered."""
         self.slot_voted: dict[int, int] = {}
         """Acceptor -> the highest slot in which it has voted at this ballot."""
         self.said_in: dict[int, int] = {}
-        """Acceptor -> the incarnation in which it said so."""
+        """Acceptor -> the incarnation that sent its latest answer or vote."""
 
     # -- a read comes -------------------------------------------------------------------------------------------------
 
@@ -70,7 +68,7 @@ class Reads(Requests):
             super().take(command)
             return
         self.in_progress[command.client] = command.seq
-        self.reads.pop(command.client, None)  # given up by its client
+        self.reads.pop(command.client, None)  # its client has given up on it
         self.reads[command.client] = WaitingRead(command, self.read_index(), self.beat, self.next_slot)
 
     def skips_log(self, command: Command) -> bool:
@@ -83,12 +81,12 @@ class Reads(Requests):
         return latest is None or (waiting is not None and waiting.command.seq == latest)
 
     def read_index(self) -> int:
-        """Everything that was chosen before the read came: what is known to be chosen here, and what earlier leaders may have
-        chosen, which phase 1 found (Ongaro's thesis, section 6.4, steps 1 and 2)."""
+        """Everything chosen before the read arrived: what is known here, and what phase 1 found that earlier leaders may
+        have chosen (Ongaro's thesis, section 6.4, steps 1 and 2)."""
         return max(self.commit, self.last_open, *self.chosen_above)
 
     def is_full(self) -> bool:
-        """As many reads may wait as commands could wait and be in flight."""
+        """The limit on waiting reads equals that on commands, queued and in flight together."""
         config = self.config
         most_reads = config.queue_commands + config.window * config.batch_commands
         return super().is_full() or len(self.reads) >= most_reads
@@ -106,19 +104,19 @@ class Reads(Requests):
             self.answer_reads()
 
     def note_beat(self, source: int, beat: int) -> None:
-        """An acceptor has answered that heartbeat, so it had promised no higher ballot after the heartbeat was sent. A late
-        answer to an earlier one says nothing new."""
+        """An answer proves that the acceptor had promised no higher ballot when that heartbeat was sent. Late answers add
+        nothing."""
         self.beat_answered[source] = max(beat, self.beat_answered.get(source, 0))
         self.said_in[source] = self.local.incarnation_of(source)
 
     def note_vote(self, source: int, message: Accepted) -> None:
-        """A vote at this ballot says the same as the answer to a heartbeat that was sent with the proposal."""
+        """A vote in this ballot counts like the answer to a heartbeat sent with the proposal."""
         self.slot_voted[source] = max(message.slot, self.slot_voted.get(source, 0))
         self.said_in[source] = self.local.incarnation_of(source)
 
     def has_led_since(self, read: WaitingRead) -> bool:
-        """A quorum has followed this ballot after the read came, so no other leader had chosen anything by then (Ongaro's
-        thesis, section 6.4, step 3)."""
+        """A quorum has followed this ballot since the read arrived, so no other leader had chosen anything by then
+        (Ongaro's thesis, section 6.4, step 3)."""
         return self.is_quorum_of(
             read.index + 1,
             [
@@ -129,9 +127,9 @@ class Reads(Requests):
         )
 
     def is_quorum_of(self, slot: int, nodes: Collection[int]) -> bool:
-        """Whether these are a quorum of the members of that slot: another leader would have begun there at the latest. If the
-        state has passed it meanwhile, the next slot counts, since the members of an old one may never answer again. And phase 1
-        must have asked them: an earlier leader may have chosen more among them."""
+        """Whether ``nodes`` is a quorum of the members of ``slot``, the latest at which another leader would have begun. If
+        that slot is already applied, the next unapplied one counts, because old members may never answer again. These
+        members must also have promised, or an earlier leader may have chosen more among them."""
         if not self.config.by_decree:
             return self.is_quorum(nodes)
         members = self.local.members().at(max(slot, self.local.progress()[0] + 1))
@@ -142,7 +140,7 @@ class Reads(Requests):
     # -- answers ------------------------------------------------------------------------------------------------------
 
     def flush(self) -> None:
-        """Answer what can be answered. If the first read that is left has nobody to wait for, ask all with one heartbeat."""
+        """Answer the reads that are ready. If nothing in flight can confirm the oldest remaining read, send a heartbeat."""
         if self.state != LEADING or not self.reads:
             return
         self.answer_reads()
@@ -151,7 +149,7 @@ class Reads(Requests):
             self.send_heartbeat()
 
     def answer_reads(self) -> None:
-        """In their order of arrival. What is noted of a later read is never lower, so the first that must wait ends this."""
+        """Answer in order of arrival. A later read never needs less, so stop at the first that must wait."""
         while self.reads:
             read = next(iter(self.reads.values()))
             if not self.is_applied(read.index) or not self.has_led_since(read):
@@ -170,11 +168,11 @@ class Reads(Requests):
         self.send(client_address(client), Reply(client, seq, OK, self.local.read(read.command), self.node))
 
     def proof_for(self, read: WaitingRead) -> str:
-        """What showed that this node still leads, for the record."""
+        """How leadership was confirmed, for the trace."""
         return BY_INDEX
 
     def on_stepped_down(self) -> None:
-        """Nobody knows whether the state is still the latest, so no read that waits is answered from it."""
+        """Refuse the waiting reads, because the state may no longer be the latest."""
         super().on_stepped_down()
         waiting, self.reads = self.reads, {}
         for read in waiting.values():

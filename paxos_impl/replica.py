@@ -93,7 +93,7 @@ class Replica(Agent, LocalRoles):
         if self.config.by_decree:
             self.log_change()
         if self.context.forgot and self.config.by_decree and self.node not in self.members().latest:
-            # It may be added only when it has caught up. It may also be a member, and have forgotten that too.
+            # It can be added only after catching up. It may also be a member that has forgotten so.
             self.send(source, HeartbeatReply(message.ballot, NO_BEAT, *self.progress()))
         self.acceptor.on_heartbeat(source, message)
         self.proposer.on_heartbeat(source, message)
@@ -198,15 +198,14 @@ class Replica(Agent, LocalRoles):
     # -- bounded log --------------------------------------------------------------------------------------------------
 
     def checkpoint(self) -> Checkpoint:
-        """All that this process must know after a restart: state, promise, round, votes, and chosen values that the
-        snapshot does not cover."""
+        """Everything needed after a restart: state, promise, round, votes, and chosen values after the snapshot."""
         learner = self.learner
         slot = learner.snapshot_slot
         commit, votes, decided = learner.chosen_in_log(), self.acceptor.votes, learner.decided
         chosen = tuple(
             (at, decided[at])
             for at in slots_above(decided, slot)
-            if not (at <= commit and at in votes and votes[at][1] is decided[at])  # then the vote tells it
+            if not (at <= commit and at in votes and votes[at][1] is decided[at])  # otherwise the vote holds the value
         )
         return self.acceptor.checkpoint(slot, learner.snapshot_data, self.proposer.round, chosen)
 
@@ -216,7 +215,7 @@ class Replica(Agent, LocalRoles):
         self.acceptor.cut(self.learner.floor)
 
     def on_peers_silent(self) -> None:
-        """The acceptor has kept the same values as the learner."""
+        """Compact the values that the acceptor kept along with the learner."""
         self.learner.on_peers_silent()
         self.acceptor.cut(min(self.learner.floor, self.learner.durable_slot))
 

@@ -67,19 +67,16 @@ class Requests(Quorums):
         self.take(command)
 
     def take(self, command: Command) -> None:
-        """The command waits for a slot."""
+        """Queue the command for a slot."""
         self.in_progress[command.client] = command.seq
         self.queue.append(command)
 
     def is_full(self) -> bool:
-        """The queue is bounded. A command that does not fit is refused before it was proposed, so it definitely did not
-        happen.
-        """
+        """The queue is bounded. A command that does not fit is refused without being proposed, so it definitely failed."""
         return len(self.queue) >= self.config.queue_commands
 
     def problem_with(self, command: Command) -> str | None:
-        """A command that no replica could execute is refused before it is proposed. Once chosen it would stop every
-        replica."""
+        """Refuse a command that no replica could execute. Once chosen, it would stop every replica."""
         if command.f == "open":
             bare = not command.key and command.value is None and command.expected is None
             return None if bare else "a request for a session has neither key nor value"
@@ -116,9 +113,8 @@ class Requests(Quorums):
                 del self.in_progress[command.client]
 
     def on_stepped_down(self) -> None:
-        """Refuse the commands that were never proposed. Those that were proposed may still be chosen, so they must not be
-        reported as failed.
-        """
+        """Refuse the commands that were never proposed. Proposed ones may still be chosen, so they must not be reported as
+        failed."""
         super().on_stepped_down()
         waiting, self.queue = self.queue, deque()
         for command in waiting:

@@ -16,7 +16,7 @@ from paxos_impl.mutants.rules import RULE_METHODS
 from paxos_impl.parts import CORRECT
 
 EVENTS = frozenset((*vars(Agent), *vars(LocalRoles))).difference(*RULE_METHODS.values())
-"""What a host calls, and what roles of one process ask each other: the frame of the code, not a rule."""
+"""Methods that a host calls, or that roles call on each other. They are not rules."""
 PAPERS = {"PTP": "The Part-Time Parliament", "PMS": "Paxos Made Simple", "PML": "Paxos Made Live"}
 _CITED = re.compile(
     r"((?:PTP|PMS|PML|The Part-Time Parliament|Paxos Made Simple|Paxos Made Live|Ongaro's thesis)"
@@ -32,8 +32,6 @@ planted bug can override. The source is the paper that its docstring, or else it
 
 @dataclasses.dataclass(frozen=True)
 class Rule:
-    """One rule method."""
-
     name: str
     """``Class.method``"""
     text: str
@@ -52,7 +50,7 @@ def rule_classes() -> list[type]:
 
 
 def rules_of(class_: type) -> list[Rule]:
-    """Its methods that have a docstring and are no events; in the order of the file."""
+    """The class's documented methods, except events, in source order."""
     default = default_source(sys.modules[class_.__module__])
     found = []
     for name, method in vars(class_).items():
@@ -73,13 +71,12 @@ def source_of(text: str) -> str:
 
 
 def default_source(module: ModuleType) -> str:
-    """What the module cites for all its rules: beside the word "Rules", or behind "Source"."""
+    """The sources that the module's docstring cites on its "Rules" or "Source" line."""
     lines = (inspect.getdoc(module) or "").splitlines()
     return "; ".join(filter(None, (source_of(line) for line in lines if line.startswith(("Rules", "Source")))))
 
 
 def page() -> str:
-    """The whole page, in Markdown."""
     parts = [_OPENING]
     seen: set[str] = set()
     for class_ in rule_classes():
@@ -96,7 +93,7 @@ def page() -> str:
 
 
 def _markdown(text: str) -> str:
-    """reStructuredText of the docstrings: literals, lists right below their heading; tables and examples are left out."""
+    """Convert a docstring from reStructuredText to Markdown, without its tables and examples."""
     paragraphs = [part for part in text.split("\n\n") if "===" not in part and not part.startswith("    ")]
     text = re.sub(r"^-{3,}\n", "", "\n\n".join(paragraphs), flags=re.MULTILINE)
     text = re.sub(r"^(Rules.*\n)(?=\* )", r"\1\n", text, flags=re.MULTILINE)

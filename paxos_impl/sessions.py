@@ -63,7 +63,7 @@ class StateImage(msgspec.Struct, array_like=True):
 
 
 class StateWithMembers(StateImage, array_like=True):
-    """The same, if members have ever changed."""
+    """The snapshot of a cluster whose membership has changed."""
 
     members: list[tuple[int, dict[int, int]]] = []
     """``Members.terms``"""
@@ -75,7 +75,7 @@ class StateMachine(Epochs):
     def __init__(self, store: KeyValueStore, max_sessions: int) -> None:
         self.store = store
         self.sessions: dict[int, Session] = {}
-        """Client -> session; the one unused for longest comes first."""
+        """Client -> session, least recently used first."""
         self.max_sessions = max_sessions
         self.members = Members()
         self.coded_bytes = 0
@@ -104,7 +104,7 @@ class StateMachine(Epochs):
         return Outcome(APPLIED, OK, result)
 
     def obey(self, slot: int, decree: Command) -> bool:
-        """Carry out a decree. Returns False if it is carried out already."""
+        """Apply a decree. Returns False if it had no effect."""
         if decree.f == EPOCH:
             self.begin_epoch(slot)
         return decree.f in (EPOCH, CHECKSUM) or self.members.obey(slot, decree)
@@ -113,7 +113,7 @@ class StateMachine(Epochs):
         return self.store.data
 
     def refuse(self, command: Command) -> Outcome:
-        """A new epoch has begun: the command changes nothing, and its client is told which one it is (Paxos Made Live, section
+        """A new epoch has begun: the command has no effect, and its client is told the new epoch (Paxos Made Live, section
         5.3)."""
         return Outcome(OUTDATED, NEW_EPOCH, self.epoch())
 
@@ -142,7 +142,7 @@ class StateMachine(Epochs):
         return command.seq <= session.seq
 
     def answer_again(self, session: Session, command: Command) -> Outcome:
-        """The result of the first execution. That of an older command is not kept."""
+        """A retry gets the result of the first execution. Results of older commands are not kept."""
         if command.seq != session.seq or session.result == FORGOTTEN:
             return Outcome(DUPLICATE, EXPIRED, None)
         if command.f == "read":
@@ -179,8 +179,8 @@ class StateMachine(Epochs):
         return next(iter(self.sessions))
 
     def cached(self, command: Command) -> Outcome | None:
-        """The result of a command that was executed already, for a leader that is asked again. None for a read: it is
-        proposed again."""
+        """The stored result of an executed command, for a retry that reaches the leader. None for a read, which is proposed
+        again."""
         session = self.sessions.get(command.client)
         if session is None or session.id != command.session or command.seq != session.seq:
             return None
@@ -202,7 +202,6 @@ class StateMachine(Epochs):
         return zlib.crc32(self.encode([outcomes, self.sessions, self.members.terms]))
 
     def clear(self) -> None:
-        """Throw all state away."""
         self.store.restore({})
         self.sessions = {}
         self.members.terms = []

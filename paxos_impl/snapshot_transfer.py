@@ -21,24 +21,22 @@ from paxos_impl.snapshots import LARGE_BYTES, Snapshots
 from paxos_impl.tally import QuorumTest, Tally
 
 PAGES_ON_THE_WAY = 8
-"""How many pages of a snapshot are asked for before the first of them has arrived."""
+"""How many snapshot pages may be requested and not yet received."""
 
 SILENT_TIMEOUTS = 2
 READING_NS_PER_BYTE = 20
-"""Values are kept for a peer that is silent for so many election timeouts, and so long for each byte of a snapshot."""
+"""Values are kept for a silent peer for ``SILENT_TIMEOUTS`` election timeouts, plus this time per snapshot byte."""
 
 FETCH_TRIES = 3
-"""How often a peer that sends no further page of its snapshot is asked again, before the next peer is tried."""
+"""How often a stalled transfer is retried before the next peer is asked."""
 
 
 class SnapshotTransfer(Snapshots):
-    """The part of a learner that sends and fetches snapshots."""
-
     def __init__(self, context: Context, machine: StateMachine, make_tally: Callable[[QuorumTest], Tally]) -> None:
         super().__init__(context, machine, make_tally)
         self.known_commit = 0
         self.news_ns = 0
-        """When something that was missing last arrived, or a peer was named that has it."""
+        """When missing data last arrived, or a peer that has it became known."""
         self.pages: dict[int, bytes] = {}
         self.pages_of: tuple[int, int] = (-1, 0)
         """(peer, slot) of the snapshot being fetched."""
@@ -47,26 +45,25 @@ class SnapshotTransfer(Snapshots):
         """No page before this one is missing."""
         self.page_came_ns = 0
         self.pages_asked: dict[int, int] = {}
-        """Page -> when it was asked for last."""
+        """Page -> when it was last requested."""
         self.fetch_tries = 0
-        """How often the peer was asked again since its last page arrived."""
+        """Retries since the last page arrived."""
         self.served: dict[int, tuple[int, bytes]] = {}
-        """Peer -> (slot, content) of the snapshot that it is fetching. It gets that one to the end, even if newer ones
-        are taken meanwhile."""
+        """Peer -> (slot, content) of the snapshot that it is fetching."""
         self.catching_up: dict[int, int] = {}
-        """Peer that has asked since the last cut, and needs more -> the slot up to which it has everything."""
+        """Lagging peer that has sent a request since the last compaction -> the slot up to which it has everything."""
         self.kept_above: int | None = None
         self.on_timer("kept", self.on_peers_silent)
 
     def keep_for(self, peer: int, slot: int) -> None:
-        """The peer will ask for the values behind this slot soon, or after it has read a snapshot."""
+        """Keep the values after ``slot``, which the peer will request soon or after it has loaded a snapshot."""
         size = len(self.snapshot_data)
         if size > LARGE_BYTES:
             self.catching_up[peer] = slot
             self.set_timer("kept", SILENT_TIMEOUTS * self.config.election_timeout_ns + size * READING_NS_PER_BYTE)
 
     def on_peers_silent(self) -> None:
-        """They have caught up or are gone: cut what was kept for them."""
+        """The lagging peers have caught up or are gone: compact what was kept for them."""
         self.catching_up = {}
         if self.kept_above is not None:
             self.on_checkpoint_durable(self.durable_slot)
@@ -77,7 +74,7 @@ class SnapshotTransfer(Snapshots):
         super().on_checkpoint_durable(slot)
 
     def cut_slot(self) -> int:
-        """What a peer that catches up with a large state will ask for is kept, back to the snapshot before this one."""
+        """Keep what a lagging peer will request, back to the previous snapshot."""
         return super().cut_slot() if self.kept_above is None else min(self.kept_above, super().cut_slot())
 
     def begin_transfer(self, target: int) -> None:
@@ -94,8 +91,7 @@ class SnapshotTransfer(Snapshots):
             self.send(target, SnapshotPage(slot, page, pages, data[page * size : (page + 1) * size]))
 
     def on_fetch_page(self, source: int, message: FetchPage) -> None:
-        """Send a page of the snapshot that this peer began to fetch. If that is gone after a restart, the transfer
-        begins anew."""
+        """Send a page of the snapshot that this peer is fetching, or start over if a restart has lost it."""
         if source in self.served and self.served[source][0] == message.slot:
             self.send_page(source, message.slot, message.page)
         else:
@@ -123,12 +119,11 @@ class SnapshotTransfer(Snapshots):
             self.set_timer("catch_up", self.config.retransmit_ns)
 
     def is_fetching(self) -> bool:
-        """Pages are arriving. Those of another peer are ignored then: pages of two snapshots do not fit together."""
+        """Whether pages are still arriving. Pages from other peers are ignored meanwhile."""
         return bool(self.pages) and self.context.now_ns - self.page_came_ns < self.page_wait_ns()
 
     def fetch_pages(self) -> None:
-        """Ask for missing pages, for each again only when it counts as lost. Otherwise each duplicate would
-        cause more duplicates."""
+        """Request missing pages. Repeat a request only after a timeout, or each duplicate would cause more duplicates."""
         now_ns = self.context.now_ns
         source, slot = self.pages_of
         for page in self.pages_to_fetch(self.page_count):
@@ -138,8 +133,7 @@ class SnapshotTransfer(Snapshots):
         self.set_timer("catch_up", self.page_wait_ns())
 
     def page_wait_ns(self) -> int:
-        """After this a page counts as lost. Those of a large snapshot wait behind each other, and copies would fill the
-        link."""
+        """When a page counts as lost. Pages of a large snapshot queue up, and early retries would fill the link."""
         large = self.page_count * self.config.page_bytes > LARGE_BYTES
         return max(self.config.retransmit_ns, self.config.election_timeout_ns if large else 0)
 
@@ -153,9 +147,8 @@ class SnapshotTransfer(Snapshots):
         return self.pages_of == (source, slot)
 
     def pages_to_fetch(self, pages: int) -> list[int]:
-        """The first few pages that are missing. One at a time would take long, all at once would hold up all other
-        messages."""
-        start = self.whole_up_to if self.whole_up_to < len(self.pages) else 0  # else the transfer began anew
+        """The first few missing pages. One at a time would be slow, and all at once would delay other messages."""
+        start = self.whole_up_to if self.whole_up_to < len(self.pages) else 0  # 0 if the transfer started over
         missing = list(islice(filterfalse(self.pages.__contains__, range(start, pages)), PAGES_ON_THE_WAY))
         self.whole_up_to = max(0, missing[0] - 1) if missing else 0
         return missing

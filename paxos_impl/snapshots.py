@@ -23,17 +23,15 @@ from paxos_impl.sessions import StateMachine
 from paxos_impl.tally import QuorumTest, Tally
 
 LARGE_BYTES = 1 << 18
-"""A state that may be larger is written in pieces. Smaller ones take a few milliseconds at once, at the same slots in every
-process, so that their checksums can be compared."""
+"""A state that may exceed this is written in pieces. Smaller ones take a few milliseconds, and are written at the same
+slots in every process, so that their checksums can be compared."""
 LONGEST_LOG_BYTES = 16 << 20
-"""Beside three times the last snapshot, if so much was chosen in a few slots. A restart reads all of it."""
+"""Take a snapshot when the log exceeds this plus three times the last snapshot, because a restart reads all of it."""
 PIECES_PAUSE_NS = 4_000_000
-"""From one piece to the next: the agent has most of its time for other things."""
+"""The pause between two pieces, which leaves the agent most of its time for other work."""
 
 
 class Snapshots(Applier):
-    """The part of a learner that takes and installs snapshots."""
-
     __slots__ = (
         "applied_bytes", "checkpoint_wanted", "durable_slot", "floor", "image", "installed_over", "installed_slot",
         "learned", "logged_before", "recovering", "snapshot_data", "snapshot_slot", "taken_bytes", "tally",
@@ -43,16 +41,16 @@ class Snapshots(Applier):
         super().__init__(context, machine)
         self.tally = make_tally(self.is_quorum)
         self.floor = 0
-        """Values of slots up to this are cut: a snapshot covers them."""
+        """Slots up to this are compacted: a snapshot covers them."""
         self.learned = 0
         """Every slot up to this is known to be chosen, with its value, or is covered by a snapshot."""
         self.snapshot_slot = 0
         self.snapshot_data = b""
-        """The latest snapshot, durable or not, for peers that miss slots which are cut here."""
+        """The latest snapshot, durable or not, for peers that need compacted slots."""
         self.durable_slot = 0
         """Slots up to this are covered by a checkpoint that survives a power cut."""
         self.installed_slot = 0
-        """Slot of the last snapshot that came from a peer, and what was learned before it."""
+        """The slot of the last snapshot from a peer. ``installed_over`` is what was learned before it."""
         self.installed_over = 0
         self.checkpoint_wanted = False
         self.image: ImageInPieces | None = None
@@ -60,10 +58,10 @@ class Snapshots(Applier):
         self.logged_before = 0
         """``logged_bytes`` when the last snapshot was taken."""
         self.taken_bytes = 0
-        """Of the last large snapshot, also if that does not count yet."""
+        """The size of the last large snapshot, even if it is not confirmed yet."""
         self.recovering = False
         self.applied_bytes = 0
-        """Of values, in the classic deployment."""
+        """The total size of applied values, in the classic deployment."""
         self.on_timer("snapshot", self.on_piece_due)
 
     def on_applied(self, slot: int) -> None:
@@ -79,38 +77,35 @@ class Snapshots(Applier):
             self.take_snapshot()
 
     def logged_bytes(self) -> int:
-        """How much was chosen so far. A classic learner has no log of it."""
+        """The bytes chosen so far. A classic learner has no log, so it counts what it applied."""
         return self.context.log.end if self.config.collapsed else self.applied_bytes
 
     def grown_bytes(self) -> int:
-        """How much was chosen since the last snapshot."""
         return self.logged_bytes() - self.logged_before
 
     def most_state_bytes(self) -> int:
-        """The state has grown by no more than the log since the last snapshot."""
+        """An upper bound: the state has grown by no more than the log since the last snapshot."""
         return max(len(self.snapshot_data), self.taken_bytes) + self.grown_bytes()
 
     def is_large(self) -> bool:
-        """It may be too large to be encoded in one step."""
+        """Whether the state may be too large to encode in one step."""
         return self.most_state_bytes() > LARGE_BYTES
 
     def is_worth_it(self, slot: int) -> bool:
-        """A snapshot of a large state pays when the log has outgrown the last one. Each process has slots of its own for
-        that."""
+        """Snapshot a large state when the log has outgrown the last snapshot. The processes take turns by slot."""
         grown = self.grown_bytes()
         turn = slot // self.slots_apart() % len(self.config.learners)
         return grown >= len(self.snapshot_data) and turn == self.config.learners.index(self.node)
 
     def is_log_too_long(self) -> bool:
-        """With large values it grows fast between the slots at which a snapshot may be taken. Each process has a bound of its
-        own."""
+        """Large values can fill the log between two snapshot slots. The limit differs between processes."""
         if not self.config.snapshot_every:
             return False
         place = 1 + self.config.learners.index(self.node) / len(self.config.learners)
         return self.grown_bytes() >= place * (LONGEST_LOG_BYTES + 3 * len(self.snapshot_data))
 
     def slots_apart(self) -> int:
-        """So many slots are between two at which a snapshot may be taken, about."""
+        """The approximate distance between two snapshot slots."""
         return self.config.snapshot_every
 
     def wants_snapshot(self, slot: int) -> bool:
@@ -121,7 +116,7 @@ class Snapshots(Applier):
         return self.config.snapshot_every > 0 and slot % self.config.snapshot_every == 0
 
     def take_extra_snapshot(self) -> None:
-        """Not at a slot where all take one: somebody waits for it. One at a time."""
+        """Take a snapshot outside the regular slots, unless one is already in progress."""
         if self.image is None and not self.checkpoint_wanted and not self.context.log.checkpointing:
             self.take_snapshot()
 
@@ -137,13 +132,13 @@ class Snapshots(Applier):
         self.on_snapshot_taken(self.applied, self.snapshot_content(), self.state_digest())
 
     def on_snapshot_taken(self, slot: int, data: bytes, digest: int | None) -> None:
-        """It is whole, and may be written to the disk and sent to others."""
+        """The snapshot is complete, and may be written to disk and sent to peers."""
         self.snapshot_slot, self.snapshot_data = slot, data
         self.trace("snapshot", None, slot, None, digest)
         self.checkpoint_wanted = True
 
     def on_piece_due(self) -> None:
-        """One more piece of a large snapshot. It counts when it is whole."""
+        """Encode the next piece of a large snapshot."""
         image = self.image
         if image is None or image.slot <= self.snapshot_slot:
             self.image = None  # a newer one came from a peer
@@ -156,7 +151,7 @@ class Snapshots(Applier):
             self.machine.store.thaw()
 
     def reads_frozen_entries(self) -> bool:
-        """The entries of an earlier slot are still needed, so later writes must stay apart from them."""
+        """Whether the entries of an earlier slot are still being read, so that later writes must be kept separate."""
         return self.image is not None
 
     def snapshot_content(self) -> bytes:
@@ -178,11 +173,11 @@ class Snapshots(Applier):
         self.cut(self.applied)
         self.checkpoint_wanted = (
             self.applied > self.durable_slot
-        )  # the one on the disk may be newer, if the state was lost
+        )  # after a discarded state, the checkpoint on disk may be newer
         self.apply_ready()
 
     def digest_of_small(self) -> int | None:
-        """Checksum of the state, unless it takes long and no other process has one of this slot to compare."""
+        """The state's checksum; None for a large state, where it is slow and no peer has one of the same slot."""
         return None if len(self.snapshot_data) > LARGE_BYTES else self.state_digest()
 
     def restore(self, data: bytes) -> None:

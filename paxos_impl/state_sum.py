@@ -23,13 +23,13 @@ class StateSum:
     def __init__(
         self, machine: StateMachine, slot: int, outcomes: int, entries: Mapping[str, Any] | None = None
     ) -> None:
-        """``entries``: those of the store, if somebody has frozen them already."""
+        """``entries``: the store's entries, if they are already frozen."""
         self.slot = slot
         self.total = machine.checksum_of_rest(outcomes)
         self._machine = machine
         self._pieces = Pieces(machine.store.freeze() if entries is None else entries)
         self.piece_bytes = 0
-        """Of the last piece. A long list makes it longer than usual."""
+        """The size of the last piece, which a long list can make larger than usual."""
 
     def go_on(self) -> bool:
         """Add one more piece; returns whether it was the last one."""

@@ -31,6 +31,6 @@ class Tally:
         return ballot
 
     def forget(self, floor: int) -> None:
-        """Slots up to ``floor`` are known to be chosen."""
+        """Drop the votes of slots up to ``floor``, which are chosen."""
         for slot in [slot for slot in self.slots if slot <= floor]:
             del self.slots[slot]

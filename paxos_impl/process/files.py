@@ -1,16 +1,16 @@
-"""The file port on a real directory, with what a power cut would undo published in the panel.
+"""The file port on a real directory. It publishes in the panel what a power cut would undo.
 
 Rules
-* Bytes count as durable when fdatasync has returned *and* the new size is published, before anything that relies on it is said.
-* A change of names is published before it is made, and what it destroys is kept aside (``.limbo``) until the next finished
-  sync of the directory: until then it can be undone.
-* Sizes are kept by inode, since a file keeps its bytes when it is renamed.
-* A busy log is **padded** with zeros, which appends overwrite: a sync that need not write a new size is a third faster. The
-  panel tells where they begin. Only the newest segment has any, so without a panel they are cut off as a torn tail.
+* Bytes count as durable when fdatasync has returned *and* the new size is published, before any message relies on them.
+* A change of names is published before it is made. A file that it destroys is kept in ``.limbo`` until the directory is
+  synced, so that the change can be undone.
+* Sizes are tracked by inode, because a file keeps its bytes when it is renamed.
+* A busy log is **padded** with zeros, which appends overwrite: a sync that need not update the size is a third faster. The
+  panel records where the padding begins. Only the newest segment is padded, so without a panel it is truncated as a torn
+  tail.
 
-Injected on demand (``Word``): no space (an append leaves half of its bytes), a failing sync (what it covered is gone),
-slow syncs.
-On a memory-backed file system the same code runs; its syncs cost nothing.
+Faults injected through ``Word``: a full disk (an append writes half its bytes), a failing sync (its data is lost), slow
+syncs.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ LIMBO = ".limbo"
 LARGE_FILE_BYTES = 1 << 20
 PADDING_BYTES = 1 << 17
 SHORT_APPEND_BYTES = 1 << 14
-"""Padding is written too, so it does not pay for longer appends."""
+"""Longer appends are not padded, because writing the padding would cost more than it saves."""
 _PAGE = bytes(4096)
 
 
@@ -45,7 +45,7 @@ class NameChange(msgspec.Struct, frozen=True, array_like=True):
     name: str
     new: str
     aside: str
-    """Where in the limbo the file is that stood in the way; empty: none did."""
+    """The name in ``.limbo`` of the file that it replaced or removed; empty if there is none."""
 
 
 class DiskRecord(msgspec.Struct, array_like=True):
@@ -69,7 +69,7 @@ def read_disk_record(panel: Panel) -> DiskRecord:
 
 
 def publish(panel: Panel, record: DiskRecord) -> None:
-    """The whole record; the words of the last sync agree with it, until they are not needed any more."""
+    """Publish the whole record. The words of the last sync stay consistent with it until they are cleared."""
     words = panel.words
     if words[Word.SYNCED_INODE]:
         words[Word.SYNCED_BYTES] = record.durable.get(words[Word.SYNCED_INODE], 0)
@@ -78,7 +78,7 @@ def publish(panel: Panel, record: DiskRecord) -> None:
 
 
 def publish_sync(panel: Panel, record: DiskRecord, inode: int) -> None:
-    """One file has more durable bytes than before. The same file again costs one word."""
+    """Publish a file's new durable size. For the same file as last time, this writes one word."""
     words = panel.words
     if words[Word.SYNCED_INODE] == inode:
         words[Word.SYNCED_BYTES] = record.durable[inode]
@@ -89,7 +89,7 @@ def publish_sync(panel: Panel, record: DiskRecord, inode: int) -> None:
 
 
 def drop_padding(directory: Path, panel: Panel) -> None:
-    """Cut off the zeros that a dead agent left behind the end of its log."""
+    """Truncate the padding that a dead agent left after its log."""
     words = panel.words
     for path in directory.glob("log-*"):
         status = path.stat()
@@ -99,8 +99,7 @@ def drop_padding(directory: Path, panel: Panel) -> None:
 
 
 def unlink_without_waiting(path: Path) -> None:
-    """The name is gone at once. Freeing the blocks of a long log takes a tenth of a second, and happens where the file is
-    closed last: in a thread."""
+    """Unlink a file, and close it in a thread: freeing the blocks of a long log takes a tenth of a second."""
     fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     path.unlink()
     if os.fstat(fd).st_size < LARGE_FILE_BYTES:
@@ -110,7 +109,7 @@ def unlink_without_waiting(path: Path) -> None:
 
 
 class RealFiles:
-    """Implements ``paxos_impl.files.Files``. Takes up the record of the incarnation before."""
+    """Implements ``paxos_impl.files.Files``, continuing the previous incarnation's record."""
 
     def __init__(self, directory: Path, panel: Panel, on_append: Callable[[], None] | None = None) -> None:
         self.directory = directory
@@ -231,7 +230,7 @@ class RealFiles:
     # -- inside -------------------------------------------------------------------------------------------------------
 
     def _write(self, name: str, data: bytes) -> int:
-        """Behind what was written before; returns the new end."""
+        """Append the data, and return the new size."""
         while data:
             written = os.pwrite(self._open[name], data, self._sizes[name])
             self._sizes[name] += written
@@ -241,20 +240,19 @@ class RealFiles:
         return self._sizes[name]
 
     def _pad(self, name: str) -> None:
-        """Page by page: the kernel keeps what is written at once in one large page, and each sync would go through all of
-        it."""
+        """Pad page by page. One large write would become one large kernel page, which every sync would process whole."""
         if name != self._padded:
             self._end_padding()
         end, words = self._sizes[name], self.panel.words
         words[Word.PADDED_FROM] = end
         words[Word.PADDED_INODE] = self._inodes[name]
         self._padded, self._padded_to = name, end + PADDING_BYTES
-        with suppress(OSError):  # no space: the append that needs it will say so
+        with suppress(OSError):  # if the disk is full, the next append reports it
             for start in range(end, self._padded_to, len(_PAGE)):
                 os.pwrite(self._open[name], _PAGE, start)
 
     def _end_padding(self) -> None:
-        """Durably: zeros before a later segment would read as damage."""
+        """Remove the padding durably, because zeros before a later segment would look like corruption."""
         if self._padded:
             fd = self._open[self._padded]
             os.ftruncate(fd, self._sizes[self._padded])
@@ -268,7 +266,7 @@ class RealFiles:
             self.panel.words[Word.PADDED_INODE] = 0
 
     def _change(self, what: str, name: str, new: str = "", *, in_the_way: str) -> None:
-        """Publish a change of names, then move aside what it destroys. (A link first: the change itself stays atomic.)"""
+        """Publish a change of names, then move aside the file that it destroys. A rename links it instead, to stay atomic."""
         if what == "create" or self._padded in (name, new):
             self._end_padding()
         aside = ""
@@ -293,6 +291,6 @@ class RealFiles:
             self._refuse()
 
     def _refuse(self) -> NoReturn:
-        """Whatever the panel says by now: the overseer may have freed the disk since it was looked at."""
+        """Raise ENOSPC, even if the supervisor has ended the fault since the panel was read."""
         self.panel.words[Word.APPENDS_REFUSED] += 1
         raise OSError(errno.ENOSPC, "no space left on device (injected)")

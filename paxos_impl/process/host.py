@@ -1,15 +1,13 @@
-"""Host: runs one agent in an operating-system process. The loop that turns frames into events and effects into frames.
+"""Host: the event loop that runs one agent in an operating-system process.
 
 Rules
-* Events come in batches: everything at hand is handled before the log is written and synced once for all of it.
-* What others have said is heard before a timer decides that they are silent, and agents are heard before clients: on a busy
-  machine much may have come since the last look.
-* What may leave before the sync (a leader's Accepts, above all) leaves before it; the rest after. What nobody waits for is
-  done when all has left.
-* What the agent traced is with the kernel before the messages of that batch leave: whoever hears of a step can read it.
-* A storage fault or a violation ends the process, with an exit code of its own and its text in the record.
-* A message that cannot be read ends nobody: a request is refused, and anything else counts as lost.
-* Nobody outlives the overseer: the kernel kills the process when its parent dies, and the end of the mailbox ends it.
+* Events are batched: all available frames are handled before the log is written and synced once.
+* Received messages are handled before timers, and agents before clients, because a busy machine may have a large backlog.
+* Messages that need not wait for the sync (above all, a leader's Accepts) are sent before it. Postponed work comes last.
+* The trace is written before the batch's messages are sent, so any step that a peer has seen is in the record.
+* A storage fault or a safety violation ends the process with its own exit code, and its message is recorded.
+* An undecodable request is refused, and any other undecodable message counts as lost.
+* The process ends when its supervisor dies or its mailbox is closed.
 """
 
 from __future__ import annotations
@@ -48,7 +46,7 @@ from paxos_impl.replica import Replica
 
 FRAMES_AT_ONCE = 512
 LONGEST_HOLD_S = 5.0
-"""An agent that waits at a watched moment and is forgotten goes on after this."""
+"""An agent held at a watched event continues after this time if the supervisor never releases it."""
 
 EXIT_STOPPED = 0
 EXIT_CRASHED = 1
@@ -70,14 +68,14 @@ _SENT_KINDS: dict[type, str] = {
     Accepted: "sent_accepted",
 }
 _TOLD_KINDS = frozenset({"chosen", "applied", "installed", "leader", "members"})
-"""What the panel tells of."""
+"""The events that update the panel."""
 _SAID = {
     "state_damaged": "a majority has a different state after slot {slot}: this one is damaged and is being replaced",
     "state_doubted": "states differ after slot {slot}, and no majority agrees on one. Start the replicas that are down, or "
     "restart this one: its disk is not corrupted",
     "state_trusted": "the state matches the other replicas again, up to slot {slot}",
 }
-"""Steps that also stand in the process's log, for whoever runs it."""
+"""Events that are also printed to the process's log."""
 _SENT_BITS = sum(WATCH_BITS[kind] for kind in _SENT_KINDS.values())
 
 
@@ -93,18 +91,16 @@ class Recorder(Protocol):
 
 
 class RecordLost(Exception):
-    """What the agent did cannot be recorded, so it must not go on."""
+    """The trace cannot be written, so the agent must stop."""
 
 
 def say(text: str) -> None:
-    """Print into the process's log. On a full disk that fails too; the exit code tells enough then."""
+    """Print to the process's log. On a full disk this fails silently, and the exit code explains enough."""
     with suppress(OSError):
         print(text, file=sys.stderr, flush=True)
 
 
 class Host:
-    """One incarnation of one agent."""
-
     def __init__(
         self,
         config: Config,
@@ -123,7 +119,7 @@ class Host:
         self.node = Node(config, mailbox.incarnation, self.files, draw, self._trace, parts)
 
     def run(self) -> int:
-        """Until told to stop or the network is gone; returns the exit code."""
+        """Run until ordered to stop or the network is gone. Returns the exit code."""
         try:
             self._start()
             self._loop()
@@ -154,7 +150,6 @@ class Host:
         self.mailbox.report("ready", self.mailbox.incarnation, os.getpid())
 
     def _loop(self) -> None:
-        """Returns when told to stop."""
         node, mailbox, now_ns = self.node, self.mailbox, self.panel.now_ns
         receive, receive_all, gate = node.receive, mailbox.receive_all, node.gate
         now, deadline = now_ns(), node.deadline_ns()
@@ -196,7 +191,7 @@ class Host:
             deadline = node.deadline_ns()
 
     def _read_what_can_be(self, frame: bytes) -> tuple[int, int, list[AnyMessage]]:
-        """A message that cannot be read harms nobody: a request is refused, everything else counts as lost."""
+        """Decode a damaged frame: refuse undecodable requests, and drop other undecodable messages."""
         source, incarnation, messages, unreadable = decode_readable(frame)
         for problem, asked_for in unreadable:
             self._trace("unreadable", None, 0, None, [source, problem])
@@ -206,7 +201,7 @@ class Host:
         return source, incarnation, messages
 
     def _timeout_ms(self, now_ns: int, deadline_ns: int | None) -> float | None:
-        """How long to wait for the next frame. ``now_ns``: the reading of the clock taken last."""
+        """How long to wait for the next frame. ``now_ns`` is the last clock reading."""
         if self.node.wants_sync:
             return 0
         if deadline_ns is None:
@@ -262,7 +257,8 @@ class Host:
             self._hold("appended", 0)
 
     def _hold(self, kind: str, slot: int) -> None:
-        """If the overseer watches for this moment: tell it, and wait until it says go (it may kill or stop us meanwhile)."""
+        """If the supervisor watches this event, report it and wait to be released. It may kill or pause the process
+        meanwhile."""
         words, bit = self._words, WATCH_BITS.get(kind, 0)
         if not words[Word.WATCHED] & bit:
             return
@@ -299,7 +295,6 @@ class Host:
 
 
 def learner_of(agent: Agent) -> Learner | None:
-    """The learner that lives in an agent's process."""
     if isinstance(agent, Replica):
         return agent.learner
     return agent if isinstance(agent, Learner) else None

@@ -1,10 +1,9 @@
-"""Mailbox: how an agent in a process of its own talks to the network. A queue of frames that no death can wedge.
+"""Mailbox: the queue of frames that connects an agent's process to the network.
 
 Rules
-* One socket pair for each agent and incarnation, made anew at every restart; nobody shares an end, so no lock exists that a
-  killed process could keep.
-* The frame is what the network loses, delays and copies, on the way to each of its targets by itself. Messages of one step to
-  one target share a frame; targets that get the same messages share it too (a leader's Accepts are written once).
+* Each incarnation gets a new socket pair. No end is shared, so there is no lock that a killed process could leave held.
+* The network loses, delays and duplicates whole frames, independently for each target. One step's messages to a target
+  share a frame, and so do targets that get the same messages (a leader's Accepts are written once).
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ from harness.ipc.seq_queue import LONGEST_BYTES, SeqQueue
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, AnyMessage, Request
 
 WAITING_BYTES_MAX = 64 << 20
-"""Of frames that wait in a process until the network has room."""
+"""The most bytes of frames that a process buffers while the network is full."""
 
 
 _FROM_CONTROL = CONTROL_ADDRESS.to_bytes(4, "little")
@@ -34,12 +33,11 @@ _decode_one = msgspec.msgpack.Decoder(AnyMessage).decode
 _decode_name = msgspec.msgpack.Decoder(tuple[int, int]).decode
 
 UNREADABLE = (msgspec.MsgspecError, RecursionError, ValueError, TypeError, OverflowError)
-"""What is raised for a message that is damaged, of a wrong type or nested too deep. Older versions of msgspec raise the last
-three, for example for text that is no UTF-8."""
+"""Raised for a damaged, mistyped or too deeply nested message. Older versions of msgspec raise the last three."""
 
 
 class Unreadable(NamedTuple):
-    """A message that is none."""
+    """A message that could not be decoded."""
 
     problem: str
     asked_for: tuple[int, int] | None
@@ -53,8 +51,7 @@ def decode_frame(frame: bytes) -> tuple[int, int, list[AnyMessage]]:
 
 
 def decode_readable(frame: bytes) -> tuple[int, int, list[AnyMessage], list[Unreadable]]:
-    """(source, incarnation, messages, what cannot be read), for a frame that ``decode_frame`` does not take.
-    One message that is wrong spoils no other."""
+    """(source, incarnation, messages, undecodable messages) of a frame that ``decode_frame`` rejects."""
     source, incarnation, _, targets = COUNTS.unpack_from(frame)
     try:
         parts = _decode_parts(frame[TARGETS_AT + 4 * targets :])
@@ -71,7 +68,7 @@ def decode_readable(frame: bytes) -> tuple[int, int, list[AnyMessage], list[Unre
 
 
 def _asked_for(part: msgspec.Raw) -> tuple[int, int] | None:
-    """(client, seq) of a request, whatever else is wrong with it."""
+    """(client, seq) of an otherwise undecodable request."""
     try:
         tag, command = _decode_parts(part)
         is_request = _decode_any(tag) == Request.__struct_config__.tag
@@ -81,12 +78,11 @@ def _asked_for(part: msgspec.Raw) -> tuple[int, int] | None:
 
 
 def is_order(frame: bytes) -> bool:
-    """Whether the frame comes from the overseer."""
+    """Whether the frame comes from the supervisor."""
     return frame.startswith(_FROM_CONTROL)
 
 
 def is_from_client(frame: bytes) -> bool:
-    """Whether a client sent the frame."""
     return FIRST_CLIENT_ADDRESS <= int.from_bytes(frame[:4], "little") < CONTROL_ADDRESS
 
 
@@ -98,9 +94,9 @@ class Mailbox:
         self.address = address
         self.incarnation = incarnation
         self.dropped = 0
-        """Frames for which the network had no room, nor this process."""
+        """Frames dropped because both the network and this buffer were full."""
         self._waiting: deque[bytes] = deque()
-        """Packets for which the network has no room yet."""
+        """Packets that wait for space in the network."""
         self._waiting_bytes = 0
         readable, writable, either = select.poll(), select.poll(), select.poll()
         readable.register(queue_, select.POLLIN)
@@ -109,8 +105,8 @@ class Mailbox:
         self._poll, self._await_room, self._await_any = readable.poll, writable.poll, either.poll
 
     def send_all(self, outbox: Sequence[tuple[int, AnyMessage]]) -> None:
-        """Send (target, message) pairs in as few frames as will do. What the network does not take at once waits here and
-        leaves in its turn, while more is received; what has no room here either is lost, as on any network."""
+        """Send (target, message) pairs in as few frames as possible. What the network cannot take now is buffered, or
+        dropped if the buffer is full."""
         if len(outbox) == 1:
             target, message = outbox[0]
             self._send((target,), (message,))
@@ -149,7 +145,7 @@ class Mailbox:
             self._send_waiting()
 
     def _send_waiting(self) -> None:
-        """As much as the network takes now. A frame that was begun is always ended."""
+        """Send as many buffered packets as the network takes now. A partly sent frame is never dropped."""
         waiting, send_packet = self._waiting, self.queue.send_packet
         try:
             while waiting:
@@ -161,7 +157,7 @@ class Mailbox:
             raise EOFError("the network is gone") from None
 
     def _send_until_readable(self, until: float | None) -> None:
-        """While packets wait: send them as there is room, until there is something to read. ``until``: by time.monotonic()."""
+        """Send buffered packets until there is something to read, or until the ``time.monotonic()`` deadline."""
         while self._waiting:
             ready = self._await_any(None if until is None else max(0.0, (until - time.monotonic()) * 1000))
             if not ready:
@@ -172,7 +168,7 @@ class Mailbox:
                 return
 
     def report(self, *content: Any) -> None:
-        """Tell the overseer; waits for room."""
+        """Send a message to the supervisor, blocking if necessary."""
         while self._waiting:
             self._await_room()
             self._send_waiting()
@@ -180,10 +176,9 @@ class Mailbox:
             self.queue.put(frame)
 
     def receive_all(self, limit: int, timeout_ms: float | None = 0) -> list[bytes]:
-        """Up to ``limit`` frames that are at hand; waits ``timeout_ms`` for the first (None: without end). Raises EOFError when
-        the network is gone."""
-        # Asking whether there is another frame takes a fifth of the time that an exception takes to say there is none. After a
-        # wait there is hardly ever more than one.
+        """Up to ``limit`` frames. Waits ``timeout_ms`` for the first, or forever if None. Raises EOFError if the network is
+        gone."""
+        # Polling is five times as fast as catching BlockingIOError. After a wait there is rarely more than one frame.
         poll = self._poll
         if self._waiting:
             until = None if timeout_ms is None else time.monotonic() + timeout_ms / 1000

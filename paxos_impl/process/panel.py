@@ -1,11 +1,11 @@
-"""Panel: a small piece of memory that an agent's process shares with its overseer. It outlives the process.
+"""Panel: shared memory between an agent's process and its supervisor. It outlives the process.
 
-It carries what a message could not, because the agent may be stopped or dead: its clock's offset and rate, the state of its
-disk, what it shall wait for, how far it came, and which bytes of its files are durable (so that a power cut can be
-emulated after SIGKILL, which alone never loses what was written).
+It holds what messages cannot carry because the agent may be paused or dead: clock offset and rate, disk faults, watched
+events, progress, and which bytes are durable. The last lets the harness emulate a power cut after SIGKILL, which by itself
+loses no data.
 
-Every word is a signed 64-bit number, read and written in one step; the record of the disk is written twice, in turn, so
-that a process killed in the middle leaves the one before.
+Each word is a signed 64-bit number, accessed atomically. The disk record alternates between two buffers, so a process
+killed while writing leaves the previous one intact.
 """
 
 from __future__ import annotations
@@ -50,16 +50,14 @@ WATCHED_KINDS = (
     "state_doubted",
     "state_trusted",
 )
-"""Moments at which an agent can be made to wait: each has a bit in ``Word.WATCHED``."""
+"""Events at which an agent can be held. Each has a bit in ``Word.WATCHED``."""
 WATCH_BITS = {kind: 1 << place for place, kind in enumerate(WATCHED_KINDS)}
 RATE_ONE = 1_000_000_000
 
 
 class Word:
-    """Places of the words. The overseer writes the first group, the agent the second.
-
-    Plain numbers: a member of an enumeration takes five times as long to look up, and every step looks up a dozen.
-    """
+    """Word indexes. The supervisor writes the first group, the agent the second. An Enum would be five times slower to look
+    up."""
 
     CLOCK_VERSION = 0
     """0: never set; odd: being changed."""
@@ -67,15 +65,15 @@ class Word:
     CLOCK_READ_NS = 2
     """What the clock showed at CLOCK_SINCE_NS."""
     CLOCK_RATE = 3
-    """Nanoseconds of the agent's clock in RATE_ONE real ones."""
+    """Nanoseconds on the agent's clock per ``RATE_ONE`` real nanoseconds."""
     DISK_FULL = 4
     SLOW_SYNC_NS = 5
     FAIL_SYNCS = 6
-    """How many syncs shall have failed in all."""
+    """The total number of syncs that must fail."""
     WATCHED = 7
-    """Bits of the moments at which the agent reports and waits."""
+    """A bit mask of the events at which the agent reports and waits."""
     GO = 8
-    """The agent may go on behind the report of that number."""
+    """The number of the last report after which the agent may continue."""
 
     REPORTS = 16
     """Number of the last report."""
@@ -90,16 +88,16 @@ class Word:
     SYNCS_SLOWED = 22
     APPENDS_REFUSED = 23
     DISK_RECORD = 24
-    """Which of the two records of the disk holds: 0 or 1."""
+    """Which of the two disk records is current."""
     SYNCED_INODE = 25
-    """The file synced last, and how much of it is durable: newer than what the record of the disk says of it."""
+    """The last synced file. ``SYNCED_BYTES`` is its durable size, and overrides the disk record."""
     SYNCED_BYTES = 26
     MEMBERS = 27
-    """The latest members that it knows, one bit each; 0: they have never changed."""
+    """A bit mask of the latest members; 0 if they have never changed."""
     MEMBERS_SINCE = 28
-    """Their first slot."""
+    """The first slot of that membership."""
     PADDED_INODE = 29
-    """The file that has zeros behind its end, and where they begin; 0: none has."""
+    """The padded file, or 0. ``PADDED_FROM`` is where its padding begins."""
     PADDED_FROM = 30
 
 
@@ -117,7 +115,6 @@ class Panel:
         self._records = memory[_WORDS_BYTES:PANEL_BYTES]
 
     def publish_disk(self, record: bytes) -> None:
-        """Replace the record of the disk."""
         if len(record) + _LENGTH.size > _RECORD_BYTES:
             raise ValueError(f"the record of the disk takes {len(record)} bytes, more than there is room for")
         other = 1 - self.words[Word.DISK_RECORD]
@@ -137,7 +134,7 @@ class Panel:
     # -- clock --------------------------------------------------------------------------------------------------------
 
     def now_ns(self) -> int:
-        """The agent's clock: CLOCK_MONOTONIC, changed as the overseer says."""
+        """The agent's clock: CLOCK_MONOTONIC with the injected offset and rate."""
         words = self.words
         while True:
             version = words[Word.CLOCK_VERSION]
@@ -149,7 +146,7 @@ class Panel:
                 return read_ns + (real_ns - since_ns) * rate // RATE_ONE
 
     def real_ns(self, duration_ns: int) -> int:
-        """How long a time of the agent's clock lasts."""
+        """Convert a duration on the agent's clock to real time."""
         rate = self.words[Word.CLOCK_RATE]
         return duration_ns * RATE_ONE // rate if self.words[Word.CLOCK_VERSION] else duration_ns
 

@@ -1,3 +1,1 @@
-"""Oracles: checks that see every step of a simulated run as it happens. ``all_oracles`` combines them and lists their
-rules.
-"""
+"""Oracles: checks that see every step of a simulated run as it happens. ``all_oracles`` combines them."""

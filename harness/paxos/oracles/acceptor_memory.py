@@ -30,23 +30,21 @@ from harness.record.rows import Ballot
 
 
 class AcceptorMemory:
-    """What each acceptor has sent, compared with what it knows after a restart."""
-
     def __init__(self, sink: Sink, votes: Votes) -> None:
         self.sink = sink
         self.floor = votes.floor
-        """Acceptor -> slots up to this are known as chosen there. ``Votes`` keeps it."""
+        """Acceptor -> the slot up to which it knows everything as chosen. Maintained by ``Votes``."""
         self.latest = votes.latest
         self.pages: dict[int, tuple[Ballot, int, dict[int, Ballot | None]]] = {}
-        """Acceptor -> ballot of its latest promise, the first slot that its pages covered since it was started, and what any of
-        them reported: slot -> ballot, None: chosen. An acceptor that is asked twice repeats some pages, not all."""
+        """Acceptor -> (ballot of its latest promise, first slot covered since its start, slot -> reported ballot or None if
+        chosen). The pages are merged, because an acceptor that is asked twice repeats only some."""
         self.promises: dict[int, Ballot] = {}
         self.votes: dict[int, dict[Ballot, list[int]]] = {}
-        """Acceptor -> ballot -> slots for which it sent a vote in that ballot, as often as it sent it."""
+        """Acceptor -> ballot -> the slots of the votes that it sent, with repetitions."""
         self.speaks: dict[int, tuple[Ballot, list[int]]] = {}
-        """Acceptor -> the ballot of the vote it sent last, with its slots: the next one is mostly of the same ballot."""
+        """Acceptor -> the entry of ``votes`` for its last vote. A cache: the next vote usually has the same ballot."""
         self.snapshots: dict[int, int] = {}
-        """Agent -> slots up to this are in a durable snapshot that it reported."""
+        """Agent -> the slot of the last durable snapshot that it reported."""
         self.handlers: dict[str, Handler] = {
             "told_promise": self.on_told_promise,
             "told_vote": self.on_told_vote,
@@ -80,7 +78,8 @@ class AcceptorMemory:
             self._must_be_complete(agent, time_ns, ballot, range(slot, max(page) + 1), page)
 
     def _must_hold_since(self, agent: int, time_ns: int, ballot: Ballot, start: int, since: Ballot) -> None:
-        """It says that what it told at ballot ``since`` of the slots below ``start`` still holds. So it has not voted since."""
+        """The acceptor claims that its report at ``since`` still holds below ``start``, so it must not have voted there
+        since."""
         for slot, voted in self.latest.get(agent, {}).items():
             if slot < start and since <= voted < ballot:
                 what = (
@@ -94,7 +93,7 @@ class AcceptorMemory:
     def _must_be_complete(
         self, agent: int, time_ns: int, ballot: Ballot, covered: range, told: dict[int, Ballot | None]
     ) -> None:
-        """Votes at the promised ballot or above were cast later. (Until then the promise forbids others.)"""
+        """Votes at or above the promised ballot were cast after the promise, and need not be reported."""
         for slot, voted in self.latest.get(agent, {}).items():
             if slot in covered and voted < ballot and told.get(slot, NO_BALLOT) not in (None, voted):
                 reported = f"a vote at {show(told[slot])}" if slot in told else "nothing"
@@ -128,7 +127,7 @@ class AcceptorMemory:
     def on_memory_lost(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        """Its snapshots are gone too. That harms nobody: it fetches one before it says anything of its state."""
+        """Its snapshots are gone too, which is harmless: it fetches one before it reports any state."""
         self.snapshots.pop(agent, None)
 
     def on_recovered(
@@ -136,7 +135,7 @@ class AcceptorMemory:
     ) -> None:
         if (
             agent in self.pages
-        ):  # a cut may be undone, and what was left out for it must be told only if it is asked for again
+        ):  # a compaction may be undone; the slots that it hid must be reported only if they are requested again
             of, _, reported = self.pages[agent]
             self.pages[agent] = (of, END, reported)
         told = self.promises.get(agent, NO_BALLOT)
@@ -170,8 +169,7 @@ class AcceptorMemory:
             )
 
     def is_missing(self, agent: int, promise: Ballot | None, floor: int, votes: Mapping[int, Ballot]) -> bool:
-        """Whether something that was sent is missing in what an acceptor would know: a promise, and votes in slots
-        above ``floor``."""
+        """Whether a promise, or a vote above ``floor``, that the acceptor has sent is missing from the given state."""
         if (promise or NO_BALLOT) < self.promises.get(agent, NO_BALLOT):
             return True
         return any(
@@ -194,9 +192,9 @@ class AcceptorMemory:
 
 
 END = 1 << 62
-"""Behind every slot."""
+"""Higher than every slot."""
 NOTHING_TOLD: tuple[Ballot, list[int]] = (NO_BALLOT, [])
-"""Never changed, since nobody votes without a ballot."""
+"""Never mutated, because every vote has a ballot."""
 
 
 def _vote_at(ballot: Ballot | None) -> str:

@@ -1,61 +1,18 @@
-"""All rules of the protocol that are checked step by step: in the simulator while a run goes on, or in a record merged
-by time.
+"""The protocol rules that are checked step by step: during a simulated run, or afterwards in a record merged by time.
+
+``docs/reference/rules.md`` lists the rules by file, and ``OnlineOracles`` shows when each check is enabled.
 
 Assumptions about the events
------------------------------
 * An event is seen before any message that follows from it is received. That needs one clock, and links slower than its
   tick.
-* ``promised`` and ``accepted`` mean that the record was *appended*. Until it is synced a power cut may take it away,
-  and nobody has heard of it. So a vote or promise that is missing after a restart is no violation by itself.
-  ``recovered`` says what the acceptor has from then on, even if that is *more* than was seen before (it was killed
-  between the append and the event).
-* Events called ``told_…`` say that a message leaves an agent, those called ``heard_…`` that one arrives. Only the
-  simulator and lockstep have them.
+* ``promised`` and ``accepted`` mean that the record was *appended*. Until it is synced and sent, a power cut may lose it,
+  so a vote or promise that is missing after a restart is no violation by itself. ``recovered`` says what the acceptor has
+  from then on. That may be *more* than was seen, if it was killed between the append and the event.
+* ``told_…`` events mean that a message leaves an agent, ``heard_…`` events that one arrives. Only the simulator and
+  lockstep have them.
 
-Rules, by the file that checks them
------------------------------------
-* ``ballots.py``: ballot/not-owner, ballot/reused, ballot/not-led, ballot/below-phase-1, ballot/forgotten
-* ``promises.py``: promise/lowered, promise/broken, promise/no-quorum, promise/forgotten
-* ``votes.py``: vote/two-values, vote/unsafe-value, vote/contradicts-quorum, vote/forgotten, decision/no-quorum
-* ``decisions.py``: decision/two-values, decision/not-chosen, decision/order, decision/forgotten, decision/outcomes,
-  decision/states
-* ``acceptor_memory.py``, if outgoing messages are seen: promise/forgotten, promise/incomplete, vote/forgotten,
-  snapshot/forgotten
-* ``durable_votes.py``, if syncs are seen: decision/not-durable, vote/not-durable
-* ``durable_promises.py``, if outgoing messages are seen, and syncs: promise/not-durable, ballot/not-durable
-* ``returned_votes.py``, if syncs are seen: vote/returned
-* ``lost_memory.py``: memory/takes-part; memory/not-lost, if disk faults are seen
-* ``memberships.py``: members/old-slot, members/too-early; members/not-admitted, members/not-promised, if the
-  window is known
-* ``member_changes.py``, if members may be added and removed: members/not-as-decreed, members/no-member; members/lagging,
-  members/no-quorum-left, members/goes-on, members/disturbs, members/not-known, members/not-filled,
-  if outgoing messages are seen
-* ``operator_answers.py``, online, if members may be added and removed: members/wrong-answer, members/answered-early
-* ``open_slots.py``, online, if leaders are learners too: proposal/window
-* ``leaderships.py``, online: phase-1/uncovered, proposal/gap
-* ``heartbeats.py``, online, if outgoing messages are seen: commit/not-chosen, stable/not-durable, cut/not-stable,
-  leader/deaf, leader/overtaken
-* ``catch_ups.py``, online, if messages are seen to leave and arrive: catch-up/unanswered, catch-up/one-peer
-* ``retransmissions.py``, online, if messages are seen to leave and arrive: proposal/not-repeated
-* ``counted_promises.py``, online, if messages are seen to arrive: promise/not-heard
-* ``counted_votes.py``, online, if messages are seen to arrive: decision/not-heard, decision/not-voted
-* ``elections.py``, online, if outgoing messages are seen: election/no-pre-vote, election/granted-too-soon,
-  election/lagging, election/idle
-* ``answers.py``, online, if requests and answers are seen: answer/not-executed, answer/refused, proposal/twice
-* ``reads.py``, online, if reads need not take a slot: read/old, read/inherited, read/not-confirmed
-* ``leases.py``, online, if leaders hold leases: lease/broken, lease/after-restart, lease/not-granted
-* ``epochs.py``, online, if leaders begin epochs: epoch/not-begun, epoch/executed, epoch/refused, epoch/bound-anew
-* ``checksums.py``: checksum/false-alarm, checksum/leads; checksum/unnoticed, checksum/overdue, checksum/serves, if it is
-  seen what leaves an agent
-* ``gone_learners.py``, online, in the classic deployment: stable/held-up
-* ``comparisons.py``, online, if states are compared: checksum/not-heard, checksum/still-doubts
-* ``confirmed_snapshots.py``, online, if there are checksums: checksum/unconfirmed
-* ``confirmations.py``, online, if outgoing messages are seen: leader/confirmed-deposed, leader/confirmed-by-new
-* ``floors.py``, online, if outgoing messages are seen: promise/floor
-* ``malformed.py``, online, if clients send such requests: proposal/malformed
-
-The cost is small, since values are compared by identity first (``python -m benchmarks checkers``). Memory grows with
-the number of slots.
+The cost is small, because values are compared by identity first (``python -m benchmarks checkers``). Memory grows with the
+number of slots.
 """
 
 from __future__ import annotations
@@ -101,7 +58,7 @@ from harness.paxos.oracles.votes import Votes
 
 
 class OnlineOracles:
-    """All these checks behind one call. ``violations`` has what they found, the first ones only."""
+    """All oracles behind one call. ``violations`` holds the first ones found."""
 
     def __init__(
         self,
@@ -124,24 +81,20 @@ class OnlineOracles:
         epochs: bool = False,
         malformed: bool = False,
     ) -> None:
-        """``voters``: ids of the acceptors; ``quorum``: votes that choose a value; ``names``: agent id -> name, for
-        sentences; ``first``: as for ``Decisions``; ``window``: as for ``OpenSlots``, 0: not checked; ``learners``: ids
-        of the learners. Without ``learners`` the online rules are not checked, which need the exact order of steps.
-        ``election_timeout_ns``: as for ``Heartbeats``; ``retransmit_ns``, ``blocked_ns``: as for ``Retransmissions``;
-        ``lag_slots``: as for ``Elections``; ``reads``: which way they go, as ``plan.cluster`` has it;
-        ``lease_ns``: as for ``Leases``. ``spares``: agents that may become voters; ``decree_slots``: how many slots behind
-        it a decree is in force, if that is known (else ``window``); ``changes_members``: voters may be added and removed.
-        ``checksums``: (every, window) as for ``Checksums``; ``epochs``: each leader begins one; ``malformed``: clients send
-        requests that must be refused."""
+        """``voters``: the acceptors; ``spares``: agents that may become voters; ``names``: for messages. ``learners``
+        enables the rules that need the exact order of steps. ``reads``: as in ``plan.cluster``. ``decree_slots``: after how
+        many slots a decree is in force (default: ``window``). ``checksums``: (every, window). ``changes_members``,
+        ``epochs`` and ``malformed`` enable those checks. The rest is passed on: ``first`` to ``Decisions``, ``window`` to
+        ``OpenSlots`` (0: not checked), ``retransmit_ns`` and ``blocked_ns`` to ``Retransmissions``, ``lag_slots`` to
+        ``Elections``, and ``lease_ns`` to ``Leases``."""
         self._sink = sink = Sink(names)
         self.violations = sink.violations
         self.electorate = Electorate(voters, quorum, decree_slots or window)
-        """Who votes in which slot."""
         self.voters = voters.union(spares)
-        """All that may ever vote."""
+        """All agents that may ever vote."""
         self.handlers: dict[str, tuple[Handler, ...]] = {}
         self.wanted: set[str] = set()
-        """Kinds of events that are reported only while a check needs them, since there are many."""
+        """Frequent kinds of event, which are reported only while a check needs them."""
         self._check_core(quorum, first or {})
         elections = None
         if learners:
@@ -172,7 +125,7 @@ class OnlineOracles:
         self._decisions.first_applied = in_turn(self._first_applied)
 
     def _check_core(self, quorum: int, first: Mapping[str, Handler]) -> None:
-        """Ballots, promises, votes and decisions: the checks of every world, on which the others build."""
+        """Ballots, promises, votes and decisions: checked on every backend, and used by the other checks."""
         sink = self._sink
         ballots, lost_memory = Ballots(sink), LostMemory(sink)
         promises = Promises(sink, self.voters, quorum, ballots, lost_memory, self.electorate)
@@ -190,7 +143,7 @@ class OnlineOracles:
         )
 
     def _check_leaders(self, learners: Sequence[int], timeout_ns: int, elections: Elections, answers: Answers) -> None:
-        """How leaders come about, and what they tell agents and clients."""
+        """Elections, and what leaders send to agents and clients."""
         snapshots = Snapshots(learners, self._memory)
         self._hear_first_applied(answers.on_first_applied)
         self._check(
@@ -201,7 +154,7 @@ class OnlineOracles:
         )
 
     def _check_messages(self, learners: Sequence[int], timeout_ns: int, retransmit_ns: int, blocked_ns: int) -> None:
-        """Whether agents go by the messages that they got and by what is on their disks."""
+        """Whether agents act only on the messages that they received and on what is durable."""
         sink, decisions = self._sink, self._decisions
         counted_votes = CountedVotes(sink, self._votes)
         self.add(self._members.lost.handlers_of_disks)
@@ -218,7 +171,6 @@ class OnlineOracles:
             self._check(GoneLearners(sink, learners, timeout_ns))
 
     def _check_changes(self, elections: Elections | None, timeout_ns: int) -> None:
-        """Members that are added and removed."""
         changes = MemberChanges(self._sink, self._votes, self._decisions, elections, timeout_ns)
         operators = OperatorAnswers(self._sink, self.electorate, changes.reached)
         self._members.decreed = changes.decreed
@@ -230,11 +182,11 @@ class OnlineOracles:
             self.add(oracle.handlers)
 
     def _hear_first_applied(self, *handlers: Handler) -> None:
-        """Call these when anybody applies a slot for the first time, before those that are there already."""
+        """Call these when a slot is first applied by any agent, before the existing handlers."""
         self._first_applied[:0] = handlers
 
     def add(self, handlers: Mapping[str, Handler]) -> None:
-        """Add handlers. They are called after those that are there already."""
+        """Add handlers, to be called after the existing ones."""
         for kind, handler in handlers.items():
             self.handlers[kind] = (*self.handlers.get(kind, ()), handler)
 
@@ -254,6 +206,6 @@ class OnlineOracles:
         value: Any = None,
         extra: Any = None,
     ) -> None:
-        """One step, in the order of time. A kind that no check needs costs one look-up."""
+        """Check one step. Steps must come in order of time."""
         for handler in self.handlers.get(kind, ()):
             handler(agent, incarnation, time_ns, ballot, slot, value, extra)

@@ -11,11 +11,9 @@ Rules
 Assumptions about the events
 ----------------------------
 * Without ``request`` and ``told_answer`` nothing is checked.
-* A leader's own slots begin where ``leader`` says. Below them it proposes what it took over from earlier leaders, not
-  what clients asked for.
-* A slot is in flight until a learner knows it as chosen or a quorum has voted in it. Late copies of a command whose
-  client has gone on are not checked, nor commands that the leader took over as well: it may be asked for them again
-  between "chosen" and "applied".
+* A leader's own slots begin where ``leader`` says. Below them it proposes inherited values, not client requests.
+* A slot is in flight until a learner knows it as chosen or a quorum has voted in it. Late copies of a client's earlier
+  commands are not checked. Nor are inherited commands, which may be requested again between "chosen" and "applied".
 * ``applied`` comes from the first agent that applies a slot, with the value.
 """
 
@@ -33,7 +31,7 @@ Key = tuple[int, int]
 
 
 class _Desk:
-    """What one incarnation was asked for, and what became of it."""
+    """The requests that one incarnation received, and their outcomes."""
 
     __slots__ = ("first_own", "incarnation", "inherited", "latest", "proposed", "refused", "requests", "slot_of")
 
@@ -44,16 +42,14 @@ class _Desk:
         self.proposed: dict[Key, int] = {}
         self.refused: dict[Key, int] = {}
         self.inherited: set[Key] = set()
-        """Commands that its present leadership took over from earlier leaders."""
+        """Commands that the current leadership inherited."""
         self.slot_of: dict[Key, int] = {}
-        """Where its present leadership proposed a command last."""
+        """The slot in which the current leadership last proposed each command."""
         self.latest: dict[int, int] = {}
-        """Client -> highest seq that its present leadership proposed."""
+        """Client -> the highest seq that the current leadership proposed."""
 
 
 class Answers:
-    """Requests, and what became of them."""
-
     def __init__(self, sink: Sink, votes: Votes) -> None:
         self.sink = sink
         self.votes = votes
@@ -118,7 +114,7 @@ class Answers:
     def on_told_answer(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        """``value``: the status; ``extra``: (client, seq). A number below 0 asks what takes no slot."""
+        """``value``: the status; ``extra``: (client, seq). A negative seq marks a request that takes no slot."""
         if extra[1] < 0:
             return
         if value == "ok":
@@ -130,7 +126,7 @@ class Answers:
                     time_ns,
                     (agent,),
                 )
-        elif value not in ("expired", "new_epoch"):  # the log has refused it, not this agent
+        elif value not in ("expired", "new_epoch"):  # these refusals come from the log, not from this agent
             desk = self._desk(agent, inc)
             desk.refused[extra] = desk.refused.get(extra, 0) + 1
             if extra in desk.proposed:
@@ -149,6 +145,5 @@ class Answers:
 
 
 def _name(command: Any) -> Key:
-    """Client and number. No client asks for a new member: several agents that lost their memory in the same incarnation have
-    decrees of the same number, and are told apart."""
+    """(client, seq). Readmission decrees have no client and may share a seq, so they are distinguished by their node."""
     return (-1 - int(command.key) if command.f == MEMBER else command.client, command.seq)

@@ -29,8 +29,6 @@ from harness.record.rows import Ballot
 
 
 class Ballots:
-    """Ballots belong to one node, and to one of its incarnations once others have seen them."""
-
     def __init__(self, sink: Sink) -> None:
         self.sink = sink
         self.shown: set[Ballot] = set()
@@ -48,7 +46,7 @@ class Ballots:
         }
 
     def show(self, ballot: Ballot) -> None:
-        """Others have seen the ballot: they promised it or voted in it."""
+        """Record that another node has promised this ballot or voted in it."""
         if ballot not in self.shown:
             self.shown.add(ballot)
             self.highest_shown[ballot[1]] = max(ballot[0], self.highest_shown.get(ballot[1], -1))

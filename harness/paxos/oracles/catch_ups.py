@@ -28,15 +28,15 @@ from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.oracle import Handler, Sink
 
 Question = tuple[int, int]
-"""(who asks, from which slot on)"""
+"""(requester, first slot)"""
 
 MOST_IN_A_ROW = 6
-"""Most questions to one peer about one slot, one after the other. An agent that asks its peers in turn never asks one
-twice in a row; the rest is for messages that were on their way."""
+"""The most consecutive requests to one peer for one slot. A correct agent never repeats a peer; the margin is for messages
+in flight."""
 
 
 class CatchUps:
-    """Questions without an answer. ``Decisions`` handles each event first."""
+    """``Decisions`` handles each event first."""
 
     def __init__(self, sink: Sink, decisions: Decisions, learners: Sequence[int], election_timeout_ns: int) -> None:
         """``election_timeout_ns``: an answer must leave within half of this; 0: not checked."""
@@ -46,12 +46,11 @@ class CatchUps:
         self.patience_ns = election_timeout_ns // 2
         self.floor: dict[int, int] = {}
         self.open: dict[int, dict[Question, int]] = {}
-        """Agent -> question -> when it was first asked since the last answer."""
+        """Agent -> unanswered request -> when it first arrived."""
         self.in_a_row: dict[int, tuple[tuple[int, int, int], int, int]] = {}
-        """Learner -> ((slot, peer, changes of the reporting peer), how often it asked only that peer about that slot,
-        since when)."""
+        """Learner -> ((slot, peer, changes of the reporting peer), consecutive requests, time of the first)."""
         self.fetched: dict[int, Counter[tuple[int, int]]] = {}
-        """Learner -> (peer, page) -> how often it asked for it since any page came, and since it asked for anything else."""
+        """Learner -> (peer, page) -> requests since the last page arrived or anything else was requested."""
         self.handlers: dict[str, Handler] = {
             "told_fetch": self.on_told_fetch,
             "heard_page": self.on_heard_page,
@@ -73,7 +72,7 @@ class CatchUps:
             self.on_floor(agent, inc, time_ns, None, int(extra.get("commit", 0)), None, None)
 
     def on_turns(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        """A leader asks the peer that has cut what it misses."""
+        """The order of peers starts over: a leader first asks the peer that compacted the slots."""
         self.in_a_row.pop(agent, None)
 
     def on_floor(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
@@ -86,7 +85,7 @@ class CatchUps:
                 del waiting[question]
 
     def on_told_page(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        """``slot``: what the snapshot covers; ``extra``: who gets the page."""
+        """``slot``: the snapshot's slot; ``extra``: the recipient."""
         waiting = self.open.get(agent)
         if waiting:
             for question in [one for one in waiting if one[0] == extra and one[1] <= slot]:
@@ -117,7 +116,7 @@ class CatchUps:
         self.fetched.pop(agent, None)
 
     def on_told_fetch(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        """``extra``: (who is asked, for which page), or None if it may have waited for a sync while pages came."""
+        """``extra``: (peer, page), or None if the request may have waited for a sync while pages arrived."""
         asked = self.fetched.setdefault(agent, Counter())
         asked[extra] += 1
         if extra is not None and asked[extra] == MOST_IN_A_ROW:

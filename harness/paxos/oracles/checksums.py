@@ -25,16 +25,14 @@ from typing import Any
 from harness.paxos.oracles.oracle import Handler, Sink
 
 PATIENCE_TIMEOUTS = 3
-"""Election timeouts within which all learners have told each other their checksums, if everything is healed."""
+"""Election timeouts within which the learners of a healed cluster have exchanged their checksums."""
 TIMES_LATE = 3
-"""So many times later than usual a checksum decree may come when leaders change."""
+"""A checksum decree may be this many times later than usual when leaders change."""
 
 
 class Checksums:
-    """Which states are damaged, and who knows it."""
-
     def __init__(self, sink: Sink, every: int = 0, window: int = 0, election_timeout_ns: int = 0) -> None:
-        """``every``, ``window``: of the plan's limits; ``every`` 0: there are no checksums."""
+        """``every`` and ``window`` are the plan's limits; ``every`` is 0 without checksums."""
         self.sink = sink
         self.every = every
         self.latest = TIMES_LATE * (every + 2 * window)
@@ -43,9 +41,9 @@ class Checksums:
         """Agent -> the slot after which its state was damaged."""
         self.ever_rotted = False
         self.suspects: dict[int, int] = {}
-        """Agent whose state is damaged or in doubt, as it knows -> since when."""
+        """Agent -> since when it knows that its state is damaged or in doubt."""
         self.computed: dict[int, tuple[int, int]] = {}
-        """Agent -> slot of its last checksum, and when it had computed it."""
+        """Agent -> (slot, time) of its last checksum."""
         self.handlers: dict[str, Handler] = {
             "started": self.on_new_state,
             "installed": self.on_installed,
@@ -105,7 +103,7 @@ class Checksums:
     def on_state_rotten(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        """``slot``: up to where the agent has applied."""
+        """``slot``: the agent's applied slot."""
         since = self.rotted.get(agent)
         if since is None:
             self._unnoticed(agent, time_ns, slot, "has fetched its state again, but the damaged entry is still there")

@@ -7,10 +7,10 @@ Rules (Paxos Made Live 6.2)
 
 Assumptions about the events
 ----------------------------
-* Without ``heard_checksum`` nothing is checked. Its ``extra`` is (sender, checksum), and its ``value`` tells whether the sender
-  has not restarted since.
-* A learner may know any members from those of the slot to the latest. The first rule asks for a majority of any of them, the
-  second for one of each.
+* Without ``heard_checksum`` nothing is checked. Its ``extra`` is (sender, checksum), and its ``value`` says whether the
+  sender has not restarted since.
+* A learner may know any membership from that of the slot to the latest. The first rule needs a majority of one of them, the
+  second a majority of each.
 * A node that has lost its memory takes snapshots that nobody confirms, until its next restart.
 """
 
@@ -27,25 +27,23 @@ from harness.paxos.oracles.oracle import Handler, Sink
 
 
 class _Known(msgspec.Struct):
-    """Of one incarnation of a learner."""
+    """What one incarnation of a learner knows."""
 
     own: dict[int, int] = {}
     """Slot -> its checksum."""
     heard: dict[tuple[int, int | None], int] = {}
-    """(slot, checksum) -> who has told it (bits)."""
+    """(slot, checksum) -> its senders (bits)."""
     latest: int = 0
-    """The highest slot of all these. Checksums of earlier ones it may have dropped."""
+    """The highest slot among these. The learner may have dropped the checksums of earlier slots."""
     agree: int = 0
-    """Who has told the same for that slot since it computed its own (bits)."""
+    """The senders (bits) of a matching checksum for ``latest``, since the learner computed its own."""
     doubts: bool = False
     confirmed: tuple[int, int] | None = None
-    """When its doubt had to end, and by which slot."""
+    """(time, slot) at which its doubt should have ended."""
     forgot: bool = False
 
 
 class Comparisons:
-    """The checksums that each learner has computed and received."""
-
     def __init__(self, sink: Sink, electorate: Electorate, learners: Sequence[int]) -> None:
         self.sink = sink
         self.electorate = electorate
@@ -63,7 +61,7 @@ class Comparisons:
         }
 
     def _majorities(self, slot: int, agents: int) -> list[bool]:
-        """For all members that a learner may know after that slot: whether these agents (bits) are a majority of them."""
+        """For each membership that a learner may know after that slot: whether ``agents`` (bits) are a majority of it."""
         known = self.electorate.at(slot + self.electorate.window)
         collapsed = known.bits & self.learners.bits
         terms = [one for one in self.electorate.terms if one.first >= known.first] if collapsed else [self.learners]

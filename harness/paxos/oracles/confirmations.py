@@ -24,13 +24,11 @@ from harness.record.rows import Ballot
 
 
 class Confirmations:
-    """Answers to heartbeats."""
-
     def __init__(self, sink: Sink, memory: AcceptorMemory) -> None:
         self.sink = sink
         self.memory = memory
         self.commit: dict[tuple[Ballot, int], int] = {}
-        """(ballot, number of a heartbeat) -> its commit index."""
+        """(ballot, heartbeat number) -> commit index."""
         self.votes_from: dict[int, int] = {}
         """New member -> its first slot."""
         self.handlers: dict[str, Handler] = {

@@ -2,13 +2,13 @@
 
 Rule
 ----
-* checksum/unconfirmed: where states are compared, a snapshot counts only when a majority has the same checksum after its slot
-  (Paxos Made Live 6.2).
+* checksum/unconfirmed: where states are compared, a snapshot counts only when a majority has the same checksum after its
+  slot (Paxos Made Live 6.2).
 
 Assumptions about the events
 ----------------------------
-* ``checksum`` tells that one was computed, ``snapshot`` that a snapshot counts.
-* A replica may lag behind a change of members, so the smallest majority that there ever was is enough.
+* ``checksum`` means that a checksum was computed, ``snapshot`` that a snapshot is in use.
+* A replica may lag behind a change of members, so the smallest majority of any membership so far is enough.
 * A node that has lost its memory takes snapshots that nobody confirms, until its next restart as a member.
 """
 
@@ -22,8 +22,6 @@ from harness.paxos.oracles.oracle import Handler, Sink
 
 
 class ConfirmedSnapshots:
-    """Who has computed which checksum."""
-
     def __init__(self, sink: Sink, electorate: Electorate, learners: Sequence[int]) -> None:
         self.sink = sink
         self.electorate = electorate
@@ -31,9 +29,9 @@ class ConfirmedSnapshots:
         self.own: dict[tuple[int, int], int] = {}
         """(slot, learner) -> its checksum."""
         self.alike: dict[tuple[int, int | None], set[int]] = {}
-        """(slot, checksum) -> who has ever computed it."""
+        """(slot, checksum) -> the learners that computed it."""
         self.excused: set[tuple[int, int]] = set()
-        """(agent, incarnation)"""
+        """(agent, incarnation) of those that lost their memory."""
         self.handlers: dict[str, Handler] = {
             "checksum": self.on_checksum,
             "snapshot": self.on_snapshot,

@@ -23,12 +23,10 @@ from harness.paxos.oracles.oracle import NO_BALLOT, Handler, Sink, show
 from harness.record.rows import Ballot
 
 BEHIND_ALL = 1 << 62
-"""Stands for the end of a last page, which covers all further slots."""
+"""The end of a last page, which covers all further slots."""
 
 
 class CountedPromises:
-    """The pages of promises that each agent has received."""
-
     def __init__(self, sink: Sink) -> None:
         self.sink = sink
         self.first_slot: dict[int, int] = {}
@@ -36,7 +34,7 @@ class CountedPromises:
         self.pages: dict[int, tuple[Ballot, dict[int, list[tuple[int, int]]]]] = {}
         """Agent -> the ballot that it prepares, and sender -> (first slot of a page, first slot after it)."""
         self.before: dict[tuple[int, int], dict[Ballot, list[tuple[int, int]]]] = {}
-        """(agent, sender) -> the pages of its last ballots."""
+        """(agent, sender) -> the pages of earlier ballots."""
         self.handlers: dict[str, Handler] = {
             "prepare": self.on_prepare,
             "heard_promise": self.on_heard_promise,

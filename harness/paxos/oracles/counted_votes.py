@@ -1,15 +1,14 @@
-"""Counted votes: a node that considers a value chosen has received the votes for it, or has voted for it in the leader's
-ballot.
+"""Counted votes: a node considers a value chosen only after receiving its votes, or voting for it in the leader's ballot.
 
 Rules (Paxos Made Simple 2.2 and 2.3)
 -------------------------------------
-* decision/not-heard: a leader, and a learner of the classic deployment, considers a value chosen only when it has
-  received votes of a quorum for this ballot and slot. Its own vote counts when it is durable.
+* decision/not-heard: a leader, and a learner of the classic deployment, considers a value chosen only when it has received
+  votes of a quorum for this ballot and slot. Its own vote counts when it is durable.
 * decision/not-voted: when the leader announces that a slot is chosen, a follower uses its own vote as the chosen value only
   if it cast that vote in the leader's ballot.
 
-It is not enough that a quorum did vote, which ``Votes`` checks: a node that counts wrongly will sometimes count when
-none did.
+It is not enough that a quorum did vote, which ``Votes`` checks: a node that counts wrongly will sometimes count when none
+did.
 
 Assumptions about the events
 ----------------------------
@@ -29,15 +28,12 @@ from harness.record.rows import Ballot
 
 
 class CountedVotes:
-    """The votes that each agent has received."""
-
     def __init__(self, sink: Sink, votes: Votes) -> None:
         self.sink = sink
         self.votes = votes
         self.sees_votes = False
         self.heard: dict[int, dict[tuple[Ballot, int], int]] = {}
-        """Agent -> (ballot, slot) -> acceptors (bits) whose vote it has received since its last restart, until it knows
-        the slot as chosen."""
+        """Agent -> (ballot, slot) -> the acceptors (bits) whose votes it has received since its start, for open slots."""
         self.handlers: dict[str, Handler] = {
             "heard_vote": self.on_heard_vote,
             "chosen": self.on_chosen,

@@ -3,23 +3,22 @@
 Rules
 -----
 * decision/two-values, decision/not-chosen: learners agree, and apply what is chosen (Paxos Made Simple 2.1).
-* decision/forgotten: a learner never loses a chosen value (PMS 2.3), so it learns each slot once between two restarts.
-  If it learns one again, it must have lost the value in between, and could not serve it to its peers.
+* decision/forgotten: a learner never loses a chosen value (PMS 2.3), so it learns each slot once between two restarts. If
+  it learns one again, it must have lost the value in between, and could not serve it to its peers.
 * decision/order: slots are applied in order (PMS 3), and no snapshot rolls a state back.
 * decision/outcomes, decision/states: equal slots give equal results and states (PMS 3).
 
 Assumptions about the events
 ----------------------------
-* ``started`` says up to which slot the state goes (``commit``); without it the first ``applied`` or ``installed`` after
-  the restart does.
+* ``started`` says up to which slot the state goes (``commit``); without it the first ``applied`` or ``installed`` after the
+  restart does.
 * ``chosen`` means that a learner did not have the value and has it now, also if it reads it from its log.
-* ``state_rotted`` says that a fault has damaged an agent's state; what it tells of that is not compared until it says
-  ``state_damaged`` (it learns all anew), has installed another one, or is started again.
-* ``snapshot``, ``restored``, ``installed`` and ``stopped`` have a checksum of the state, or none: then nothing is
-  compared.
+* ``state_rotted`` says that a fault has damaged an agent's state; that state is not compared until the agent reports
+  ``state_damaged``, installs a snapshot or restarts.
+* ``snapshot``, ``restored``, ``installed`` and ``stopped`` have a checksum of the state, or none: then nothing is compared.
 
-Values that are lost and not learned again show when others ask for them (liveness). Whether a learned value was chosen
-is checked by ``Votes`` and ``DurableVotes``.
+Values that are lost and not learned again show when others ask for them (liveness). Whether a learned value was chosen is
+checked by ``Votes`` and ``DurableVotes``.
 """
 
 from __future__ import annotations
@@ -33,30 +32,29 @@ from harness.paxos.oracles.oracle import Handler, Sink, ignore
 from harness.paxos.oracles.votes import Votes
 
 ROTTEN = -1
-"""Stands for an agent whose state was damaged when it told an outcome."""
+"""Replaces the agent of an outcome that came from a damaged state."""
 
 
 class Standing:
-    """What one learner has. ``OpenSlots`` uses it too."""
+    """One learner's progress. ``OpenSlots`` uses it too."""
 
     __slots__ = ("chosen", "covered", "incarnation", "life", "open", "slot")
 
     def __init__(self, life: int = -1) -> None:
         self.life = life
-        """The incarnation whose ``chosen`` and ``covered`` these are; -1: none was seen yet."""
+        """The incarnation that ``chosen`` and ``covered`` belong to; -1 before the first."""
         self.incarnation = -1
         """The incarnation whose ``slot`` is known; -1: none."""
         self.slot = 0
-        """Its state covers slots up to this."""
+        """The slot up to which its state is applied."""
         self.chosen: set[int] = set()
         """Slots above ``covered`` that it knows as chosen."""
         self.covered = 0
-        """Slots up to this were applied or installed since it started, as far as is known; 0: none."""
+        """The slot up to which it has applied or installed since it started; 0 if none."""
         self.open: set[int] | None = None
         """While it leads: slots in which it proposed and that it does not know as chosen yet."""
 
     def cover(self, slot: int) -> None:
-        """Its state covers ``slot`` from now on."""
         self.covered = slot
         for slots in (self.chosen, self.open):
             if slots:
@@ -64,10 +62,7 @@ class Standing:
 
 
 class Decisions:
-    """Learners agree, apply in order, and reach the same results and states.
-
-    ``first``: handlers by kind, called only for the first ``chosen`` and the first ``applied`` of each slot.
-    """
+    """``first``: handlers by kind, called only for the first ``chosen`` and the first ``applied`` of each slot."""
 
     def __init__(self, sink: Sink, votes: Votes, durable: DurableVotes, first: Mapping[str, Handler]) -> None:
         self.sink = sink
@@ -82,7 +77,7 @@ class Decisions:
         self.state: dict[int, tuple[Any, int]] = {}
         self.standings: dict[int, Standing] = {}
         self.rotten: set[int] = set()
-        """Agents whose state a fault has damaged. It is compared again when they have another one."""
+        """Agents whose state is damaged by a fault, and not compared until it is replaced."""
         self.handlers: dict[str, Handler] = {
             "chosen": self.on_chosen,
             "applied": self.on_applied,
@@ -102,7 +97,7 @@ class Decisions:
         return standing
 
     def learned_by(self, agent: int, inc: int) -> int | None:
-        """Every slot up to this is known as chosen to this learner; None: not known."""
+        """The slot up to which this learner knows everything as chosen; None if unknown."""
         standing = self.standings.get(agent)
         if standing is None or standing.incarnation != inc:
             return None
@@ -159,7 +154,7 @@ class Decisions:
             standing.slot = slot
         else:
             self._out_of_turn(standing, agent, inc, time_ns, slot)
-        if standing.covered + 1 == slot:  # as ``cover`` has it
+        if standing.covered + 1 == slot:  # a fast path for ``cover``
             standing.covered = slot
             standing.chosen.discard(slot)
         else:
@@ -231,7 +226,7 @@ class Decisions:
     def on_state_damaged(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        """It throws its state away and learns everything anew, as if it had an empty disk."""
+        """The agent discards its state and starts over, as if its disk were empty."""
         self.rotten.discard(agent)
         self.standings[agent] = standing = Standing(inc)
         standing.incarnation = inc

@@ -30,21 +30,17 @@ ABOVE_ALL: Ballot = (1 << 62, 0)
 
 
 class DurablePromises:
-    """How far each promise and own ballot has come: written, in a sync, durable."""
-
     def __init__(self, sink: Sink, promises: Promises) -> None:
         self.sink = sink
         self.promise = promises.promise
         self.syncing: dict[int, Ballot] = {}
         """Agent -> what it had promised when its last sync began."""
         self.durable: dict[int, Ballot] = {}
-        """The same, of the last sync that has ended."""
+        """Agent -> what it had promised when its last finished sync began."""
         self.tried: dict[int, Ballot] = {}
-        """Agent -> the ballot that it tried last, if no sync has begun since."""
+        """Agent -> its last prepared ballot. It moves to ``syncing_tried`` and ``durable_tried`` with the next sync."""
         self.syncing_tried: dict[int, Ballot] = {}
-        """The same, if that sync has not ended."""
         self.durable_tried: dict[int, Ballot] = {}
-        """The same, if it has."""
         self.handlers: dict[str, Handler] = {
             "sync_begun": self.on_sync_begun,
             "sync_ended": self.on_sync_ended,

@@ -5,16 +5,15 @@ Rules
 * decision/not-durable: a value is chosen when a quorum has voted for it and these votes survive a power cut (Part-Time
   Parliament 2.3; Paxos Made Live 4.1). Counting a vote before its sync has ended, even the leader's own, is a violation
   whether or not the power then fails.
-* vote/not-durable: an acceptor sends a vote only after it has cast it and synced it to disk (PTP 2.3,
-  prevVote).
+* vote/not-durable: an acceptor sends a vote only after it has cast it and synced it to disk (PTP 2.3, prevVote).
 
 Assumptions about the events
 ----------------------------
 * Without ``sync_begun``, ``sync_ended`` and ``power_lost`` nothing is checked.
 * A sync covers what that agent had ``accepted`` before the sync began. What a killed process has written stays with the
   operating system and is durable after the next sync. What is there after a power cut is durable.
-* If it is seen what leaves an acceptor (``told_vote``), every vote is checked, not only those that a learner counts.
-* Only the first ``chosen`` of a slot that names a ballot is checked: a learner that was told by another, or reads its
+* If outgoing votes are seen (``told_vote``), every vote is checked, not only those that a learner counts.
+* Only the first ``chosen`` of a slot that names a ballot is checked: a learner that catches up from a peer, or reads its
   log, counts no votes.
 * ``Votes`` handles every event first: it counts the votes.
 
@@ -31,7 +30,7 @@ from harness.record.rows import Ballot
 
 
 class DurableVotes:
-    """How far each vote has come: written (``Votes.written``), in a sync, durable (``Tally.durable``)."""
+    """Tracks each vote from ``Votes.written`` through a sync to ``Tally.durable``."""
 
     def __init__(self, sink: Sink, votes: Votes) -> None:
         self.sink = sink
@@ -42,7 +41,7 @@ class DurableVotes:
         self.without_power: set[int] = set()
         """Agents that have not restarted since their power was cut."""
         self.unjudged: set[int] = set()
-        """Slots that were learned, but without a ballot so far."""
+        """Slots that have only been learned without a ballot so far."""
         self.handlers: dict[str, Handler] = {
             "sync_begun": self.on_sync_begun,
             "sync_ended": self.on_sync_ended,
@@ -106,7 +105,7 @@ class DurableVotes:
         )
 
     def learned(self, agent: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any) -> None:
-        """A slot was learned for the first time, or was not checked yet."""
+        """Check a slot that was learned for the first time, or is still unchecked."""
         if not self.sees_syncs:
             return
         if ballot is None or ballot[0] < 0:

@@ -35,17 +35,17 @@ from harness.paxos.oracles.promises import Promises
 from harness.record.rows import Ballot
 
 IDLE_TIMEOUTS = 10
-"""Every wait is over after so many election timeouts: one is shorter than twice four, since backoff is bounded."""
+"""The bound on any wait, in election timeouts. With the largest backoff a wait is below eight."""
 
 
 class Elections:
-    """What candidates and voters do. ``Promises`` handles each event first."""
+    """``Promises`` handles each event first."""
 
     def __init__(
         self, sink: Sink, promises: Promises, election_timeout_ns: int, decisions: Decisions, lag_slots: int = 0
     ) -> None:
-        """``election_timeout_ns``: 0 if it is not known; then no times are checked. ``lag_slots``: how far behind a candidate
-        may be; 0: not checked."""
+        """``election_timeout_ns``: 0 disables the timing rules. ``lag_slots``: how far a candidate may lag; 0 disables that
+        rule."""
         self.decisions = decisions
         self.lag_slots = lag_slots
         self.position: dict[Ballot, int] = {}
@@ -65,9 +65,9 @@ class Elections:
         """Agent -> the first slot of its latest phase 1."""
         self.leads: set[int] = set()
         self.led_until_ns: dict[int, int] = {}
-        """Agent -> when it last gave up a leadership."""
+        """Agent -> when it last stepped down as leader."""
         self.acted_ns: dict[int, int] = {}
-        """Agent -> when it last tried, led or gave up."""
+        """Agent -> when it last campaigned, led or stepped down."""
         self.handlers: dict[str, Handler] = {
             "started": self.on_started,
             "told_pre_vote": self.on_told_pre_vote,
@@ -95,13 +95,13 @@ class Elections:
             self.led_until_ns[agent] = time_ns
 
     def on_act(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        """It could not lead before: its state was damaged (``checksums.py``), or it may have been no member."""
+        """Restart the idle time: the agent could not lead before, because its state was damaged or it was not a member."""
         self.acted_ns[agent] = time_ns
 
     def on_told_pre_vote(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        """``extra``: until when the agent heard a leader, or could not work."""
+        """``extra``: the last time at which the agent heard a leader or could not run."""
         self.polled[agent] = ballot
         self.asked.setdefault(agent, set()).add(ballot)
         if self.lag_slots:
@@ -125,7 +125,7 @@ class Elections:
     def on_told_grant(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        """``extra``: the ballot of the leader that it heard last, and when."""
+        """``extra``: (ballot, time) of the leader that it heard last."""
         self.granted[ballot] = self.granted.get(ballot, 0) | 1 << agent
         if extra is None:
             return
@@ -143,7 +143,7 @@ class Elections:
             )
 
     def _must_not_lag(self, agent: int, inc: int, time_ns: int, ballot: Ballot) -> None:
-        is_member = self.promises.electorate.latest.has(agent)  # one that was removed cannot lead itself
+        is_member = self.promises.electorate.latest.has(agent)  # a removed node cannot lead instead
         own = self.decisions.learned_by(agent, inc) if self.lag_slots and is_member else None
         learned = self.position.get(ballot)
         if own is not None and learned is not None and own - learned > 2 * self.lag_slots:

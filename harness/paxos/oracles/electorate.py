@@ -21,13 +21,12 @@ from paxos_impl.decrees import CHANGE, MEMBER
 
 
 class Term(msgspec.Struct, frozen=True):
-    """The members from a slot on."""
+    """The members from slot ``first`` on."""
 
     first: int
     bits: int
     """The members, one bit each."""
     quorum: int
-    """Votes that choose a value."""
 
     def has(self, agent: int) -> bool:
         return bool(self.bits >> agent & 1)
@@ -38,7 +37,7 @@ class Term(msgspec.Struct, frozen=True):
 
 
 class Electorate:
-    """The members by slot. ``window``: 0 if decrees are not followed, since it is not known when they are in force."""
+    """The members by slot. With ``window`` 0, decrees are ignored, because it is unknown when they come into force."""
 
     def __init__(self, founders: frozenset[int], quorum: int, window: int = 0) -> None:
         self.window = window
@@ -46,11 +45,11 @@ class Electorate:
         self.since = dict.fromkeys(founders, 0)
         """The latest members, and the incarnation since which each remembers everything."""
         self.changed_at: list[int] = []
-        """The first slots of all members, also if only somebody's memory is new."""
+        """The first slot of each membership, including readmissions."""
 
     @property
     def last_change(self) -> int:
-        """The first slot of the latest members; 0: those of the founders."""
+        """The first slot of the latest membership; 0 for the founders."""
         return self.changed_at[-1] if self.changed_at else 0
 
     @property
@@ -64,8 +63,8 @@ class Electorate:
         return self.terms[0]
 
     def left_without_quorum(self, slot: int, lost: Collection[int]) -> list[int]:
-        """Those of the lost agents without which the members of this slot, or of a later one, are no quorum. New members cannot
-        begin before the old ones have closed their slots."""
+        """The lost agents of the first membership from ``slot`` on that has no quorum without them. Later members cannot
+        take over before it has closed its slots."""
         for term in (self.at(slot), *(later for later in self.terms if later.first > slot)):
             missed = [agent for agent in term.agents if agent in lost]
             if len(term.agents) - len(missed) < term.quorum:
@@ -73,12 +72,12 @@ class Electorate:
         return []
 
     def is_quorum(self, slot: int, agents: int) -> bool:
-        """Whether these agents (bits) choose a value there."""
+        """Whether these agents (bits) are a quorum in that slot."""
         term = self.terms[0] if len(self.terms) == 1 else self.at(slot)
         return (agents & term.bits).bit_count() >= term.quorum
 
     def obey(self, slot: int, decree: Any) -> bool:
-        """Follow a decree that was chosen in ``slot``. Returns whether it changes anything."""
+        """Apply a decree chosen in ``slot``. Returns whether it changes anything."""
         if not self.window:
             return False
         if decree.f == MEMBER:
@@ -91,7 +90,7 @@ class Electorate:
         if decree.f != CHANGE or int(decree.expected) != self.last_change or self.last_change > slot:
             return False
         members = dict(self.since)
-        for word in sorted(decree.key.split(), reverse=True):  # who goes comes first
+        for word in sorted(decree.key.split(), reverse=True):  # removals first
             if word[0] == "-":
                 members.pop(int(word[1:]), None)
             else:

@@ -25,13 +25,13 @@ from harness.record.rows import Ballot
 
 
 class Epochs:
-    """The epoch by the agreed log, whatever the agents make of it."""
+    """Derives the epoch from the chosen log, independently of the agents."""
 
     def __init__(self, sink: Sink) -> None:
         self.sink = sink
         self.epoch = 0
         self.first_own: dict[int, int] = {}
-        """Agent -> the first own slot of its present leadership, until it has proposed there."""
+        """Leader -> its first new slot, until it has proposed there."""
         self.executed: set[tuple[int, int]] = set()
         self.bound: dict[tuple[int, int], int] = {}
         """(client, seq) -> the epoch that its first attempt named."""
@@ -84,6 +84,6 @@ class Epochs:
 
 
 def _epoch_of(command: Any) -> int | None:
-    """The number that a MultiOp's guard names."""
+    """The epoch in a MultiOp's guard."""
     tests = command.expected if command.f == "multi" else ()
     return next((int(operand) for test, _, operand in tests if test == "epoch"), None)

@@ -18,8 +18,6 @@ from harness.paxos.oracles.oracle import Handler, Sink, show
 
 
 class Floors:
-    """What each agent may have cut."""
-
     def __init__(self, sink: Sink) -> None:
         self.sink = sink
         self.covered: dict[int, int] = {}

@@ -8,7 +8,7 @@ Rule
 Assumptions about the events
 ----------------------------
 * Without ``heard_snapshot`` nothing is checked. Its ``extra`` is the sender.
-* ``told_heartbeat`` is as in ``heartbeats.py``. After one that does not say who was heard, all times count anew.
+* ``told_heartbeat`` is as in ``heartbeats.py``. One that does not list the agents heard restarts all times.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from harness.paxos.oracles.oracle import Handler, Sink
 from harness.record.rows import Ballot
 
 GONE_TIMEOUTS = 10
-"""Election timeouts from the last heartbeat that names a learner as heard lately."""
+"""A learner is gone this many election timeouts after the last heartbeat that lists it as heard."""
 
 
 class _Watch(msgspec.Struct):
@@ -30,16 +30,14 @@ class _Watch(msgspec.Struct):
 
     ballot: Ballot
     heard_ns: dict[int, int]
-    """Of each learner."""
+    """Learner -> when it was last heard."""
     durable: dict[int, int] = {}
     """Learner -> the slot of its snapshot."""
     due: tuple[int, int] = (0, 0)
-    """From when on which slot must be stable."""
+    """(time, the slot that must be stable from then on)"""
 
 
 class GoneLearners:
-    """Whom each leader may still wait for."""
-
     def __init__(self, sink: Sink, learners: Sequence[int], election_timeout_ns: int) -> None:
         self.sink = sink
         self.learners = learners
@@ -77,7 +75,7 @@ class GoneLearners:
             watch.due = time_ns + self.timeout_ns, self._covered_without_the_gone(watch, time_ns)
 
     def _covered_without_the_gone(self, watch: _Watch, time_ns: int) -> int:
-        """0 if nobody is gone, or nobody is heard now."""
+        """The slot that all reachable learners have snapshotted; 0 if none is gone, or none is heard now."""
         there = [one for one, at_ns in watch.heard_ns.items() if time_ns - at_ns <= GONE_TIMEOUTS * self.timeout_ns]
         if len(there) == len(self.learners) or time_ns not in watch.heard_ns.values():
             return 0

@@ -34,17 +34,17 @@ from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
 
 DEAF_TIMEOUTS = 2
-"""After so many election timeouts without a quorum nobody may lead. The rule asks for one; the other is for messages
-that were on their way."""
+"""No leader may continue this many election timeouts without a quorum. The rule says one; the margin is for messages in
+flight."""
 
 
 GONE_TIMEOUTS = 6
-"""A learner that a leader did not hear for so many election timeouts may be left out. The rule asks for ten; the others are
-for heartbeats that do not say who was heard."""
+"""A learner that is silent for this many election timeouts may be left out. The rule says ten; the margin is for heartbeats
+that do not list the agents heard."""
 
 
 class Heartbeats:
-    """What leaders say. ``Votes``, ``Decisions`` and ``AcceptorMemory`` handle each event first."""
+    """``Votes``, ``Decisions`` and ``AcceptorMemory`` handle each event first."""
 
     def __init__(
         self,
@@ -55,8 +55,7 @@ class Heartbeats:
         election_timeout_ns: int,
         wanted: set[str],
     ) -> None:
-        """``election_timeout_ns``: 0 if it is not known; then leader/deaf is not checked. ``wanted``: as for
-        ``Retransmissions``."""
+        """``election_timeout_ns``: 0 disables leader/deaf. ``wanted``: as for ``Retransmissions``."""
         self.wanted = wanted
         self.sink = sink
         self.votes = votes
@@ -66,11 +65,11 @@ class Heartbeats:
         self.prefix = 0
         """Every slot up to this is chosen."""
         self.overtaken: dict[int, tuple[Ballot, int, int]] = {}
-        """Agent -> (its ballot, up to which slot a log was cut as it heard, when)."""
+        """Leader -> (its ballot, the compacted slot that it heard of, when)."""
         self.leads_since: dict[int, tuple[Ballot, int]] = {}
         self.gone_ns = GONE_TIMEOUTS * election_timeout_ns
         self.heard_ns: dict[tuple[int, int], int] = {}
-        """(leader, learner) -> when the leader said last that it hears that learner."""
+        """(leader, learner) -> when the leader last listed that learner as heard."""
         self.handlers: dict[str, Handler] = {
             "leader": self.on_leader,
             "told_heartbeat": self.on_told_heartbeat,
@@ -85,7 +84,7 @@ class Heartbeats:
     def on_told_heartbeat(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        """``slot``: the commit index; ``extra``: what is stable, and which acceptors were heard lately."""
+        """``slot``: the commit index; ``extra``: (stable slot, the agents heard recently)."""
         stable, heard = extra
         if slot > self.prefix:
             self._must_be_chosen(agent, time_ns, ballot, slot)
@@ -148,7 +147,7 @@ class Heartbeats:
     def on_told_accept(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        """``extra``: (who is asked, the commit index)."""
+        """``extra``: (recipient, commit index)."""
         _, commit = extra
         if commit is None or agent not in self.overtaken:
             return
@@ -173,7 +172,7 @@ class Heartbeats:
             return
         members = self.votes.electorate.at(open_slot)
         if members.first and not members.has(agent):
-            return  # it was removed and steps down: members/goes-on
+            return  # it was removed, which members/goes-on checks
         signs = {one for one in (*heard, agent) if members.bits >> one & 1}
         if len(signs) < members.quorum:
             self.sink.add(

@@ -2,18 +2,17 @@
 
 Rules
 -----
-* phase-1/uncovered: phase 1 covers every slot that the agent does not know as chosen (Paxos Made Simple 3). A replica
-  knows what its learner has; a classic proposer knows what is stable (``heartbeats.py``), and what a learner has told it
-  that it has applied.
-* proposal/gap: a leader begins a new slot only if it has proposed in every slot below, from the first of its phase 1
-  on, or that slot is chosen. A gap would block the log forever (PMS 3).
+* phase-1/uncovered: phase 1 covers every slot that the agent does not know as chosen (Paxos Made Simple 3). A replica knows
+  what its learner has; a classic proposer knows what is stable (``heartbeats.py``), and what a learner has reported as
+  applied.
+* proposal/gap: a leader begins a new slot only if it has proposed in every slot below, from the first of its phase 1 on, or
+  that slot is chosen. A gap would block the log forever (PMS 3).
 
 Assumptions about the events
 ----------------------------
 * ``prepare`` has the first slot that phase 1 covers, ``leader`` the first slot that is the leader's own.
 * Without ``told_snapshot`` classic proposers are not checked.
-* A slot that some learner knows as chosen, or in which a quorum has voted, is no gap, whether the leader knows it or
-  not.
+* A slot that some learner knows as chosen, or in which a quorum has voted, is no gap, whether the leader knows it or not.
 """
 
 from __future__ import annotations
@@ -29,27 +28,26 @@ from harness.record.rows import Ballot
 
 
 class Snapshots:
-    """Which slots the learners report as covered by their durable snapshots. ``AcceptorMemory`` keeps the reports."""
+    """The slots that the learners' durable snapshots cover, from the reports in ``AcceptorMemory``."""
 
     def __init__(self, learners: Sequence[int], memory: AcceptorMemory) -> None:
         self.learners = learners
         self._reported = memory.snapshots
         self.told = 0
-        """The highest slot that a leader has rightly called stable."""
+        """The highest slot that a leader has correctly announced as stable."""
 
     @property
     def heard(self) -> bool:
-        """Whether anything was reported. If not, this world does not show it."""
+        """False if the backend does not show these reports."""
         return bool(self._reported)
 
     def by_majority(self, learners: Sequence[int] = ()) -> int:
-        """Slots up to this are in durable snapshots of a majority of these learners (of all, if none is named), according to
-        their reports."""
+        """The slot up to which a majority of these learners (default: all) has reported durable snapshots."""
         among = learners or self.learners
         return sorted([self._reported.get(one, 0) for one in among], reverse=True)[len(among) // 2]
 
     def stable(self) -> int:
-        """Slots up to this need not be kept by anybody else."""
+        """The slot up to which logs may be compacted."""
         return max(self.told, self.by_majority())
 
 
@@ -63,7 +61,7 @@ class _Leadership:
 
 
 class Leaderships:
-    """The slots of each leadership, from its phase 1 on. ``Decisions`` and ``Votes`` handle each event first."""
+    """``Decisions`` and ``Votes`` handle each event first."""
 
     def __init__(self, sink: Sink, votes: Votes, decisions: Decisions, snapshots: Snapshots) -> None:
         self.sink = sink
@@ -74,7 +72,7 @@ class Leaderships:
         """Agent -> first slot of its latest phase 1."""
         self.leads: dict[int, _Leadership] = {}
         self.applied: dict[int, int] = {}
-        """Classic proposer -> the last slot of which it has rightly heard that a learner applied it."""
+        """Classic proposer -> the highest chosen slot that a learner has reported to it as applied."""
         self.handlers: dict[str, Handler] = {
             "heard_applied": self.on_heard_applied,
             "prepare": self.on_prepare,
@@ -106,7 +104,7 @@ class Leaderships:
             )
 
     def _known(self, agent: int, inc: int) -> int | None:
-        """Its phase 1 may leave out slots up to this; None: not known."""
+        """The slot up to which its phase 1 may skip; None if unknown."""
         if agent not in self.snapshots.learners:
             return max(self.snapshots.stable(), self.applied.get(agent, 0)) if self.snapshots.heard else None
         return self.decisions.learned_by(agent, inc)

@@ -10,9 +10,8 @@ Rules
 
 Assumptions about the events
 ----------------------------
-* ``leased`` tells that an acceptor grants one, when it handles the heartbeat. On a clock as fast as any may be it lasts
-  for ``lease_ns``. If a clock jumps or drifts more than that, these rules are broken by correct agents too: then it is the
-  clock's fault.
+* ``leased`` means that an acceptor grants a lease while handling a heartbeat. On the fastest allowed clock it lasts
+  ``lease_ns``. If a clock jumps or drifts further, correct agents break these rules too.
 """
 
 from __future__ import annotations
@@ -24,12 +23,10 @@ from harness.paxos.oracles.oracle import Handler, Sink, show
 from harness.record.rows import Ballot
 
 ROUNDING_NS = 1000
-"""Of clocks that drift."""
+"""Allows for the rounding of drifting clocks."""
 
 
 class Leases:
-    """What each acceptor has granted."""
-
     def __init__(self, sink: Sink, electorate: Electorate, lease_ns: int) -> None:
         """``lease_ns``: the shortest time that a lease lasts, by the run's own clock."""
         self.sink = sink
@@ -38,7 +35,7 @@ class Leases:
         self.granted: dict[int, dict[int, tuple[Ballot, int]]] = {}
         """Acceptor -> node -> (ballot, when it granted the latest lease)."""
         self.restarted_ns: dict[int, int] = {}
-        """Acceptor that had granted a lease before -> when it started last."""
+        """Acceptor -> when it last restarted after having granted a lease."""
         self.handlers: dict[str, Handler] = {
             "started": self.on_started,
             "leased": self.on_leased,
@@ -74,7 +71,7 @@ class Leases:
             self.sink.add("lease/after-restart", f"{self.sink.name(agent)} {what}", time_ns, (agent,), ballot=ballot)
 
     def on_read(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        """``extra``: [client, seq, how the leader knew that it leads, the slot that the state had to contain]."""
+        """``extra``: [client, seq, "index" or "lease", read index]."""
         if extra[2] != "lease":
             return
         since_ns = time_ns - self.lease_ns - ROUNDING_NS

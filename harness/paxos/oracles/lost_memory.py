@@ -13,8 +13,8 @@ Assumptions about the events
   promise.
 * ``disk_damaged`` says that a fault took or changed what was durable. Without it only the first rule is checked.
 
-That an agent *notices* what it has lost is checked by ``Promises``, ``Votes`` and ``AcceptorMemory``: else it restarts
-without something that others know of it.
+That an agent *notices* what it has lost is checked by ``Promises``, ``Votes`` and ``AcceptorMemory``: otherwise it restarts
+without something that it has sent.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from harness.record.rows import Ballot
 
 
 class LostMemory:
-    """Which agents take no part. ``Promises`` reports what they promise and vote for."""
+    """Tracks the agents that must abstain. ``Promises`` reports their promises and votes."""
 
     def __init__(self, sink: Sink) -> None:
         self.sink = sink
@@ -43,7 +43,7 @@ class LostMemory:
             "disk_damaged": self.on_disk_damaged,
             "memory_lost": self.must_be_damaged,
         }
-        """For worlds that report what happens to disks."""
+        """For backends that report disk faults."""
 
     def on_memory_lost(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -67,7 +67,7 @@ class LostMemory:
             )
 
     def took_part(self, agent: int, time_ns: int, ballot: Ballot, what: str) -> None:
-        """The agent did something that needs its memory."""
+        """The agent did something that requires intact memory."""
         if agent in self.lost:
             self.sink.add(
                 "memory/takes-part",

@@ -20,8 +20,6 @@ from harness.record.rows import MALFORMED_SERIAL
 
 
 class Malformed:
-    """What leaders propose."""
-
     def __init__(self, sink: Sink) -> None:
         self.sink = sink
         self.handlers: dict[str, Handler] = {"propose": self.on_propose}

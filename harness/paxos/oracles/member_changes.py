@@ -17,11 +17,10 @@ Rules (The Part-Time Parliament 3.3.6; Ongaro's thesis 4.2)
 Assumptions about the events
 ----------------------------
 * ``members`` comes when a replica has applied such a decree, and after a restart.
-* What only messages show is checked if they are seen (``told_heartbeat``, ``told_pre_vote``, ``told_grant``).
-* A message may have been decided on a little earlier, before a sync. So who asks for pre-votes is told only at its second
-  question, and half an election timeout must have passed in the other cases.
-* A leader that another one has overtaken knows only what was chosen until then. What it proposes is not checked for the
-  third and fourth rule.
+* Rules about messages are checked only if these are seen (``told_heartbeat``, ``told_pre_vote``, ``told_grant``).
+* A message may have been decided on a little earlier, before a sync. So a removed node is reported only at its second
+  pre-vote, and half an election timeout must have passed in the other cases.
+* A deposed leader knows only what was chosen earlier, so members/lagging and members/no-quorum-left do not apply to it.
 """
 
 from __future__ import annotations
@@ -37,7 +36,7 @@ from harness.record.rows import Ballot
 from paxos_impl.decrees import CHANGE
 
 LAG_TIMEOUTS = 4
-"""An agent that was added had applied what was applied elsewhere so many election timeouts ago. The rule asks for one."""
+"""A new member must have applied what others had applied this many election timeouts ago. The rule says one."""
 
 
 class MemberChanges:
@@ -54,30 +53,30 @@ class MemberChanges:
         self.elections = elections
         self.timeout_ns = election_timeout_ns
         self.applied_ns: list[int] = []
-        """When each slot, from the first on, was applied by anybody."""
+        """When each slot was first applied, in slot order."""
         self.is_itself: dict[int, bool] = {}
-        """Leader -> whether its clock and disk were as they should be when it sent its last heartbeat."""
+        """Leader -> whether its clock and disk were free of faults at its last heartbeat."""
         self.heard: dict[int, list[int]] = {}
-        """Leader -> whom it had heard lately when it sent its last heartbeat. Who was there when it proposed a change is in
-        this list or in the next one."""
+        """Leader -> the agents that its last heartbeat listed as heard. A node that was reachable when a change was
+        proposed is in this list or the next."""
         self.wanted: dict[int, tuple[int, int, set[int]]] = {}
-        """Leader -> when and in which slot it proposed which members. Its next heartbeat tells whom it had heard by then."""
+        """Leader -> (time, slot, members) of a proposed change, to be checked at its next heartbeat."""
         self.proposed: set[tuple[int, Any]] = set()
-        """(slot, decree). A later leader that finds one there must propose it again, whoever is there."""
+        """(slot, decree) pairs. A later leader must propose an inherited decree again, whoever is reachable."""
         self.over: dict[tuple[int, Ballot], int] = {}
-        """(leader, ballot) -> when it first sent a heartbeat though no slot was left to it."""
+        """(leader, ballot) -> its first heartbeat after its last slot as a member."""
         self.out: dict[int, tuple[int, int, frozenset[int]]] = {}
-        """Replica -> when it carried out its last decree, the slot of that, and the members then."""
+        """Replica -> (time, slot, members) of the last decree that it applied."""
         self.asked_ns: dict[int, int] = {}
-        """Agent that knows that it was removed -> when it first asked for pre-votes all the same."""
+        """Agent that knows of its removal -> when it first asked for pre-votes anyway."""
         self.last_slot: dict[Ballot, int] = {}
         """Ballot -> the last slot in which its leader proposed."""
         self.rests: dict[tuple[Ballot, int], int] = {}
-        """(ballot, commit index) -> when its leader first sent a heartbeat with nothing in flight, before new members."""
+        """(ballot, commit index) -> the leader's first idle heartbeat while a change was pending."""
         self.reached: dict[int, int] = {}
         """Agent -> the highest slot that its state has ever covered."""
         self.before_restart: dict[int, tuple[int, int]] = {}
-        """Agent -> that slot at its last start, and when that was."""
+        """Agent -> (``reached``, time) at its last start."""
         self.handlers: dict[str, Handler] = {
             **dict.fromkeys(("applied", "installed"), self.on_applied),
             "members": self.on_members,
@@ -232,7 +231,7 @@ class MemberChanges:
     def on_told_heartbeat(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        """``slot``: the commit index; ``extra``: what is stable, and whom the leader has heard lately."""
+        """``slot``: the commit index; ``extra``: (stable slot, the agents heard recently)."""
         self.is_itself[agent] = extra[1] is not None
         if extra[1] is not None:
             if agent in self.wanted:

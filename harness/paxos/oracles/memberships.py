@@ -7,14 +7,14 @@ Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6; Paxos Made Live 5.1)
 * members/too-early: it rejoins only when it has learned every earlier slot, also after a restart. Otherwise its promises
   would be incomplete.
 * members/old-slot: it does not vote in earlier slots. It may have voted there before it lost its disk.
-* members/not-promised: a leader proposes in a slot only if a quorum of that slot's members has promised its ballot. Promises
-  that a member made before it lost its disk do not count.
+* members/not-promised: a leader proposes in a slot only if a quorum of that slot's members has promised its ballot.
+  Promises that a member made before it lost its disk do not count.
 
 Assumptions about the events
 ----------------------------
 * ``rejoined`` comes before anything that the agent does as a new member, and ``recovered`` follows: it says what the agent
-  still knows. All that its old self had promised, voted or tried is forgotten here too. If it comes back by the same
-  decree once more, it is the same member and must know the votes that it has sent.
+  still knows. Its earlier promises, votes and ballots are dropped here too. If it rejoins by the same decree again, it is
+  the same member and must know the votes that it has sent.
 * A decree in slot n is in force from slot n + ``window`` on. If the window is not known (0), that is not checked.
 * A decree is known when its slot was applied for the first time. The agent neither promises nor votes between its loss and
   that.
@@ -35,11 +35,11 @@ from harness.record.rows import Ballot
 from paxos_impl.decrees import CHANGE, MEMBER
 
 Decreed = Callable[[int, int, int, Any, bool, bool], None]
-"""(agent, time_ns, slot, decree, whether the agent carried it out, whether it had to)"""
+"""(agent, time_ns, slot, decree, whether the agent applied it, whether it should have)"""
 
 
 class Memberships:
-    """Who is a new member, and from which slot on. ``LostMemory`` handles each event first, all others later."""
+    """``LostMemory`` handles each event first, and all other oracles later."""
 
     def __init__(
         self,
@@ -59,11 +59,11 @@ class Memberships:
         self.decisions = decisions
         self.electorate = votes.electorate
         self.decreed: Decreed | None = None
-        """Told of each decree that adds or removes somebody."""
+        """Called for each decree that adds or removes a node."""
         self.decrees: dict[tuple[int, int], int] = {}
         """(agent, the incarnation since which it is this member) -> the first slot in which it votes."""
         self.renewed_at = 0
-        """The first slot in which the last new self is a member. Proposals in earlier slots are not checked."""
+        """The first slot of the latest readmission. Proposals in earlier slots are not checked."""
         self.votes_from: dict[int, int] = {}
         """New member -> the first slot in which it votes."""
         self.came_back_as: dict[int, int] = {}
@@ -99,7 +99,7 @@ class Memberships:
 
     def on_rejoined(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         decreed = self.decrees.get((agent, extra))
-        # Once other decrees are in force, the replicas do not keep those before them.
+        # Replicas drop a decree once later ones are in force.
         later = decreed is not None and slot > decreed and slot in self.electorate.changed_at
         if self.electorate.window and decreed != slot and not later:
             what = (

@@ -26,7 +26,7 @@ from harness.record.rows import Ballot
 
 
 class OpenSlots:
-    """Slots in flight at each leader. ``Decisions`` handles every event first: it knows what each agent has."""
+    """``Decisions`` handles each event first."""
 
     def __init__(self, sink: Sink, window: int, decisions: Decisions) -> None:
         self.sink = sink

@@ -9,8 +9,8 @@ Rules
 
 Assumptions about the events
 ----------------------------
-* Without ``heard_change`` and ``told_change`` nothing is checked. Their ``extra`` is (client, number of its wish).
-* Members are in force when anybody has applied every slot before their first one.
+* Without ``heard_change`` and ``told_change`` nothing is checked. Their ``extra`` is (client, seq).
+* Members are in force when any agent has applied every slot before their first one.
 """
 
 from __future__ import annotations
@@ -23,15 +23,13 @@ from harness.paxos.oracles.oracle import Handler, Sink
 
 
 class OperatorAnswers:
-    """What operators want, and since which slot."""
-
     def __init__(self, sink: Sink, electorate: Electorate, applied: Mapping[int, int]) -> None:
-        """``applied``: agent -> the highest slot that its state has ever covered, as ``MemberChanges`` keeps it."""
+        """``applied``: agent -> the highest slot that its state has ever covered. Maintained by ``MemberChanges``."""
         self.sink = sink
         self.electorate = electorate
         self.open_slot = 1
         self.wishes: dict[tuple[int, int], tuple[int, int, int]] = {}
-        """(client, number) -> who is to come, who is to go, and the first open slot when an agent first heard of it."""
+        """(client, seq) -> (node to add, node to remove, first open slot when the request first arrived)."""
         self.applied = applied
         self.handlers: dict[str, Handler] = {
             "heard_change": self.on_heard_change,
@@ -49,7 +47,7 @@ class OperatorAnswers:
     def on_heard_change(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        """``value``: who is to come and who is to go; -1: nobody."""
+        """``value``: (node to add, node to remove); -1 means none."""
         add, remove = value
         self.wishes.setdefault(extra, (add, remove, self.open_slot))
 

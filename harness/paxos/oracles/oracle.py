@@ -1,7 +1,4 @@
-"""The parts of an oracle: a handler for each kind of step, and a sink for the violations that it finds.
-
-``all_oracles.py`` combines the oracles and lists their rules.
-"""
+"""The parts of an oracle: a handler for each kind of step, and a sink for the violations that it finds."""
 
 from __future__ import annotations
 
@@ -17,14 +14,12 @@ Handler = Callable[[int, int, int, Ballot, int, Any, Any], None]
 
 NO_BALLOT: Ballot = (-1, -1)
 MOST_VIOLATIONS = 50
-"""Violations kept for each run. Those after the first are mostly its consequences."""
+"""Violations kept per run. Later ones are mostly consequences of the first."""
 
 
 class Oracle(Protocol):
-    """One online check."""
-
     handlers: dict[str, Handler]
-    """By the kind of step."""
+    """Kind of step -> handler."""
 
 
 class Sink:
@@ -70,7 +65,7 @@ def ignore(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: An
 
 
 def in_turn(handlers: Sequence[Handler]) -> Handler:
-    """Several handlers behind one call, in their order."""
+    """Combine handlers into one that calls them in order."""
     if len(handlers) == 1:
         return handlers[0]
     first, then, *_ = all_ = tuple(handlers)

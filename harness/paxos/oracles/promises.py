@@ -2,17 +2,16 @@
 
 Rules
 -----
-* promise/lowered, promise/broken: a promise never gets lower, and nobody votes below its promise (P1a, Paxos Made
-  Simple 2.2).
-* promise/no-quorum, promise/forgotten: a leader has a quorum of promises, and they survive restarts (PMS 2.2, 2.5). If
-  it says whose promises it counted, these must exist.
+* promise/lowered, promise/broken: a promise never gets lower, and nobody votes below its promise (P1a, Paxos Made Simple
+  2.2).
+* promise/no-quorum, promise/forgotten: a leader has a quorum of promises, and they survive restarts (PMS 2.2, 2.5). If it
+  says whose promises it counted, these must exist.
 
 Assumptions about the events
 ----------------------------
-* That a promise has left its acceptor follows from what others did with it: a leader had a quorum of durable promises,
-  and each one that it says it counted had left its acceptor. If it does not say whose they were, the rule on forgetting
-  applies to the quorum, not to a single acceptor. (If it is seen what leaves an acceptor, ``AcceptorMemory`` checks
-  each one.)
+* That a promise has left its acceptor follows from what others did with it: a leader had a quorum of durable promises, and
+  each one that it says it counted had left its acceptor. If it does not say whose they were, the rule on forgetting applies
+  to the quorum, not to a single acceptor. (If outgoing messages are seen, ``AcceptorMemory`` checks each one.)
 * A vote is a promise too: ``Votes`` reports each vote that was cast in another ballot than the promised one.
 
 Whether a promise reports all votes is checked by ``AcceptorMemory``.
@@ -30,8 +29,6 @@ from harness.record.rows import Ballot
 
 
 class Promises:
-    """Acceptors keep their promises, also after restarts."""
-
     def __init__(
         self,
         sink: Sink,
@@ -41,19 +38,18 @@ class Promises:
         memory: LostMemory | None = None,
         electorate: Electorate | None = None,
     ) -> None:
-        """``voters``: all that may ever vote; ``memory``: told what an agent promises or votes for that has not read its log;
-        ``electorate``: who votes in which slot, if that may change."""
+        """``voters``: all agents that may ever vote. ``memory`` is told of promises and votes that precede an agent's
+        recovery."""
         self.sink = sink
         self.memory = memory or LostMemory(sink)
         self.voters = voters
         self.electorate = electorate or Electorate(voters, quorum)
         self.ballots = ballots
         self.promise: dict[int, Ballot] = {}
-        """What each acceptor has promised now. No entry: not known, between a restart and its ``recovered``."""
+        """Each acceptor's current promise. It is missing between a restart and ``recovered``."""
         self.incarnation: dict[int, int] = {}
         self.at: dict[Ballot, int] = {}
-        """Ballot -> acceptors (bits) that have promised exactly this ballot, without those that have forgotten it
-        since."""
+        """Ballot -> the acceptors (bits) that promised exactly this ballot and have not forgotten it."""
         self.led: list[Ballot] = []
         self.counted: dict[Ballot, int] = {}
         """Ballot -> acceptors (bits) whose promises its leader says it counted."""
@@ -153,8 +149,7 @@ class Promises:
         self.led.append(ballot)
 
     def _may_lead(self, ballot: Ballot, promised: int) -> bool:
-        """Whether these promises are a quorum in the first slot of its phase 1. For the members of later slots see
-        members/not-promised."""
+        """Whether these promises are a quorum in the first slot of phase 1. Later slots are checked by members/not-promised."""
         return self.electorate.is_quorum(self.ballots.first_slot.get(ballot, 0), promised)
 
     def _restarted(self, agent: int, inc: int) -> None:

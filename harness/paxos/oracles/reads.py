@@ -2,18 +2,18 @@
 
 Rules
 -----
-* read/old: the state contains every slot that anybody had applied when the read reached the leader (Ongaro's thesis 6.4).
-  A node that had applied it may have answered its client before the read began.
+* read/old: the state contains every slot that anybody had applied when the read reached the leader (Ongaro's thesis 6.4). A
+  node that had applied it may have answered its client before the read began.
 * read/inherited: it contains every slot that the leader's phase 1 found open. An earlier leader may have acknowledged them.
-* read/not-confirmed: without a lease, a quorum has answered a heartbeat or voted at the leader's ballot after the read came.
-  A node that lost its disk does not count, even after its readmission if the leader is still in earlier slots.
+* read/not-confirmed: without a lease, a quorum has answered a heartbeat or voted at the leader's ballot after the read
+  came. A node that lost its disk does not count, even after its readmission if the leader is still in earlier slots.
 
 Assumptions about the events
 ----------------------------
-* ``request`` tells of each command that reaches an agent, ``read`` of each read that a leader answers from its state. A read
-  that is asked for again while it waits is judged by its first copy. Messages are reported before any of their batch is
+* ``request`` reports each command that reaches an agent, ``read`` each read that a leader answers from its state. A read
+  that is retried while it waits is checked against its first copy. Messages are reported before any of their batch is
   handled, so a copy that comes in the instant of the answer may be the one that is answered next.
-* ``told_snapshot`` tells of each answer to a heartbeat that leaves an agent. What the leader tells itself is not seen.
+* ``told_snapshot`` reports each answer to a heartbeat that leaves an agent. The leader's messages to itself are not seen.
 """
 
 from __future__ import annotations
@@ -36,14 +36,14 @@ class Reads:
         self.decisions = decisions
         self.answers = answers
         self.applied = 0
-        """Somebody has applied every slot up to this."""
+        """Some agent has applied every slot up to this."""
         self.came: dict[int, dict[Key, tuple[int, int]]] = {}
-        """Agent -> command that reached it since it leads -> (``applied`` at that time, the time)."""
+        """Leader -> command -> (``applied``, time) when its first copy arrived."""
         self.latest: dict[tuple[int, Key], tuple[int, int]] = {}
         """The same for the latest copy."""
         self.first_own: dict[int, int] = {}
         self.followed: dict[Ballot, dict[tuple[int, int], int]] = {}
-        """Ballot -> (acceptor, the first slot in which it was that member) -> when it last told that it follows."""
+        """Ballot -> (acceptor, its first slot as that member) -> when it last confirmed the ballot."""
         self.handlers: dict[str, Handler] = {
             "leader": self.on_leader,
             "request": self.on_request,
@@ -69,8 +69,7 @@ class Reads:
         self.latest[agent, extra] = (self.applied, time_ns)
 
     def on_read(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        """``slot``: the last one that the state contains; ``extra``: [client, seq, how the leader knew that it leads, the slot
-        that the state had to contain]."""
+        """``slot``: the applied slot; ``extra``: [client, seq, "index" or "lease", read index]."""
         client, seq, proof, index = extra
         self.answers.executed.add((client, seq))
         applied, came_ns = self.came.get(agent, {}).pop((client, seq), (0, 0))

@@ -27,8 +27,8 @@ from harness.paxos.oracles.oracle import Handler, Sink, show
 from harness.record.rows import Ballot
 
 PATIENCE_INTERVALS = 3
-"""An Accept is repeated at least once in so many retransmission intervals: two, and one for what was on its way. A
-leader that asks one acceptor after the other may take one more for each."""
+"""An Accept is repeated within this many intervals: two, plus one for messages in flight. A leader that asks the acceptors
+in turn may take one more for each."""
 
 
 class _Watch:
@@ -39,14 +39,12 @@ class _Watch:
     def __init__(self, slot: int, time_ns: int) -> None:
         self.slot = slot
         self.since_ns = self.told_ns = time_ns
-        """When this slot became the lowest open one; when its Accept last left."""
+        """When this slot became the lowest open one, and when its Accept was last sent."""
         self.asked: dict[int, int] = {}
-        """Acceptor -> when an Accept last left for it."""
+        """Acceptor -> when the Accept was last sent to it."""
 
 
 class Retransmissions:
-    """The lowest open slot of each leader."""
-
     def __init__(
         self,
         sink: Sink,
@@ -56,9 +54,8 @@ class Retransmissions:
         blocked_ns: int,
         wanted: set[str],
     ) -> None:
-        """``retransmit_ns``: the retransmission interval; 0: nothing is checked. ``blocked_ns``: the longest time that
-        an agent waits for an ordinary sync; 0: it goes on meanwhile. ``wanted``: kinds of events that should be
-        reported."""
+        """``retransmit_ns``: 0 disables the check. ``blocked_ns``: the longest wait for an ordinary sync; 0 if syncs do not
+        block. ``wanted``: the kinds of event to report."""
         self.sink = sink
         self.counted = counted
         self.votes = counted.votes
@@ -67,7 +64,7 @@ class Retransmissions:
         self.turns_ns = len(self.votes.voters) * retransmit_ns
         self.wanted = wanted
         self.open: dict[int, dict[int, int]] = {}
-        """Leader -> slot in which it proposed -> when. Slots known to be chosen are removed when they are looked at."""
+        """Leader -> slot -> when it was proposed. Chosen slots are removed lazily."""
         self.watched: dict[int, _Watch] = {}
         self.handlers: dict[str, Handler] = {
             "leader": self.on_leader,
@@ -94,7 +91,7 @@ class Retransmissions:
     def on_told_accept(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        """``extra``: (who is asked, the commit index)."""
+        """``extra``: (recipient, commit index)."""
         watched = self.watched.get(agent)
         if watched is not None and watched.slot == slot:
             watched.told_ns = watched.asked[extra[0]] = time_ns
@@ -130,7 +127,7 @@ class Retransmissions:
                 return
 
     def _oldest(self, agent: int, ballot: Ballot, commit: int, open_slots: dict[int, int]) -> int | None:
-        """The lowest slot that waits for the vote of another acceptor. Those that wait for nothing are removed."""
+        """The lowest slot that waits for another acceptor's vote. Removes the chosen slots before it."""
         for slot in sorted(open_slots):
             if slot > commit and not self._is_chosen(agent, ballot, slot):
                 return slot if self._silent(agent, ballot, slot) else None

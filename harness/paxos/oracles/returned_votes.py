@@ -2,21 +2,21 @@
 
 Rule
 ----
-* vote/returned: every vote or promise that an acceptor recovers is one that it had after its previous restart, or
-  gave since.
+* vote/returned: every vote or promise that an acceptor recovers is one that it had after its previous restart, or gave
+  since.
 
 An acceptor knows what it read from its log and what it did since (Part-Time Parliament 2.2, the ledger; Paxos Made Live
 5.1). A record that was truncated during a restart was never sent to anybody. If it comes back after records that were
-written at its place, the log contradicts itself: an old vote stands after a new one, or a commit index confirms votes
-that are gone.
+written at its place, the log contradicts itself: an old vote follows a new one, or a commit index confirms votes that are
+gone.
 
 Assumptions about the events
 ----------------------------
-* Without ``sync_begun`` nothing is checked: only where syncs are seen is every vote and promise reported before the
-  process ends.
+* Without ``sync_begun`` nothing is checked: only where syncs are seen is every vote and promise reported before the process
+  ends.
 * ``Promises`` and ``Votes`` handle ``recovered`` afterwards: they still know what the acceptor had before the restart.
-* An *older* vote or promise may come back if the newer one was not durable, and so may one in a slot that was taken for
-  cut if the checkpoint was not durable.
+* An *older* vote or promise may come back if the newer one was not durable, and so may one in a slot that was taken for cut
+  if the checkpoint was not durable.
 """
 
 from __future__ import annotations
@@ -31,8 +31,6 @@ from harness.record.rows import Ballot
 
 
 class ReturnedVotes:
-    """Compares what an acceptor has after a restart with what it knew before."""
-
     def __init__(self, sink: Sink, promises: Promises, votes: Votes, durable: DurableVotes) -> None:
         self.sink = sink
         self.promises = promises

@@ -1,10 +1,7 @@
-"""Coverage points: rare situations that may arise in a run. A campaign that never reaches one says nothing about it.
+"""Coverage points: rare situations that a correct cluster may reach. A campaign counts the runs that reach each.
 
-This is not a check: all of these happen in a correct cluster. A campaign counts in how many of its schedules each
-situation came up. A thousand schedules without a violation mean more if they have met many of them.
-
-Assumptions about the events are as for the checks (``all_oracles.py``), whose knowledge is used here. Messages and
-power cuts are seen only in the simulator and in lockstep, so some situations stay unknown for a run on real processes.
+They use the oracles' state and assumptions (``all_oracles.py``). Messages and power cuts are seen only in the simulator and
+in lockstep, so runs on real processes cannot report some of the points.
 """
 
 from __future__ import annotations
@@ -40,11 +37,10 @@ SITUATIONS = {
     "command twice": "a command is chosen twice, and executed once",
     "session gone": "a command is chosen whose session has expired",
 }
-"""Name -> what happens."""
 
 
 class Situations:
-    """The situations that one run has ``reached``. Handles each event before the checks do."""
+    """The coverage points that one run has ``reached``. Handles each event before the checks do."""
 
     def __init__(self, decisions: Decisions, durable: DurableVotes) -> None:
         self.reached: set[str] = set()
@@ -60,7 +56,7 @@ class Situations:
         self._leads: dict[int, tuple[Ballot, int]] = {}
         """Agent -> the ballot in which it leads, and its first own slot."""
         self._alone: set[int] = set()
-        """Classic proposers: they apply nothing."""
+        """Classic proposers, which apply nothing."""
         self._led_last = -1
         self._highest_led: Ballot = NO_BALLOT
         self._told: tuple[Ballot, dict[int, Ballot]] = (NO_BALLOT, {})
@@ -124,7 +120,7 @@ class Situations:
             return
         for at, (round_, node), chosen in extra[1] if extra else ():
             voted = (round_, node)
-            # A repeated Prepare is answered with votes of this very ballot too.
+            # A repeated Prepare is also answered with votes of its own ballot.
             if not chosen and voted < ballot and told.setdefault(at, voted) != voted:
                 self._two_told(at, told[at], voted)
 
@@ -187,7 +183,7 @@ class Situations:
             self.reached.add("session gone" if how == "expired" else "command twice")
 
     def all_reached(self) -> tuple[str, ...]:
-        """Up to now, in the order of ``SITUATIONS``."""
+        """The points reached so far, in the order of ``SITUATIONS``."""
         votes = self.votes
         for slot, value in votes.chosen.items():
             tallies = votes.slots.get(slot, {})

@@ -3,23 +3,23 @@
 Rules
 -----
 * vote/two-values: there is one value for each ballot and slot (Part-Time Parliament 2.1, B1).
-* vote/unsafe-value: a proposed value is that of the highest-ballot vote among the quorum whose promises were counted,
-  or free if none of them voted (B3; Paxos Made Simple 2.2, phase 2a). If it is not known which promises were counted,
-  some quorum must allow the value.
-* vote/contradicts-quorum: once a quorum has voted for a value, proposals and votes of higher ballots in that slot have
-  the same value (P2b).
+* vote/unsafe-value: a proposed value is that of the highest-ballot vote among the quorum whose promises were counted, or
+  free if none of them voted (B3; Paxos Made Simple 2.2, phase 2a). If it is not known which promises were counted, some
+  quorum must allow the value.
+* vote/contradicts-quorum: once a quorum has voted for a value, proposals and votes of higher ballots in that slot have the
+  same value (P2b).
 * vote/forgotten: votes that chose a value survive restarts (PTP 2.3, prevVote).
 * decision/no-quorum: a value that a learner considers chosen was voted for by a quorum in one ballot (PMS 2.3).
 
 Assumptions about the events
 ----------------------------
-* That a vote has left its acceptor follows from what others did with it: a chosen value had a quorum of durable votes.
-  The rule on forgetting applies to that quorum, not to a single acceptor. (If it is seen what leaves an acceptor,
-  ``AcceptorMemory`` checks each one.)
+* That a vote has left its acceptor follows from what others did with it: a chosen value had a quorum of durable votes. The
+  rule on forgetting applies to that quorum, not to a single acceptor. (If outgoing messages are seen, ``AcceptorMemory``
+  checks each one.)
 * Slots that an acceptor has cut, or that its installed snapshot or recovered commit index covers, are known as chosen
   there. A missing vote in them means nothing.
-* ``Promises`` handles every event first: it knows who has promised what. ``Decisions`` reports each value that is
-  learned for the first time in its slot.
+* ``Promises`` handles every event first: it knows who has promised what. ``Decisions`` reports each value that is learned
+  for the first time in its slot.
 """
 
 from __future__ import annotations
@@ -42,9 +42,9 @@ class Tally:
         self.ever = 0
         """Acceptors (bits) that cast this vote."""
         self.held = 0
-        """The same, without those that have lost it since."""
+        """The acceptors (bits) that still hold it."""
         self.durable = 0
-        """Acceptors (bits) whose vote is synced. ``DurableVotes`` keeps it."""
+        """The acceptors (bits) whose vote is synced. Maintained by ``DurableVotes``."""
 
 
 class Votes:
@@ -54,7 +54,7 @@ class Votes:
         self.sink = sink
         self.voters = voters
         self.quorum = quorum
-        """Votes that choose a value among the first members. ``electorate`` knows those of each slot."""
+        """The founders' quorum size. ``electorate`` has that of each slot."""
         self.electorate = promises.electorate
         self.promises = promises
         self.slots: dict[int, dict[Ballot, Tally]] = {}
@@ -63,7 +63,7 @@ class Votes:
         self.written: dict[int, list[Tally]] = {agent: [] for agent in voters}
         """Acceptor -> votes that no sync has begun to cover yet. ``DurableVotes`` removes them."""
         self.floor: dict[int, int] = dict.fromkeys(voters, 0)
-        """Acceptor -> slots up to this are known as chosen there."""
+        """Acceptor -> the slot up to which it knows everything as chosen."""
         self.chosen: dict[int, Any] = {}
         """Slot -> the value that was learned first."""
         self.handlers: dict[str, Handler] = {
@@ -121,8 +121,7 @@ class Votes:
         return is_quorum(slot, held) and not is_quorum(slot, held & ~bit)
 
     def learned(self, agent: int, time_ns: int, ballot: Any, slot: int, value: Any) -> None:
-        """A value was learned for the first time in its slot, or a second, different one: a quorum must have voted for
-        it."""
+        """A slot's first value, or a conflicting second one, was learned: a quorum must have voted for it."""
         self.chosen.setdefault(slot, value)
         for tally in self.slots.get(slot, {}).values():
             if self.electorate.is_quorum(slot, tally.ever) and (tally.value is value or tally.value == value):
@@ -146,7 +145,7 @@ class Votes:
     def on_floor(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         if slot < self.floor.get(agent, slot + 1):
             return
-        # The same vote again: the learner cuts first, the acceptor when the snapshot is durable, and it votes in
+        # The floor may repeat: the learner compacts first, the acceptor once the snapshot is durable, and it may vote in
         # between.
         self.floor[agent] = slot
         latest = self.latest[agent]
@@ -160,7 +159,7 @@ class Votes:
     def on_recovered(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         if agent not in self.voters:
             return
-        # It may be lower than before: slots that were cut are back if the checkpoint was not durable.
+        # The floor may drop: compacted slots return if the checkpoint was not durable.
         cut_before, self.floor[agent] = self.floor[agent], 0
         self.on_floor(agent, inc, time_ns, None, slot, None, None)
         bit = 1 << agent
@@ -215,7 +214,7 @@ class Votes:
                 ballot=min(choosing),
             )
 
-    # What is wrong with a proposal or vote.
+    # -- violations ----------------------------------------------------------------------------------------------------
 
     def _two_values(self, agent: int, time_ns: int, ballot: Ballot, slot: int, known: Any, value: Any) -> None:
         self.sink.add(
@@ -280,11 +279,11 @@ class Votes:
     def _unsafe(
         self, tallies: dict[Ballot, Tally], agent: int, time_ns: int, ballot: Ballot, slot: int, value: Any
     ) -> None:
-        """Whether there is a quorum of promises for which phase 1 of this ballot allows this value.
+        """Report a violation unless some quorum of promises allows this value in phase 1 of this ballot.
 
-        Acceptors that have promised the ballot vote no more below it, so their highest votes below it are fixed.
-        Sorted, each quorum's highest one is at or above the quorum-th of them. A page of a promise that was not counted
-        may have arrived too. Using it is safe, since its sender has promised.
+        Acceptors that promised the ballot no longer vote below it, so their highest lower votes are fixed. In sorted order,
+        every quorum's highest vote is at or above the quorum-th. The leader may also safely use a page of a promise that it
+        did not count.
         """
         if slot in self.chosen and (self.chosen[slot] is value or self.chosen[slot] == value):
             return
@@ -299,13 +298,13 @@ class Votes:
             was_counted = bit & members.bits and (counted is None or counted & bit)
             if self.floor[acceptor] >= slot:
                 if was_counted:
-                    return  # it told the value as chosen
+                    return  # it reported the value as chosen
                 continue
             below = [b for b, tally in tallies.items() if b < ballot and tally.held & bit]
             top = max(below, default=NO_BALLOT)
             (highest if was_counted else others).append((top, tallies[top].value if below else None))
         if len(highest) < members.quorum:
-            return  # promise/no-quorum has told it
+            return  # promise/no-quorum reports that
         highest.sort(key=lambda vote: vote[0])
         weakest = members.quorum - 1 if counted is None else len(highest) - 1
         least = highest[weakest][0]
