@@ -17,7 +17,6 @@ Any of them may raise ``StorageFault`` or ``ProtocolViolation``: the agent canno
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import TypeVar
 
 from paxos_impl.agent import Config, Trace
 from paxos_impl.files import Files
@@ -25,7 +24,6 @@ from paxos_impl.log import AnyRecord, Checkpoint, StorageFault
 from paxos_impl.messages import AnyMessage
 from paxos_impl.parts import CORRECT, Parts
 
-T = TypeVar("T")
 FREED_AT_ONCE = 32
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import TypeVar
 
 import click
 
@@ -20,6 +21,10 @@ from paxos_impl.agent import Context
 
 ONLY_DIRTY = ("G1a", "G1b", "future-read")
 ROUNDS = 30
+LEASES = "leader leases"
+READ_INDEX = "reads by read index"
+MEMBERS = "members that are added and removed by decree"
+T = TypeVar("T")
 MOST_SHAPES = 8
 NOT_ROOT = ("unshare", "--user", "--map-user=1000", "--map-group=1000")
 """For system files that were written before ``refuses_root``."""

@@ -189,6 +189,8 @@ NAMES = {
     "nemesis.scheduler": {"Conductor": "Scheduler"} | _now_in("harness._compat.retired", "STAYS_BROKEN"),
     "paxos_impl.agent": {"Household": "LocalRoles"},
     "paxos_impl.learner": _now_in("paxos_impl.snapshot_transfer", "PAGES_ON_THE_WAY"),
+    "paxos_impl.mutants.waiting": _now_in("harness._compat.retired", "LEASES MEMBERS READ_INDEX"),
+    "paxos_impl.node": _now_in("harness._compat.retired", "T"),
     "paxos_impl.process.host": _now_in("harness.ipc.children", "die_with_parent"),
     "paxos_impl.process.mailbox": _now_in("harness.ipc.frames", "HEAD decode_control targets_of")
     | _now_in("harness.ipc.seq_queue", "KERNEL_BYTES MAX_FRAME_BYTES MAX_PACKET_BYTES PIECE SOCKET_BUFFER_BYTES"),

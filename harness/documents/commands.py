@@ -26,7 +26,6 @@ EXIT_CODES = """\
 
 
 def reference() -> str:
-    """The whole page."""
     parts = [
         "# Commands\n"
         "\n"

@@ -18,7 +18,6 @@ DURATION: Schema = {"type": "string", "pattern": f"^{PATTERN}$", "examples": ["3
 
 
 def document() -> str:
-    """The text of docs/schemas/plan.schema.json."""
     definitions: Schema = msgspec.json.schema(Plan)["$defs"]
     for record in _records(msgspec.inspect.type_info(Plan)):
         properties = definitions[record.__name__]["properties"]

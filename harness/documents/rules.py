@@ -34,11 +34,11 @@ _SECTION = re.compile(r"\n\nRules?\b[^\n]*\n-+\n(.*?)(?=\n\n|\Z)", re.DOTALL)
 _BULLET = re.compile(r"^\* (?P<names>[^:]+): (?P<text>.*?)(?=^\* |\Z)", re.DOTALL | re.MULTILINE)
 _NAME = re.compile(r"[a-z0-9-]+/[A-Za-z0-9-]+")
 _OVERVIEW = "all_oracles"
-"""Its docstring says which file judges which rules."""
+"""Combines the other oracles, and has no rules of its own."""
 
 
 class Rule(msgspec.Struct, frozen=True):
-    """Rules that are told of together."""
+    """Rule ids that share a description."""
 
     names: tuple[str, ...]
     text: str
@@ -75,7 +75,6 @@ def judges() -> Iterator[tuple[str, str, list[Rule]]]:
 
 
 def document() -> str:
-    """The text of docs/reference/rules.md."""
     lines = [_INTRO]
     for name, about, rules in sorted(judges(), key=lambda one: not one[0].startswith(("blackbox/", "linearizable"))):
         lines += [f"## `{name}.py`", "", about, "", "| rule | what must hold |", "|---|---|"]

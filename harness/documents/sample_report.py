@@ -22,7 +22,7 @@ TARGET = Path(__file__).parents[2] / "docs" / "sample"
 MUTANT = "A02"
 KEPT = ("report.html", "report.css", "spacetime.png", "timeline.png", "latency.png", "availability.png", "plan.json",
         "results.json", "summary.md", "junit.xml")  # fmt: skip
-"""What is committed; the record itself stays out."""
+"""The files that are committed; the record itself is not."""
 
 
 def sample_plan() -> Plan:
@@ -45,7 +45,7 @@ def write_sample(target: Path) -> list[str]:
     """Write the sample into ``target``; returns warnings of the report."""
     target = target.resolve()
     with tempfile.TemporaryDirectory() as scratch, contextlib.chdir(scratch):
-        run = Path("docs/sample")  # the page tells how to run its plan again, from where the code is
+        run = Path("docs/sample")  # the page shows a replay command with this relative path
         run.mkdir(parents=True)
         write_simulated_run(sample_plan(), run)
         write_environment(run, {"world": "simulated"})

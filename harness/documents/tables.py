@@ -33,7 +33,7 @@ Row = Sequence[str]
 
 
 def fill(text: str) -> str:
-    """The page with all its tables as the code has them now. Raises KeyError for a table that there is not."""
+    """The page with its tables regenerated. Raises KeyError for an unknown table."""
     return _PLACE.sub(lambda place: place["begin"] + TABLES[place["name"]]() + place["end"], text)
 
 
@@ -80,7 +80,7 @@ def checks() -> str:
 
 
 def fields() -> str:
-    """Every field of a plan, those of its parts as ``part.field``."""
+    """Every field of a plan, with nested ones as ``part.field``."""
     return markdown(("field", "default", "meaning"), _fields(Plan, ""))
 
 
@@ -114,7 +114,7 @@ def _value(value: Any) -> str:
 
 
 def field_descriptions(record: type) -> dict[str, str]:
-    """Field -> the text that stands below it in the source."""
+    """Field -> its docstring."""
     module = ast.parse(inspect.getsource(sys.modules[record.__module__]))
     body = next(node.body for node in module.body if isinstance(node, ast.ClassDef) and node.name == record.__name__)
     return {

@@ -12,7 +12,7 @@ from pathlib import Path
 from harness.errors import UserError
 
 LONG_DASHES = "–—−"
-"""As web pages and word processors write two hyphens."""
+"""What web pages and word processors turn two hyphens into."""
 OTHER_COMMANDS = {
     "serve": "open store/index.html in a browser",
     "analyze": "torture check RUN_DIRECTORY checks a run again",
@@ -38,9 +38,8 @@ class ProgramError(UserError):
 
 
 def maelstrom_words(words: Sequence[str], options: Collection[str], note: Callable[[str], None]) -> list[str]:
-    """The command line as it was meant: without the word ``test`` that Maelstrom's own begins with, and with hyphens where a
-    web page put a long dash, which ``note`` tells. Raises UserError for a flag that would be taken for an argument of the
-    program."""
+    """Normalise the command line: drop Maelstrom's leading ``test``, and replace long dashes with a ``note``. Raises
+    UserError for a flag that would be passed to the program by mistake."""
     words = list(words)
     if words[:1] == ["test"]:
         del words[0]
@@ -69,13 +68,13 @@ def maelstrom_words(words: Sequence[str], options: Collection[str], note: Callab
 
 
 def program_at(name: str) -> str:
-    """The whole path of a program that can be started. Raises ProgramError."""
+    """The absolute path of a runnable program. Raises ProgramError."""
     return command_at(name)[-1]
 
 
 def command_at(name: str) -> tuple[str, ...]:
-    """How the program is started, its whole path last. A shell runs scripts that do not say what runs them, as Maelstrom and
-    shells do it. Raises ProgramError."""
+    """The command that starts the program, ending in its absolute path. As in Maelstrom, a script without ``#!`` runs in a
+    shell. Raises ProgramError."""
     found = shutil.which(name) or name
     path = Path(found).absolute()
     if path.is_dir():
@@ -113,7 +112,7 @@ def command_at(name: str) -> tuple[str, ...]:
 
 
 def _is_for_shell(path: Path) -> bool:
-    """Whether a shell can read it. There are archives of Java, too, that begin with lines for a shell."""
+    """Whether a shell can run it. Some Java archives also begin with shell lines."""
     if INTERPRETERS.get(path.suffix, "bash") != "bash":
         return False
     return zipfile.is_zipfile(path) or not subprocess.run([SHELL, "-n", path], capture_output=True).returncode

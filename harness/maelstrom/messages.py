@@ -12,7 +12,7 @@ import msgspec
 
 SERVICES = ("lin-kv", "seq-kv", "lww-kv", "lin-tso")
 HOST = "c0"
-"""Who sends ``init`` and ``topology``: a client's name, as Maelstrom does it."""
+"""The sender of ``init`` and ``topology``: a client name, as in Maelstrom."""
 BAD_LINES = ("print", "newline", "shape", "envelope", "dest", "answer")
 """Kinds of mistakes after which Maelstrom stops reading from a node."""
 SHOWN = 100
@@ -24,7 +24,7 @@ UNREADABLE = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 
 
 class Envelope(msgspec.Struct, forbid_unknown_fields=True):
-    """A line of a node."""
+    """One line that a node writes."""
 
     src: str
     dest: str
@@ -47,7 +47,7 @@ encode = msgspec.json.Encoder().encode
 
 
 def line_of(number: int, source: str, dest: str, body: bytes | msgspec.Raw) -> bytes:
-    """What a node reads. ``number``: no other message has it."""
+    """The line that a node reads. ``number`` is the message's unique id."""
     return b'{"id":%d,"src":"%b","dest":"%b","body":%b}\n' % (number, source.encode(), dest.encode(), bytes(body))
 
 

@@ -31,7 +31,7 @@ def _identity(value: Any) -> str:
 
 
 def operate(held: Any, body: dict[str, Any], create: bool = True) -> tuple[dict[str, Any], Any]:
-    """(answer, value afterwards or UNCHANGED) of a request for a key that holds a value, or is ABSENT. Raises Refusal."""
+    """(answer, new value or UNCHANGED) of a request on a key that holds ``held``, or is ABSENT. Raises Refusal."""
     kind = body.get("type")
     if kind == "read":
         if held is ABSENT:
@@ -67,9 +67,9 @@ class Sequential:
     def __init__(self, draw: random.Random) -> None:
         self.draw = draw
         self.newest = 0
-        """Number of the newest state: changes so far."""
+        """The number of changes so far, which identifies the newest state."""
         self.values: dict[Any, list[tuple[int, Any]]] = {}
-        """Key -> (state, value since then), as far back as anybody may look."""
+        """Key -> (state, value from then on), as far back as a read may go."""
         self.seen: dict[str, int] = {}
 
     def ask(self, caller: str, body: dict[str, Any]) -> dict[str, Any]:
@@ -95,7 +95,7 @@ class Sequential:
 
 
 class LastWriteWins:
-    """Replicas that merge now and then; the newest write of a key stays."""
+    """Replicas that merge occasionally. The newest write of a key wins."""
 
     def __init__(self, draw: random.Random) -> None:
         self.draw = draw
@@ -127,8 +127,6 @@ class Timestamps:
 
 
 class Services:
-    """All four, by name."""
-
     def __init__(self, seed: int) -> None:
         self._by_name: dict[str, Linearizable | Sequential | LastWriteWins | Timestamps] = {
             "lin-kv": Linearizable(),

@@ -11,29 +11,27 @@ from harness.maelstrom.topology import TOPOLOGIES
 
 LATENCIES = ("constant", "uniform", "exponential")
 USUAL = {"topology": "grid", "latency": "0", "latency-dist": "constant", "log-net": "no", "one-mistake": "no"}
-"""Word -> what it is if nobody says otherwise."""
+"""Setting -> its default."""
 MESSAGES_LOG = "messages.log"
 LOGGED = ("no", "send", "recv", "both")
 
 
 class Setting(msgspec.Struct, frozen=True):
-    """Of one run."""
-
     workload: str
-    """As Maelstrom calls it."""
+    """Maelstrom's name for it."""
     command: tuple[str, ...]
     """The program of a node, and its arguments."""
     topology: str = "grid"
     latency_ms: float = 0.0
-    """Mean, of messages between nodes and services."""
+    """The mean latency between nodes and services."""
     latency_dist: str = "constant"
     log_net: str = "no"
-    """Which messages stand in ``MESSAGES_LOG``: as they are sent, as they are received, or both."""
+    """Which messages go into ``MESSAGES_LOG``: those sent, those received, or both."""
     one_mistake: bool = False
     """``--like-maelstrom``: a node is ignored after one malformed line, and the final reads are made once."""
 
     def words(self) -> tuple[str, ...]:
-        """As ``read_setting`` reads them; what is as always is left out."""
+        """The inverse of ``read_setting``, omitting defaults."""
         said = {
             "topology": self.topology,
             "latency": f"{self.latency_ms:g}",

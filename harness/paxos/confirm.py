@@ -12,7 +12,7 @@ from harness.search.tasks import Task
 
 
 class Confirmation(msgspec.Struct, frozen=True):
-    """One plan, run in both worlds with equal digests."""
+    """A plan that gave the same digest in the simulator and in lockstep."""
 
     strategy: str
     seed: int

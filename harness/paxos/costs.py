@@ -1,8 +1,8 @@
-"""What size costs: measured on an agent in a process of its own, as prices for ``plan.costs``.
+"""Measures the prices for ``plan.costs`` on an agent in its own process.
 
-A cluster of one gets loads that differ in one thing each: the number of messages, their size, whether commands are
-executed and logged, whether snapshots are taken. The processor time of its process, divided among what it did, gives
-the prices. A sync is timed with few and with many bytes. The rate of links is not measured: it belongs to a network.
+A one-node cluster gets loads that each vary one thing: the number of messages, their size, whether commands are executed
+and logged, and whether snapshots are taken. The prices are fitted to its processor time. Syncs are timed with few and with
+many bytes. Link rates are not measured, because they depend on the network.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ ANSWER_S = 30.0
 SMALL_BYTES, LARGE_BYTES = 16, 16_000
 KEYS = 100
 MANY_KEYS, MANY_BYTES = 2_000, 100
-"""Of the state whose snapshots are measured: small enough to be taken at once."""
+"""The state for the snapshot loads, small enough to be encoded in one step."""
 SNAPSHOT_SLOTS = 20
 SYNC_BYTES = (4096, 16 << 20)
 SYNCS = 9
@@ -92,7 +92,7 @@ class _Agent:
         self.session = reply.result
 
     def ask(self, requests: list[AnyMessage], most_in_flight: int = IN_FLIGHT) -> list[AnyMessage]:
-        """Sends all, each in a frame of its own, and returns the answers."""
+        """Send each request in its own frame, and return the answers."""
         answers: list[AnyMessage] = []
         waiting = iter(requests)
         in_flight = 0
@@ -104,7 +104,7 @@ class _Agent:
                 in_flight += 1
             frame = self.queue.get(timeout=ANSWER_S)
             if is_order(frame[12:]):
-                continue  # a report to the overseer
+                continue  # a report to the supervisor
             found = decode_frame(frame)[2]
             self._count(frame, len(found))
             answers += found
@@ -127,7 +127,6 @@ class _Agent:
         return int(Path(f"/proc/{self.pid}/schedstat").read_text().split()[0])
 
     def snapshots(self) -> int:
-        """How many it has taken."""
         rows, _ = read_rows(self.trace, AgentEvent)
         return sum(row.kind == "snapshot" for row in rows)
 
@@ -173,7 +172,7 @@ def _measured(agent: _Agent, name: str, requests: list[AnyMessage], in_flight: i
     cpu_ns = agent.cpu_ns()
     agent.ask(requests, in_flight)
     spent_ns, taken = agent.cpu_ns() - cpu_ns, agent.snapshots() - taken
-    # A snapshot encodes the state twice, for its checksum and for the disk, and goes into the log as well.
+    # A snapshot encodes the state twice, for its checksum and for the disk, and is also logged.
     logged = taken * stored if taken else agent.stored_bytes() - stored
     return Load(
         name,
@@ -206,7 +205,7 @@ def measure_loads() -> list[Load]:
 
 
 def fit(loads: Sequence[Load]) -> dict[str, int]:
-    """The prices, none below 0, that explain the loads best; errors count in proportion to the time of a load."""
+    """The non-negative prices that best fit the loads, by relative error."""
     done = np.array([[load.messages, load.coded_kb, load.commands, load.logged_kb, load.state_kb] for load in loads])
     taken = np.array([load.cpu_ns for load in loads], dtype=float)
     scaled = done / taken[:, None]
@@ -222,7 +221,7 @@ def fit(loads: Sequence[Load]) -> dict[str, int]:
 
 
 def sync_ns_per_kb(directory: Path) -> int:
-    """What each 1000 bytes add to the time of a sync there."""
+    """The time that each 1000 bytes add to a sync in that directory."""
     took_ns = []
     for size in SYNC_BYTES:
         times = []
@@ -238,13 +237,13 @@ def sync_ns_per_kb(directory: Path) -> int:
 
 
 class Measured(msgspec.Struct, frozen=True):
-    """``loads``: what the prices were fitted to, of all rounds."""
+    """``loads``: the measurements of all rounds, to which the prices were fitted."""
 
     costs: Costs
     loads: list[Load]
 
     def explained(self, load: Load) -> float:
-        """The time of a load according to the prices, as a share of what it took."""
+        """A load's predicted time, as a share of its measured time."""
         costs = self.costs
         return (
             load.messages * costs.message_ns
@@ -256,7 +255,7 @@ class Measured(msgspec.Struct, frozen=True):
 
 
 def measure(directory: Path, rounds: int, progress: Callable[[int], None] = lambda _: None) -> Measured:
-    """``directory``: whose disk is measured. Linux only."""
+    """Measure this machine and the disk of ``directory``. Linux only."""
     must_be_linux()
     loads: list[Load] = []
     for number in range(rounds):

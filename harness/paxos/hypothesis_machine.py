@@ -1,17 +1,13 @@
-"""A Hypothesis state machine that drives a simulated cluster: Hypothesis decides what happens, and shrinks it.
+"""A Hypothesis state machine that drives a simulated cluster: Hypothesis chooses the faults, and shrinks them.
 
-Rules advance the time, kill, restart, stop and wake agents, cut, disturb and heal links, cut the power, and read every key
-back. After every rule the online oracles are asked. At the end everything is healed and the run is finished as any other:
-progress, convergence, a power cut of all nodes, every acknowledged write still there.
-
-In a test file of your own::
+Rules advance time, kill, restart, pause and resume agents, break and heal links, cut the power, and read every key. The
+oracles are checked after each rule. At the end the run is healed and checked like any other. In a test file::
 
     from harness.paxos.hypothesis_machine import machine_of
 
     TestMyCluster = machine_of(Plan(cluster=Cluster("classic"))).TestCase
 
-A failing example prints the rules one by one. Does not cover: triggers between two effects of a step, disk and clock
-faults; plans drawn by ``nemesis.hypothesis_plans`` have them.
+For triggers within a step, disk faults and clock faults, use ``nemesis.hypothesis_plans``.
 """
 
 from __future__ import annotations
@@ -33,10 +29,9 @@ SMALL = Plan(settle_ns=1500 * MILLISECOND, workload=Workload(clients=3, rate=100
 
 
 class SteppedWorld(SimulatedWorld):
-    """A simulated world whose faulty part is moved from outside; ``finish`` does the rest."""
+    """A simulation whose fault phase is driven by the caller; ``finish`` does the rest."""
 
     def begin(self) -> None:
-        """Start agents and clients."""
         for process in self.processes:
             self._start(process)
         self.loop.at(self.loop.now_ns, super()._start_clients)
@@ -50,7 +45,7 @@ class SteppedWorld(SimulatedWorld):
         self._after_clients()
 
     def finish(self) -> SimulatedRun:
-        """Heal, let the cluster settle, cut its power, judge."""
+        """Heal, let the cluster settle, cut its power, and check the run."""
         for process in self.processes:
             if process.paused:
                 self.resume([process.id])
@@ -58,7 +53,6 @@ class SteppedWorld(SimulatedWorld):
         return self.run()
 
     def violations(self) -> list[Violation]:
-        """What was seen so far."""
         return self.crashes + self.oracles.violations
 
     def _start(self, process: SimulatedProcess) -> None:
@@ -129,7 +123,7 @@ class ClusterMachine(RuleBasedStateMachine):
 
     @rule(sender=st.integers(0, 6), receiver=st.integers(0, 6))
     def cut_link(self, sender: int, receiver: int) -> None:
-        """One way only; the other way is another rule."""
+        """Cuts one direction only."""
         self._disturb("partition", sender, receiver)
 
     @rule(kind=st.sampled_from(["delay", "drop", "duplicate"]), sender=st.integers(0, 6), receiver=st.integers(0, 6))
@@ -144,7 +138,7 @@ class ClusterMachine(RuleBasedStateMachine):
 
     @rule()
     def request(self) -> None:
-        """Beside the load: read every key."""
+        """Read every key, in addition to the load."""
         self.world.read_back()
 
     @invariant()
@@ -153,7 +147,7 @@ class ClusterMachine(RuleBasedStateMachine):
         assert not found, f"{found[0].rule}: {found[0].sentence}"
 
     def teardown(self) -> None:
-        """Every run ends as a plan's does. A run that has failed already is left as it is."""
+        """Finish the run like a plan's, unless it has already failed."""
         if self.world.violations() or not self.world.processes[0].incarnation:
             return
         self.heal_links()
@@ -171,6 +165,6 @@ class ClusterMachine(RuleBasedStateMachine):
 
 
 def machine_of(plan: Plan, parts: Parts | None = None) -> type[ClusterMachine]:
-    """A machine for that cluster, load and timing; the plan's own faults are not carried out. ``parts``: a planted bug."""
+    """A machine for the plan's cluster, load and timing, without its faults. ``parts``: a planted bug."""
     plain = msgspec.structs.replace(plan, faults=())
     return type("ClusterMachineOfPlan", (ClusterMachine,), {"plan": plain, "parts": parts})

@@ -39,7 +39,7 @@ def measure_simulated(plan: Plan) -> Measured:
 
 
 def _count_messages(world: SimulatedWorld) -> list[int]:
-    """A counter that grows while the world runs."""
+    """A counter that grows during the simulation."""
     counted = [0]
     until_ns = world.plan.duration_ns
 

@@ -93,7 +93,7 @@ def _base(given: Given) -> Plan:
 
 
 def _deployment(given: Given) -> Deployment | None:
-    """The one that was asked for, or the one that the reads need."""
+    """The requested deployment, or the one that the read mode needs."""
     deployment: Deployment | None = _one_of(given, "deployment", ("collapsed", "classic"))
     reads = _one_of(given, "reads", ("log", "index", "lease"))
     if reads in (None, "log"):

@@ -60,5 +60,5 @@ class PaxosProcedure:
         )
 
     def stop(self) -> None:
-        """Always in good order: the nodes write the end of their record."""
+        """Always a clean shutdown, so that the nodes finish their record."""
         self._backend.stop_agents()

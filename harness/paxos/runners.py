@@ -47,7 +47,7 @@ class SimulatorRunner:
             return Attempt("harness/hang", sentence, verdict=Verdict.FAIL)
 
     def guarded_attempt(self, plan: Plan, recorded_rule: str | None) -> Attempt | None:
-        """For a plan that is recorded to have hung or killed a worker, or has no record and a user's own planted bug."""
+        """For a plan that hung or killed a worker before, or that has a user's planted bug and no record."""
         own_bug = plan.mutant is not None and ":" in plan.mutant.id
         if not (own_bug if recorded_rule is None else recorded_rule.startswith("harness/")):
             return None

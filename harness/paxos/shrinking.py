@@ -4,7 +4,7 @@
 * A candidate that hangs or cannot be run is rejected.
 
 Each link and fault has its own random stream. Even so, leaving out a fault changes everything after it, because another
-agent leads. A bug that needs luck then disappears, and only other seeds bring it back.
+agent leads. A bug that depends on timing then disappears, and only other seeds bring it back.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ TRIGGER_COUNT_MAX = 20
 """A trigger such as "84th applied" says no more than a time."""
 MANY_FAULTS = 5
 SEEDS = 3
-"""Seeds for a candidate where leaving out faults needs luck."""
+"""Seeds tried per candidate, for bugs that depend on timing."""
 LEAVE_OUT_REPLAYS = 30
 SEARCH_REPLAYS = 20
 PATIENT_REPLAYS = 150
@@ -63,8 +63,6 @@ class _Observed(SimulatedWorld):
 
 
 class SimulatorTactics:
-    """See ``Tactics``."""
-
     tries = 1
     final_runs = 0
     many_faults = MANY_FAULTS
@@ -213,7 +211,7 @@ def _thinned(best: Best, draw: Draw) -> Plan:
 
 
 def _early(best: Best, chosen: list[int], draw: Draw) -> Plan:
-    """The chosen faults alone, moved to soon after the first election, aimed at whoever plays the same part then."""
+    """Only the chosen faults, moved to just after the first election, and aimed at whoever has the same role then."""
     plan, begun = best.plan, best.last.begun
     unit_ns = plan.timing.election_timeout_ns
     first_ns = min(begun[index].time_ns for index in chosen)
@@ -272,7 +270,7 @@ def _smaller_runs(best: Best) -> Iterator[Move]:
 
 
 def _earlier(best: Best) -> Iterator[Move]:
-    """A quiet beginning is cut."""
+    """Remove the quiet time before the first fault."""
     plan = best.plan
     times = [fault.at_ns for fault in plan.faults if fault.at_ns is not None]
     if not times or len(times) < len(plan.faults):
@@ -289,13 +287,12 @@ def _earlier(best: Best) -> Iterator[Move]:
 
 
 def _foresight(best: Best) -> Iterator[Move]:
-    """A fault that begins when an agent would forget something gets that time instead, since processes in real time
-    cannot notice it."""
+    """Replace ``would_forget`` triggers by their times, because processes in real time cannot detect that event."""
     for index, fault in enumerate(best.plan.faults):
         begun = best.last.begun.get(index)
         if fault.trigger is None or begun is None or parse_trigger(fault.trigger).kind not in FORESEEN:
             continue
-        # A moment later. At that very time it would come before the sync after which the restart was tried.
+        # Slightly later, or the fault would precede the sync after which the restart was tried.
         target = f"agent:{','.join(begun.targets)}" if fault.target == "it" else fault.target
         timed = replace(fault, trigger=None, at_ns=begun.time_ns + 1, target=target)
         yield str(index), with_fault(best.plan, index, timed)

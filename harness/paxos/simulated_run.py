@@ -1,4 +1,4 @@
-"""A simulated run with everything recorded, judged from its run directory like any other."""
+"""A fully recorded simulated run, checked from its run directory like any other."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from nemesis.plan import Plan
 
 
 def write_simulated_run(plan: Plan, directory: Path) -> Results:
-    """Run ``plan`` once more, write its run directory (it exists) and judge it. What the simulator itself found goes into
-    env.json as ``rule`` and ``digest``, so that a replay can be compared; what of it no row shows is noted in the record."""
+    """Run ``plan``, record it in the existing ``directory``, and check it. The simulator's ``rule`` and ``digest`` go into
+    env.json for replays, and violations that no row shows are noted in the record."""
     return _write(plan, simulate(plan, record=True), directory, {"world": "simulated", "backend": "simulator"})
 
 

@@ -1,4 +1,4 @@
-"""From a plan to the configuration of its agents and clients. The same for every world."""
+"""Derives the configuration of agents and clients from a plan, for every backend."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from paxos_impl.parts import CORRECT, Parts
 
 
 class AgentSpec(msgspec.Struct, frozen=True):
-    """One agent of the cluster: ``id`` is its place in the list and its address."""
+    """``id`` is the agent's index and its address."""
 
     id: int
     name: str
@@ -27,14 +27,14 @@ def agent_specs(plan: Plan) -> list[AgentSpec]:
 
 
 def agents_playing(plan: Plan, role: str) -> tuple[int, ...]:
-    """Ids of the agents that play ``role``; replicas play every role. Of the acceptors those that vote at first."""
+    """The agents that play ``role``; replicas play every role. For acceptors, only the initial voters."""
     names = playing(plan.cluster, role)
     return tuple(spec.id for spec in agent_specs(plan) if spec.name in names)
 
 
 def make_config(plan: Plan, agent: int, *, founded: bool = False) -> Config:
-    """What that agent knows of its cluster. Times are taken as the plan says; scale the plan before, for real time.
-    ``founded``: there is a marker on each disk (``paxos_impl/marker.py``)."""
+    """The agent's configuration. For real time, scale the plan first. ``founded``: each disk has a marker
+    (``paxos_impl/marker.py``)."""
     specs = agent_specs(plan)
     timing, limits = plan.timing, plan.limits
     return Config(
@@ -67,7 +67,7 @@ def make_config(plan: Plan, agent: int, *, founded: bool = False) -> Config:
 
 
 def may_forget(plan: Plan) -> bool:
-    """Whether a fault of the plan can take an agent's memory of what it promised and voted."""
+    """Whether a fault of the plan can make an agent forget its promises and votes."""
     return any(fault.kind == "wipe" or fault.params.get("record") == "newest" for fault in plan.faults)
 
 
@@ -82,8 +82,8 @@ def make_client_config(plan: Plan) -> ClientConfig:
 
 
 def make_parts(plan: Plan) -> Parts:
-    """The classes to run: the correct ones, or those of the plan's planted bug (checked by id and source hash). A bug of a file
-    is read from the text in the plan, if it is there. Raises MutantError."""
+    """The classes to run, with the plan's planted bug if it has one. A user's bug is loaded from the plan's copy. Raises
+    MutantError."""
     if plan.mutant is None:
         return CORRECT
     from paxos_impl.mutants.registry import MutantError, find, plant
@@ -104,7 +104,7 @@ def make_parts(plan: Plan) -> Parts:
 
 
 def _carried(path: str, text: str) -> str:
-    """The name under which the registry now finds this text: another one for each text, so that runs do not mix them up."""
+    """Register the text under a name that depends on it, so that runs with different versions do not mix."""
     from paxos_impl.mutants.registry import carry
 
     name = str(Path(f"{path}@{sha256(text.encode()).hexdigest()[:8]}"))

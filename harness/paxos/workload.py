@@ -1,11 +1,9 @@
 """The standard workload: reads, writes, compare-and-sets, deletes and appends over a few keys.
 
-A local read asks one replica for what it holds; it may be old, but never older than what that client saw before.
-
-Every value written is unique in the run, and a delete carries an identity, so that histories are unambiguous: a read says
-which write it saw. Appends have keys of their own, and go on to a fresh list before one grows long: every read of a list
-carries all of it. If the plan does not want lists apart, every function meets every key, and lists grow as they may.
-What concerns several keys at once (``AT_ONCE``: transactions, transfers between accounts, …) always has keys of its own.
+Every written value is unique and every delete has an identity, so each read identifies the write that it saw. Appends use
+their own keys, and move to a new list before one grows long, because a read returns the whole list. Without
+``lists_apart``, all functions share all keys and lists keep growing. Multi-key functions (``AT_ONCE``) always use their own
+keys. A local read may be stale, but never older than what its client saw before.
 """
 
 from __future__ import annotations
@@ -31,11 +29,11 @@ from paxos_impl.epochs import IN_EPOCH
 
 READS = ("read", "local-read")
 HOPES_FOR_NONE = 0.1
-"""Share of the compare-and-sets that expect a key never written, whatever was seen there: a deleted one is not that."""
+"""The share of compare-and-sets that expect a never-written key, which a deleted key must not match."""
 LONGEST_LIST = 256
 """Values that one generator appends to a list."""
 MOST_READ_BACK = 100_000
-"""More would not be read in the time that the end of a run has. The agreed log is checked for every write all the same."""
+"""More reads would not fit into the end of a run. Every write is still checked against the log."""
 
 MIXES: dict[str, dict[str, float]] = {
     "register": {"read": 0.5, "write": 0.25, "cas": 0.25},
@@ -49,7 +47,7 @@ MIXES: dict[str, dict[str, float]] = {
     "queue": {"queue": 1.0},
     "fifo-queue": {"fifo-queue": 1.0},
 }
-"""Workloads of the list that our own cluster can serve -> what this one is to ask for then. A set is kept as a list."""
+"""Generic workload -> the mix that implements it on the built-in Paxos. A set is stored as a list."""
 AT_ONCE: dict[str, type[Workload]] = {
     "txn": Appends,
     "txn-register": RegisterTransactions,
@@ -59,11 +57,11 @@ AT_ONCE: dict[str, type[Workload]] = {
     "queue": ShortQueueing,
     "fifo-queue": ShortFirstInFirstOut,
 }
-"""Functions that concern several keys at once, or change one in a way of its own."""
+"""Functions that use several keys at once, or update a key in a special way."""
 
 
 class Intent(msgspec.Struct, frozen=True):
-    """What a client is to ask for."""
+    """An operation for a client to invoke."""
 
     f: str
     key: str
@@ -78,7 +76,7 @@ class MixedWorkload:
         total = sum(workload.mix.values())
         self._functions = list(workload.mix)
         self._limits = list(accumulate(share / total for share in workload.mix.values()))
-        """Ascending up to 1: a draw stands for the first function whose limit is above it."""
+        """Cumulative shares: a random number selects the first function whose limit is above it."""
         self._appends = "append" in workload.mix and workload.lists_apart
         self._only_lists = self._appends and workload.mix.keys() <= {"append", *READS}
         self._keys = workload.keys
@@ -91,10 +89,10 @@ class MixedWorkload:
         self._whole: dict[str, Workload] = {
             f: AT_ONCE[f](draw, f"{writer}{f[0]}") for f in workload.mix if f in AT_ONCE and workload.mix[f] > 0
         }
-        """What several keys at once are asked for."""
+        """The generators of the multi-key functions."""
         self._guarded = GuardedCommands(draw)
         self._appended: Counter[int] = Counter()
-        """Values appended to the lists of each number, by this generator."""
+        """List number -> values that this generator has appended."""
 
     def next(self) -> Intent:
         at = self._draw()
@@ -120,7 +118,7 @@ class MixedWorkload:
         return Intent(f, key, self._unique())
 
     def _perhaps_bound(self, intent: Intent) -> Intent:
-        """To the epoch that its client will know then."""
+        """Possibly bind the operation to its client's latest epoch."""
         if not self._bound or self._draw() >= self._bound:
             return intent
         return msgspec.structs.replace(intent, expected=[[IN_EPOCH, "", None], *intent.expected])
@@ -141,7 +139,7 @@ class MixedWorkload:
         return [*(Intent("read", key) for key in keys), *whole]
 
     def saw(self, key: str, value: Any) -> None:
-        """``value`` was found or put under ``key``: the next compare-and-set there expects it."""
+        """Remember the key's value, for the next compare-and-set to expect."""
         self._seen[key] = value
 
     def _unique(self) -> str:
@@ -156,5 +154,5 @@ def _at_once(request: Request | None) -> Intent:
 
 
 def _list_key(number: int, generation: int) -> str:
-    """Other than the lists of transactions, ``list0.1``."""
+    """Distinct from the keys of transactions, such as ``list0.1``."""
     return f"list{number}-{generation}" if generation else f"list{number}"

@@ -1,1 +1,1 @@
-"""Is this version worse than another one? Figures of both, measured and compared, and the decision."""
+"""The regression gate: measures two versions, and decides whether the newer one is worse."""

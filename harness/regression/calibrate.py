@@ -1,12 +1,12 @@
-"""How often the gate is wrong: its false alarms, and what it overlooks, measured with runs of the same code.
+"""The gate's false-alarm rate and statistical power, measured with runs of the same code.
 
 Rules
-* Virtual time: every stored plan is run with several salts (other random numbers). A comparison draws some salts for
-  the older code, other salts for the newer one, and plans with replacement. A slowdown is added to the figures of the
-  newer code. A real slowdown of the code is measured as well.
-* Wall clock: real runs of the same code in the order in which they were made. A comparison is made of blocks of
-  ``BLOCK`` consecutive runs, drawn with replacement, each read as base, head, head, base. So what makes neighbouring
-  runs alike has its effect.
+* Virtual time: every stored plan is run with several salts (other random numbers). A comparison draws some salts for the
+  older code, other salts for the newer one, and plans with replacement. A slowdown is added to the figures of the newer
+  code. A real slowdown of the code is measured as well.
+* Wall clock: real runs of the same code in the order in which they were made. A comparison is made of blocks of ``BLOCK``
+  consecutive runs, drawn with replacement, each read as base, head, head, base. This preserves the correlation between
+  neighbouring runs.
 * The decisions are those of ``harness.regression.decision``, but with fewer bootstrap resamples.
 """
 
@@ -35,7 +35,7 @@ Figured = Callable[[Figures], Figures]
 
 
 class Rate(msgspec.Struct, frozen=True):
-    """How often something happened in so many comparisons, with its 95 % interval (Wilson)."""
+    """An observed rate, with its 95 % Wilson interval."""
 
     what: str
     times: int
@@ -58,9 +58,9 @@ class Calibration(msgspec.Struct, frozen=True):
     """What was run, and how often."""
     false_alarms: Rate
     cannot_tell: Rate
-    """Of the comparisons without a change."""
+    """The rate of inconclusive results without a change."""
     power: tuple[Rate, ...]
-    """At a slowdown of ``TO_SEE``, metric by metric; and planted slowdowns of the code."""
+    """The detection rate for a slowdown of ``TO_SEE`` in each metric, and for planted slowdowns."""
     interrupted: bool = False
 
 
@@ -151,7 +151,7 @@ def _hand(figures: Sequence[Sequence[Figures]], plans: Sequence[int], salts: Seq
 
 
 def calibrate_wall(runs: Sequence[WallFigures], *, pairs: int, comparisons: int) -> Calibration:
-    """``runs``: of one code, in the order they were made. Raises ValueError if they are fewer than two blocks."""
+    """``runs``: of one version, in chronological order. Raises ValueError if there are fewer than two blocks."""
     if len(runs) < 2 * BLOCK:
         raise ValueError(f"{len(runs)} runs are too few for block resampling; make at least {2 * BLOCK}")
     random = Random(0)
@@ -202,7 +202,6 @@ def _slower_run(run: WallFigures, factor: float) -> WallFigures:
 
 
 def table(found: Calibration) -> str:
-    """Markdown."""
     lines = [
         f"{found.kind}: {found.of_what}.",
         "",

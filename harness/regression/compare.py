@@ -1,12 +1,12 @@
-"""Compares two versions: what is run for it, and in which order. ``harness.regression.decision`` decides.
+"""Runs two versions for comparison. ``harness.regression.decision`` makes the decision.
 
 Rules
-* Two revisions: each runs in its own worktree by its own command line (``revisions``). Virtual time: the stored plans
-  of this code, with the same salts. Wall clock: pairs of real runs without faults in the order base, head, head, base,
-  so that slow changes of the machine affect both alike.
-* What was recorded before: two baselines (plan by plan), or runs, each side a run directory or a directory of runs.
-  These were not run in turns, so their wall clock says less; a single run on a side never decides.
-* A real run that breaks a rule is a violation, and nothing is tried again.
+* Each revision runs in its own worktree, through its own command line (``revisions``). In virtual time both run this code's
+  stored plans with the same salts. In real time, pairs of fault-free runs go base, head, head, base, so that drift affects
+  both.
+* Recordings can be compared too: two baselines, or two run directories or sets of runs. These did not alternate, so their
+  times say less, and a single run on a side never decides.
+* A real run that breaks a rule is a violation, and is not retried.
 """
 
 from __future__ import annotations
@@ -28,8 +28,7 @@ from nemesis.plan import SECOND, Disk, Plan, Workload, encode_plan
 from nemesis.strategies.torture import TIMING
 
 PAIRS = 32
-"""Runs of the same code on two cores differ by an eighth. With so many pairs a loss of a fifth is found
-(docs/measured.md)."""
+"""Runs of the same code on two cores differ by an eighth. This many pairs detect a loss of a fifth (docs/measured.md)."""
 RUN_NS = SECOND
 RUN_ENDS_S = 120.0
 VIRTUAL_ENDS_S = 1800.0
@@ -37,8 +36,7 @@ Say = Callable[[str], None]
 
 
 def wall_plan(duration_ns: int = RUN_NS) -> Plan:
-    """The load that is timed: writes in a closed loop, without faults, with logs in memory so that the disk does not
-    matter."""
+    """The timed load: closed-loop writes without faults, with logs in memory so that the disk does not matter."""
     return Plan(
         name="compare",
         duration_ns=duration_ns,
@@ -65,7 +63,7 @@ def compare_revisions(
     jobs: int = 1,
     say: Say = lambda text: None,
 ) -> GateResult:
-    """Run both and compare. Raises UserError if one of them is no revision that can be run."""
+    """Run both and compare. Raises UserError if either is not a runnable revision."""
     comparisons: list[Comparison] = []
     broken: list[Broken] = []
     unknown: list[str] = []
@@ -171,7 +169,7 @@ def _said(found: Broken | str) -> str:
 
 
 def figures_of(metrics: dict[str, Any]) -> WallFigures:
-    """Of a run's results. Raises KeyError if no operation succeeded."""
+    """Raises KeyError if no operation succeeded."""
     latency = metrics["latency_ns"]["ok"]
     return WallFigures(metrics["throughput_per_s"], latency["p50"], latency["p99"])
 
@@ -180,9 +178,8 @@ def figures_of(metrics: dict[str, Any]) -> WallFigures:
 
 
 def recorded(path: Path) -> Baseline | list[Results] | None:
-    """What ``path`` holds: a baseline, or runs (one, or those up to two levels below, by time). None: neither.
-
-    Raises UserError if it is another file."""
+    """The baseline at ``path``, or the runs up to two levels below it by time; None if neither. Raises UserError for other
+    files."""
     if path.name == "results.json":
         path = path.parent
     if path.is_file():
@@ -199,7 +196,7 @@ def recorded(path: Path) -> Baseline | list[Results] | None:
 def compare_recorded(
     base_name: str, base: Baseline | list[Results], head_name: str, head: Baseline | list[Results], *, hard_wall: bool
 ) -> GateResult:
-    """Two baselines, or two sets of runs. Raises UserError if the sides are of two kinds, or of other plans."""
+    """Compare two baselines, or two sets of runs. Raises UserError if the sides differ in kind or in plans."""
     if isinstance(base, Baseline) and isinstance(head, Baseline):
         if base.plans_hash != head.plans_hash or len(base.figures) != len(head.figures):
             raise UserError(
@@ -243,10 +240,7 @@ def _wall_figures(name: str, runs: Sequence[Results]) -> list[WallFigures]:
 def repeated_runs(
     repository: Path, count: int, duration_ns: int, say: Say, kept: Path | None = None
 ) -> list[WallFigures]:
-    """``count`` real runs of the working tree, one after the other. Raises HarnessFault if one fails.
-
-    ``kept``: a file of finished runs, one a line; those that it holds count, new ones are appended.
-    """
+    """``count`` consecutive real runs of the working tree, resuming from and appending to ``kept``. Raises HarnessFault."""
     found = [] if kept is None else read_runs(kept)
     with (
         checked_out(WORKING_TREE, repository) as revision,
@@ -269,7 +263,7 @@ def repeated_runs(
 
 
 def read_runs(kept: Path) -> list[WallFigures]:
-    """The runs of such a file, none if there is no file. Raises UserError if it is something else."""
+    """The runs in a ``kept`` file; empty if it is missing. Raises UserError if it is another file."""
     if not kept.exists():
         return []
     try:

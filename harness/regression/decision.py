@@ -1,13 +1,12 @@
-"""The decisions of the regression gate: newer code (head) against older code (base), metric by metric, from figures
-alone.
+"""The regression gate's decisions: newer code (head) against older code (base), metric by metric.
 
 Rules
 * The unit is the plan (virtual time) or the run (wall clock), never the operation.
-* *Worse* needs three things: the whole interval of the ratio lies beyond a limit named beforehand, a test that all
-  metrics share agrees (Holm), and the loss is larger than the difference between runs of base, where that is known.
-* *Cannot tell* is a decision of its own: the interval is so wide that a slowdown of ``TO_SEE`` could hide in it.
-  Nothing counts as equal because it was measured badly.
-* All ratios are head / base of a quantity of which less is better.
+* *Worse* needs three things: the whole interval of the ratio lies beyond a predefined limit, a test corrected for all
+  metrics (Holm) agrees, and the loss is larger than the difference between runs of base, where that is known.
+* *Cannot tell* is a decision of its own: the interval is so wide that a slowdown of ``TO_SEE`` could hide in it. Nothing
+  counts as equal because it was measured badly.
+* All ratios are head / base of a quantity where lower is better.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ from reports.wording import count, span
 TO_SEE = 0.20
 """A slowdown that must not be missed."""
 ALPHA_VIRTUAL = 0.005
-"""Chance that some metric of virtual time raises an alarm without a change. The limits make it smaller still."""
+"""The false-alarm probability over all virtual-time metrics. The limits reduce it further."""
 ALPHA_WALL = 0.05
 
 Decision = Literal["same", "better", "worse", "unknown"]
@@ -47,8 +46,6 @@ DECISION_WORDS: dict[str, str] = {
 
 
 class Finding(msgspec.Struct, frozen=True):
-    """What is known of one metric."""
-
     metric: str
     base: str
     """A typical value of base, with its unit."""
@@ -56,7 +53,7 @@ class Finding(msgspec.Struct, frozen=True):
     decision: Decision
     sentence: str
     interval: RatioInterval | None
-    """None: counted, not a ratio; or too little to compare."""
+    """None for a count, or if there is too little data."""
     noise: RatioInterval | None = None
     """Base against base."""
     pairs: tuple[float, ...] = ()
@@ -64,13 +61,11 @@ class Finding(msgspec.Struct, frozen=True):
 
 
 class Comparison(msgspec.Struct, frozen=True):
-    """All metrics of one kind."""
-
     kind: Literal["virtual time", "wall clock"]
     hard: bool
     """Its decisions count for the exit code."""
     unit: str
-    """What a pair is."""
+    """What is paired: plans or runs."""
     findings: tuple[Finding, ...]
     notes: tuple[str, ...] = ()
 
@@ -89,16 +84,14 @@ class Broken(msgspec.Struct, frozen=True):
 
 
 class GateResult(msgspec.Struct, frozen=True):
-    """The result of the gate."""
-
     base: str
     head: str
     schedules: int
-    """Simulated with all oracles."""
+    """The number of runs simulated with all oracles."""
     broken: tuple[Broken, ...]
     comparisons: tuple[Comparison, ...]
     unknown: tuple[str, ...] = ()
-    """Why something hard could not be compared at all."""
+    """Why a deciding comparison could not be made."""
     interrupted: bool = False
 
     @property
@@ -113,12 +106,12 @@ class GateResult(msgspec.Struct, frozen=True):
         return 3 if self.unknown or self._untold else 0
 
     def _names(self, decision: Decision, *, hard: bool) -> list[str]:
-        """Metrics of which that was decided, in the hard or in the advisory comparisons."""
+        """The metrics with this decision, in the hard or the advisory comparisons."""
         return [name for one in self.comparisons if one.hard is hard for name in one.having(decision)]
 
     @property
     def _untold(self) -> list[str]:
-        """Metrics that should decide and cannot. If only advisory ones were compared, those."""
+        """The inconclusive deciding metrics, or the advisory ones if nothing else was compared."""
         return self._names("unknown", hard=any(one.hard for one in self.comparisons))
 
     @property
@@ -147,7 +140,7 @@ class GateResult(msgspec.Struct, frozen=True):
 
 
 class VirtualMetric(msgspec.Struct, frozen=True):
-    """A positive quantity of a plan, of which less is better. ``value`` is None where the plan shows none."""
+    """A positive per-plan quantity, where lower is better. ``value`` is None if a plan has none."""
 
     name: str
     about: str
@@ -189,7 +182,7 @@ VIRTUAL: tuple[VirtualMetric, ...] = (
 )
 LOST_FLOOR = 0.05
 NEVER_AT_LEAST = 3
-"""So many more plans must never recover before it counts: with fewer, no test can tell."""
+"""The fewest additional plans that must never recover. Fewer cannot be significant."""
 
 
 def compare_virtual(
@@ -234,7 +227,7 @@ def _ratio_of_plans(
 
 
 def _lost(base: Sequence[Figures], head: Sequence[Figures], confidence: float, resamples: int) -> Finding:
-    """Compared by the share that fails: the ratio of two shares near 1 says nothing."""
+    """Compares failure shares, because the ratio of two success shares near 1 says nothing."""
     befores, afters = ([(one.wanted - one.succeeded, one.wanted) for one in side] for side in (base, head))
     if len(befores) < PAIRS_AT_LEAST or not sum(whole for _, whole in befores) or not sum(whole for _, whole in afters):
         return Finding(LOST, "-", "-", "unknown", _too_few(len(befores), "plan"), None)
@@ -254,7 +247,7 @@ def _never(base: Sequence[Figures], head: Sequence[Figures]) -> Finding:
 
 
 def _never_p(base: Sequence[Figures], head: Sequence[Figures]) -> float:
-    """Plan by plan: how often head never recovers in more runs than base, and the other way round."""
+    """The p-value of a paired test on how many runs of each plan never recover."""
     more = sum(after.never_recovered > before.never_recovered for before, after in zip(base, head, strict=True))
     less = sum(after.never_recovered < before.never_recovered for before, after in zip(base, head, strict=True))
     return sign_test(less, more) if more - less >= NEVER_AT_LEAST else 1.0
@@ -283,13 +276,13 @@ WALL: tuple[WallMetric, ...] = (
     WallMetric("latency p50", "of a closed loop", 0.05, lambda run: run.p50_ns, span),
     WallMetric("latency p99", "of a closed loop", 0.10, lambda run: run.p99_ns, span),
 )
-"""Few, and named beforehand: each further metric makes all others less certain."""
+"""Few and predefined, because each further metric weakens the test of all others."""
 
 
 def compare_wall(
     base: Sequence[WallFigures], head: Sequence[WallFigures], *, hard: bool = False, resamples: int = 4000
 ) -> Comparison:
-    """Pair by pair: the n-th run of base and the n-th of head stood side by side, now one first, now the other."""
+    """Compare pairwise. The n-th runs of base and head were adjacent, in alternating order."""
     drafts = []
     for metric in WALL:
         befores, afters = [metric.value(run) for run in base], [metric.value(run) for run in head]
@@ -316,7 +309,7 @@ def compare_wall(
 
 
 def _base_against_base(values: Sequence[float], floor: float, resamples: int) -> RatioInterval | None:
-    """Each run of base against the next one, in both orders: how large differences are without any change."""
+    """The noise: each run of base against the next, in both orders."""
     if len(values) <= PAIRS_AT_LEAST:
         return None
     ordered = [(one, other) if place % 2 else (other, one) for place, (one, other) in enumerate(pairwise(values))]

@@ -38,26 +38,24 @@ PLANS = HERE / "plans.jsonl"
 BASELINE = HERE / "metrics.json"
 SALTS = 3
 SALTS_APART = 1_000_000
-"""Between the seeds of two salts of one plan; seeds of plans are smaller."""
+"""The distance between the seeds of two salts. Plan seeds are smaller."""
 FAMILIES = (("takeover", 140), ("jepsen", 60), ("portfolio", 40))
-"""Strategy -> how many of the stored plans it drew. Most have faults with time to recover."""
+"""(strategy, how many of the stored plans it generated). Most leave time to recover from their faults."""
 FIRST_SEED = 500_000
 """Seeds that no campaign of CI uses."""
 KEPT_AT_MOST = 5
-"""Run directories of runs that broke a rule."""
+"""The most run directories kept for violations."""
 
 Progress = Callable[[int, int], None]
 """(runs finished, runs in all)"""
 
 
 class Baseline(msgspec.Struct, frozen=True):
-    """What the gate compares with."""
-
     schema_version: int
     plans_hash: str
     salts: int
     figures: tuple[Figures, ...]
-    """Of each plan, in the order of the plans' file."""
+    """One for each plan, in file order."""
 
 
 class Measurement(msgspec.Struct, frozen=True):
@@ -76,12 +74,12 @@ class Measurement(msgspec.Struct, frozen=True):
 
 
 def draw_plans() -> list[Plan]:
-    """The plans to store. The same each time for the same strategies."""
+    """The plans to store. They change only with the strategies."""
     return [generate(strategy, FIRST_SEED + number) for strategy, count in FAMILIES for number in range(count)]
 
 
 def write_plans(plans: Sequence[Plan], path: Path) -> None:
-    """One line each; what is as the default says is left out."""
+    """One plan per line, omitting defaults."""
     default = msgspec.to_builtins(Plan())
     lines = [msgspec.json.encode(_beyond(default, msgspec.to_builtins(plan))) for plan in plans]
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -89,7 +87,7 @@ def write_plans(plans: Sequence[Plan], path: Path) -> None:
 
 
 def _beyond(default: dict[str, Any], given: dict[str, Any]) -> dict[str, Any]:
-    """What differs from the default, also within parts of the plan."""
+    """The fields that differ from the default, recursively."""
     kept = {}
     for name, value in given.items():
         if name not in default or value != default[name]:
@@ -147,7 +145,6 @@ def read_baseline(path: Path) -> Baseline:
 
 
 def run_plan(plan: Plan, salts: tuple[int, ...]) -> tuple[Measured, ...]:
-    """What a worker does."""
     return tuple(measure(salted(plan, salt)) for salt in salts)
 
 
@@ -185,7 +182,7 @@ def measure_all(
 
 
 def broken_runs(plans: Sequence[Plan], measured: Measurement, store: Path | None) -> tuple[Broken, ...]:
-    """The runs that broke a rule; the first of each rule, and few in all, are kept in ``store`` as run directories."""
+    """The runs that broke a rule. The first of each rule is kept in ``store``, up to ``KEPT_AT_MOST``."""
     found: list[Broken] = []
     kept: set[str] = set()
     for number, (plan, many) in enumerate(zip(plans, measured.runs, strict=False), 1):
@@ -210,7 +207,7 @@ def _keep(plan: Plan, one: Measured, store: Path) -> Path:
 
 
 def planted(plans: Sequence[Plan], mutant: Plant | None) -> list[Plan]:
-    """The plans with a bug planted, to see what the gate makes of it."""
+    """The plans with a bug planted, for testing the gate itself."""
     return list(plans) if mutant is None else [msgspec.structs.replace(plan, mutant=mutant) for plan in plans]
 
 

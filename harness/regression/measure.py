@@ -80,7 +80,7 @@ def figures_of(plan: Plan, history: Sequence[Operation], faults: Sequence[FaultE
 
 
 def _latencies(history: Sequence[Operation], until_ns: int) -> tuple[int, list[int]]:
-    """How many operations were wanted before ``until_ns``, and the latencies of those that succeeded, ascending."""
+    """How many operations were due before ``until_ns``, and the sorted latencies of those that succeeded."""
     intended: dict[tuple[int, int], int] = {}
     latencies = []
     for row in history:
@@ -93,7 +93,7 @@ def _latencies(history: Sequence[Operation], until_ns: int) -> tuple[int, list[i
 
 
 def episodes(faults: Sequence[FaultEvent], healed_ns: int) -> list[tuple[int, int]]:
-    """(begin, end) of every fault of the plan that hit somebody, ended at the latest by the final heal."""
+    """(begin, end) of every planned fault that hit a node. The final heal ends them all."""
     begun: dict[int, int] = {}
     ended: dict[int, int] = {}
     for row in faults:

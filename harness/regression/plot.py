@@ -1,9 +1,6 @@
-"""compare.png: head against base, one line a metric: the ratio with its interval, every pair, the floor, the noise.
+"""compare.png: one row per metric, with the ratio of head to base, its interval, every pair, the limit and the noise.
 
-Rules
------
-* It stands alone: verdict, both versions, units and counts are in it; same comparison, same bytes.
-* All ratios are of quantities of which less is better: right of the floor is worse. Shapes say what colours say.
+The picture is self-contained and deterministic. Right of the limit is worse, and shapes repeat what colours say.
 """
 
 from __future__ import annotations
@@ -34,13 +31,12 @@ DECISION_MARKERS = {"same": "o", "better": "<", "worse": "X", "unknown": "s"}
 TICKS = (0.8, 0.9, 1.0, 1.1, 1.2, 1.3)
 FAR_TICKS = (0.25, 0.5, 1.0, 1.5, 2.0, 3.0, 4.0)
 LOWEST, HIGHEST = 0.25, 4.0
-"""Ratios beyond are drawn at the edge."""
+"""Ratios outside this range are drawn at the edge."""
 PAIRS_AT_MOST = 400
 ROW_INCHES = 0.62
 
 
 def compare_png(result: GateResult) -> bytes:
-    """The picture of everything that was compared."""
     drawn = [one for one in result.comparisons if one.findings]
     lines = textwrap.wrap(ascii_shown(result.sentence, 330), 118)
     heights = [max(1, len(one.findings)) * ROW_INCHES for one in drawn] or [ROW_INCHES]

@@ -1,7 +1,6 @@
-"""Two versions of this project side by side: each git revision in a worktree of its own, run as a process of its own.
+"""Runs git revisions of this project side by side, each in its own worktree and process. ``.`` is the working tree.
 
-A revision is whatever git calls one; ``.`` is the working tree as it stands. Nothing of the other version is imported: it is
-asked through its command line, and its import path is its own tree.
+Nothing is imported from the other version: it is run through its command line, with its own tree as the import path.
 """
 
 from __future__ import annotations
@@ -29,15 +28,13 @@ class Revision(msgspec.Struct, frozen=True):
     """A version of this project, checked out at ``tree``."""
 
     name: str
-    """As the user called it."""
+    """As the user wrote it."""
     commit: str
-    """Short hash; ``+`` behind it: the working tree, which may differ."""
+    """The short hash, followed by ``+`` for the working tree."""
     tree: Path
 
 
 class Answer(msgspec.Struct, frozen=True):
-    """What a command of some revision came to."""
-
     exit_code: int
     told: dict[str, Any]
     """Its one JSON object; empty if it printed none."""
@@ -46,8 +43,7 @@ class Answer(msgspec.Struct, frozen=True):
 
 @contextmanager
 def checked_out(name: str, repository: Path) -> Iterator[Revision]:
-    """``name`` in a worktree that goes away afterwards; the working tree itself for ``.``. Raises UserError if there is no
-    such revision, or if it cannot be run."""
+    """Check out ``name`` in a temporary worktree, or use the working tree for ``.``. Raises UserError if it cannot be run."""
     top = Path(_git(repository, "rev-parse", "--show-toplevel"))
     if name == WORKING_TREE:
         yield Revision(name, _git(top, "rev-parse", "--short", "HEAD") + "+", top)
@@ -88,7 +84,7 @@ def _check_import_path(revision: Revision) -> None:
 
 
 def _python(tree: Path, arguments: Sequence[str], timeout_s: float) -> subprocess.CompletedProcess[str]:
-    """This interpreter on the code of that tree."""
+    """Run this interpreter on that tree's code."""
     return subprocess.run(
         [sys.executable, *arguments],
         cwd=tree,

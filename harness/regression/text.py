@@ -1,4 +1,4 @@
-"""What the regression gate found, for readers: a table for the terminal, Markdown, JUnit XML."""
+"""The regression gate's result as a terminal table, Markdown or JUnit XML."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def _blocks(result: GateResult) -> Iterator[str]:
 
 
 def junit_xml(result: GateResult) -> str:
-    """One case for safety and one for each metric; an advisory loss is told, but passes."""
+    """One case for safety and one for each metric. An advisory loss is reported, but passes."""
     cases = [_safety(result)]
     cases += [_case(comparison, one) for comparison in result.comparisons for one in comparison.findings]
     cases += [_unknown(number, why) for number, why in enumerate(result.unknown, 1)]

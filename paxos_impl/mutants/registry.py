@@ -1,4 +1,4 @@
-"""Planted bugs: what a mutant is, how one is found, how it is planted.
+"""Planted bugs: how a mutant is defined, looked up and planted.
 
 A mutant is a subclass of one class of the protocol code that overrides one rule method in about ten lines::
 
@@ -6,13 +6,13 @@ A mutant is a subclass of one class of the protocol code that overrides one rule
     from paxos_impl.mutants.registry import mutant
 
     @mutant("X1", "a promise is forgotten when it is given", rule="P1a", paper="Paxos Made Simple, 2.2",
-            breaks="A", source="own", oracle="promise", seen_in="any world with kills")
+            breaks="A", source="own", oracle="promise", seen_in="any backend with kills")
     class PromiseNotKept(Acceptor):
         def log_promise(self, ballot):
             pass
 
-Such a class may stand in a file of your own: ``--mutant FILE.py:X1``. A bug that needs two classes gives the second one
-the same id. Two mutants are planted together as ``A01+P05``.
+Such a class may be in a file of your own: ``--mutant FILE.py:X1``. A bug that needs two classes gives the second one the
+same id. Two mutants are planted together as ``A01+P05``.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ from paxos_impl.parts import CORRECT, Parts
 
 DEPLOYMENTS = ("collapsed", "classic")
 MARKED = "__mutants__"
-"""Name in a module for all classes that were marked in it, also those whose name another one took."""
+"""The module attribute that lists every marked class, including those shadowed by a later class of the same name."""
 FAMILIES = (
     "acceptor",
     "proposer",
@@ -60,7 +60,7 @@ FAMILIES = (
 
 
 class MutantError(ValueError):
-    """A planted bug that cannot be found or planted; the text says what there is."""
+    """A planted bug cannot be found or planted. The message lists the alternatives."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -87,7 +87,7 @@ class Mutant:
 
     @property
     def source_hash(self) -> str:
-        """SHA-256 of its text (``source``): a plan that was made with another one would reproduce something else."""
+        """The SHA-256 of its source. A plan made with a different source would not reproduce."""
         return _source_hash(tuple(class_ for _, class_ in self.classes))
 
 
@@ -134,7 +134,7 @@ def mutant(
 
 
 def _must_be_sound(id_: str, deployments: tuple[str, ...]) -> None:
-    """What other text is made of, and what is matched word by word, is refused here and not missed later."""
+    """Reject ids with separator characters and unknown deployments early."""
     if not id_ or any(one in "+:," for one in id_):
         raise MutantError(f"the id {id_!r} is not one: write at least one character, and none of + : ,")
     if not deployments or not set(deployments) <= set(DEPLOYMENTS):
@@ -150,7 +150,7 @@ def place_of(class_: type) -> str:
 
 
 def _must_override(class_: type, place: str) -> None:
-    """A class that overrides nothing is the correct code under another name: a misspelt rule, most likely."""
+    """A class that overrides nothing is just the correct code, most likely because of a misspelt method."""
     base = getattr(CORRECT, place)
     own = [name for one in class_.__mro__[: class_.__mro__.index(base)] for name in vars(one) if name[:2] != "__"]
     known = [name for name in dir(base) if not inspect.ismemberdescriptor(getattr(base, name))]
@@ -184,7 +184,6 @@ def mutants_of(module: ModuleType) -> dict[str, Mutant]:
 
 
 def all_mutants() -> dict[str, Mutant]:
-    """Every planted bug of the project, by id."""
     found: dict[str, Mutant] = {}
     for family in FAMILIES:
         if importlib.util.find_spec(f"paxos_impl.mutants.{family}") is not None:
@@ -196,13 +195,13 @@ _carried: dict[str, str] = {}
 
 
 def carry(path: str, text: str) -> None:
-    """Let ``load_file`` find ``text`` under that path: a file of another machine that travelled here with a plan."""
+    """Let ``load_file`` find ``text`` under that path, for a file that came with a plan from another machine."""
     _carried[path] = text
 
 
 @contextlib.contextmanager
 def held(names: Iterable[str]) -> Iterator[None]:
-    """Let the files that these names refer to stay what they are now: long work is not mixed up by who edits or removes one."""
+    """Pin the current text of the files that these names refer to, so that edits do not affect a long job."""
     before = dict(_carried)
     for name in names:
         _carried.update(files_of(name))
@@ -214,7 +213,7 @@ def held(names: Iterable[str]) -> Iterator[None]:
 
 
 def files_of(name: str) -> dict[str, str]:
-    """Path and text of every file that a name like ``FILE.py:ID`` refers to: what must travel with a plan."""
+    """Path -> text of every file in a name like ``FILE.py:ID``. A plan must carry these."""
     paths = [part.rpartition(":")[0] for part in name.split("+") if ":" in part]
     return {path: _text_of(Path(path)) for path in paths}
 
@@ -249,7 +248,7 @@ def _text_of(path: Path) -> str:
 def _import_text(path: Path, text: str, name: str) -> ModuleType:
     module = ModuleType(name)
     module.__file__ = f"<{name}>"
-    # Where inspect looks for the source of a class: the module by its name, its text by its file.
+    # ``inspect`` finds a class's module by name, and its text through linecache.
     sys.modules[name] = module
     linecache.cache[module.__file__] = (len(text), None, text.splitlines(keepends=True), module.__file__)
     try:
@@ -264,13 +263,13 @@ def _import_text(path: Path, text: str, name: str) -> ModuleType:
 
 
 def _line_of(error: BaseException, path: Path) -> str:
-    """Where in the file it was raised; nothing for what does not get so far, whose text tells the line itself."""
+    """The line of the file that raised the error; empty for a syntax error, whose message has the line."""
     lines = [frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == str(path)]
     return f", line {lines[-1]}" if lines else ""
 
 
 def find(name: str, source_hash: str = "") -> list[Mutant]:
-    """``A01``, ``A01+P05``, ``FILE.py:ID`` (also joined). A hash that does not fit is an error."""
+    """Look up ``A01``, ``A01+P05`` or ``FILE.py:ID``. Raises MutantError if ``source_hash`` does not match."""
     found = [_find_one(part) for part in name.split("+")]
     if source_hash and source_hash != hash_of(found):
         raise MutantError(

@@ -1,7 +1,7 @@
-"""The text of a planted bug, of which the hash is taken: what must be the same for a plan or a measurement to mean the same.
+"""The source text of a planted bug. Its hash decides whether a plan or a measurement is still valid.
 
-That of a bug of the project is the text of its classes. One of a file of one's own may rest on more of its file: helpers,
-constants, a class between, statements that change others. What is imported is not looked at.
+For a bundled bug this is the text of its classes. A user's bug also includes what it depends on in its file: helpers,
+constants, base classes and statements with side effects. Imports are not followed.
 """
 
 from __future__ import annotations
@@ -12,11 +12,10 @@ import linecache
 import sys
 
 OWN = "planted_"
-"""How the name of a module begins that was read from a file outside the project."""
+"""The name prefix of modules loaded from a user's file."""
 
 
 def text_of(classes: tuple[type, ...]) -> str:
-    """All that the bug of these classes rests on."""
     texts = [inspect.getsource(class_) for class_ in classes]
     if classes[0].__module__.startswith(OWN):
         texts += _rest_of(classes)
@@ -24,8 +23,7 @@ def text_of(classes: tuple[type, ...]) -> str:
 
 
 def _rest_of(classes: tuple[type, ...]) -> list[str]:
-    """The statements of their file that the classes need, in order: what they name, what that names, and so on; and all that
-    give nothing a name, for those are there for what they do."""
+    """The statements that the classes depend on, transitively, plus all statements that bind no name, in file order."""
     module = sys.modules[classes[0].__module__]
     lines = linecache.getlines(str(module.__file__))
     statements = [one for one in ast.parse("".join(lines)).body if not _says_nothing(one)]
@@ -48,7 +46,7 @@ def _says_nothing(one: ast.stmt) -> bool:
 
 
 def _bound(one: ast.stmt) -> set[str]:
-    """The names that a definition or an assignment gives."""
+    """The names that a definition or an assignment binds."""
     if isinstance(one, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef):
         return {one.name}
     if not isinstance(one, ast.Assign | ast.AnnAssign):

@@ -1,4 +1,4 @@
-"""Known bugs that cannot be planted yet, each with the feature it waits for; and pairs of mutants that bite together."""
+"""Known bugs that do not apply to this Paxos, and pairs of mutants that fail only together."""
 
 from __future__ import annotations
 
@@ -15,15 +15,12 @@ class Waiting(NamedTuple):
 
 
 class Pair(NamedTuple):
-    """Mutants planted together. ``ids``: joined by ``+``; ``why`` they bite."""
+    """Mutants planted together. ``ids``: joined by ``+``; ``why``: how they interact."""
 
     ids: str
     why: str
 
 
-LEASES = "leader leases"
-READ_INDEX = "reads by read index"
-MEMBERS = "members that are added and removed by decree"
 AT_ONCE = "members that count before their decree is chosen: here they count a window later"
 
 WAITING: tuple[Waiting, ...] = (
@@ -34,7 +31,6 @@ WAITING: tuple[Waiting, ...] = (
         "a second file of state: one log holds both",
     ),
     Waiting("L06", "recovery replays the log over live state", "etcd PR 13967", "a store that keeps its state on disk"),
-    Waiting("E12", "step-down timer coarser than the lease", "sofa-jraft PR 34", f"a planted version: {LEASES} exist"),
     Waiting("C08", "a restarted client uses its number again", "own", "faults that restart client processes"),
     Waiting(
         "S01",
@@ -65,8 +61,8 @@ WAITING: tuple[Waiting, ...] = (
 )
 
 PAIRS: tuple[Pair, ...] = (
-    Pair("LQ1+P28", "the second value replaces the first without a word: agreement must be seen from outside"),
-    Pair("TQ1+A03", "what an earlier life said without having it on disk is believed"),
+    Pair("LQ1+P28", "a second chosen value silently replaces the first, so only an outside check sees it"),
+    Pair("TQ1+A03", "an unsynced message from an earlier incarnation is accepted"),
     Pair("E14+P03", "without pre-vote a ballot used before the restart is prepared again"),
-    Pair("AQ2+EQ4", "a promise that was lost is never given again, and the ballot is never given up"),
+    Pair("AQ2+EQ4", "a lost promise is never resent, and the ballot is never abandoned"),
 )

@@ -1,4 +1,4 @@
-"""Where the record stands that an agent's log synced last: the one whose damage no log can tell from a torn write."""
+"""Locates the last synced record of a log, where damage is indistinguishable from a torn write."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Damages one entry of the state that an agent has in memory, from outside of its code: the fault ``rot``.
+"""The fault ``rot``: damages one entry of an agent's in-memory state, from outside its code.
 
-The new value stands in the place of the old one, and nothing else changes: no digest, no log, no copy that was made before.
-Spared is the epoch, which is no client's: a leader with a wrong one would call operations failed that others execute.
+Only that entry changes, not any digest, log or earlier copy. The epoch is spared, because a leader with a wrong epoch would
+report operations as failed that others execute.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from paxos_impl.process.host import learner_of
 from paxos_impl.sessions import FORGOTTEN
 
 HIGH_BIT = 1 << 40
-"""Flipped in a number. A small change would give one that a counter may reach by itself."""
+"""The bit flipped in a number. A small change could give a value that a counter reaches anyway."""
 NOTHING: Evidence = {"nothing": "this agent has no such entry"}
 
 
 def damage(node: Node, part: str, seed: str, trace: Trace) -> Evidence:
-    """Change one value (``entry``) or one kept answer (``session``). Traces and returns after which slot, what, and how it is
-    now."""
+    """Change one value (``entry``) or one stored result (``session``). Traces and returns the slot, the place and the new
+    value."""
     learner = learner_of(node.agent)
     found = NOTHING if learner is None else _damage(learner, part, seed)
     if "after" in found:
@@ -50,7 +50,7 @@ def _damage(learner: Learner, part: str, seed: str) -> Evidence:
 
 
 def changed_anywhere(value: Any, draw: Random) -> Any:
-    """Any item of a list, or any character of a text."""
+    """Change a random item of a list, or a random character of a string."""
     if not isinstance(value, list | str) or not value:
         return changed(value)
     end = draw.randint(1, len(value))
@@ -58,7 +58,7 @@ def changed_anywhere(value: Any, draw: Random) -> Any:
 
 
 def changed(value: Any) -> Any:
-    """Another value of the same kind, which no client has written. The old one stays as it is, since others may have it too."""
+    """A new value of the same type that no client has written. The old object is not mutated, because it may be shared."""
     if isinstance(value, str):
         return value[:-1] + ("?" if value.endswith("!") else "!")
     if isinstance(value, dict):
@@ -77,14 +77,14 @@ def look(node: Node, found: Evidence, trace: Trace) -> None:
 
 
 def is_there(node: Node, found: Evidence) -> bool:
-    """Whether that entry is still as ``damage`` has left it."""
+    """Whether the entry is still as ``damage`` left it."""
     learner = learner_of(node.agent)
     if learner is None:
         return False
     if "key" in found:
         now, left = learner.machine.store.data.get(found["key"]), found["value"]
         if isinstance(now, list) and isinstance(left, list):
-            now = now[: len(left)]  # an append mends nothing
+            now = now[: len(left)]  # an append repairs nothing
         return bool(now == left)
     session = learner.machine.sessions.get(found["client"])
     return session is not None and session.seq == found["seq"] and bool(session.result == found["answer"])

@@ -49,8 +49,7 @@ def check(case: Case) -> CheckResult:
 
 
 def _walk(case: Case, learner: Learner, rows: list[AgentEvent]) -> list[Violation]:
-    """Violations in the slots that one incarnation applied. What it replays during recovery may come before its
-    ``started`` row."""
+    """Violations in the slots that one incarnation applied. Slots replayed in recovery may precede its ``started`` row."""
     found: list[Violation] = []
     position: int | None = None
     for row in rows:

@@ -73,7 +73,7 @@ def failed_disks(case: Case) -> list[str]:
 
 
 def without_memory(case: Case) -> set[str]:
-    """Agents that take no part at the end, since a fault of the plan took their memory. It is not enough that they say so."""
+    """Agents that abstain at the end because a fault really destroyed their memory. Their own claim is not enough."""
     last: dict[str, tuple[int, bool]] = {}
     for (name, incarnation), rows in case.trace.items():
         if incarnation > last.get(name, (-1, False))[0]:
@@ -84,8 +84,7 @@ def without_memory(case: Case) -> set[str]:
 
 
 def lost_majority(case: Case) -> list[str]:
-    """If so many voters take no part that the others are no quorum: nobody may know any more what was chosen, and nothing new
-    can be."""
+    """The abstaining voters, if the rest are no quorum. What was chosen may then be lost, and nothing new can be chosen."""
     names, forgetful = case.roster.names, without_memory(case)
     known = max((slot for name, slot in final_positions(case).items() if name not in forgetful), default=0)
     lost = [names[one] for one in electorate_of(case).left_without_quorum(known + 1, [*map(names.index, forgetful)])]
@@ -97,8 +96,7 @@ def lost_majority(case: Case) -> list[str]:
 
 
 def killed_by_others(case: Case, since_ns: int = 0) -> list[str]:
-    """Agents that were ended neither by the plan nor by their own code, but for example by the system when memory ran
-    out."""
+    """Agents killed neither by the plan nor by their own code, for example by the out-of-memory killer."""
     return [
         f"{event.targets[0]} was {event.evidence['meaning']}, not by the harness"
         for event in case.faults
@@ -107,7 +105,7 @@ def killed_by_others(case: Case, since_ns: int = 0) -> list[str]:
 
 
 def excused(result: CheckResult, outside: list[str]) -> CheckResult:
-    """If something that no cluster could stand broke this one (``outside``), violations prove nothing against it."""
+    """Discount violations if a cause that no cluster could survive (``outside``) was present."""
     if result.verdict is not Verdict.FAIL or not outside:
         return result
     return msgspec.structs.replace(
@@ -128,7 +126,7 @@ def _ends(case: Case) -> Iterator[tuple[str, int, Any]]:
 
 
 def _broken_by_plan(case: Case, name: str, time_ns: int, kinds: frozenset[str]) -> bool:
-    """Whether one of these faults began on that agent before."""
+    """Whether one of these faults had begun on that agent by then."""
     return any(
         event.edge == "begin" and event.kind in kinds and name in event.targets and event.time_ns <= time_ns
         for event in case.faults

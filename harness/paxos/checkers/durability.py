@@ -2,8 +2,8 @@
 
 At the end of a run the power of all agents is cut and they restart. Where each one began then (``started.commit``), and
 what it installed and applied since, shows what came back. An acknowledged write must be covered by the final state of a
-majority of the learners. If a disk was really full, or a majority of the disks was lost, nobody can tell. A write that is
-lost looks the same as one that is not learned again in time: in both cases clients cannot have it.
+majority of the learners. If a disk was really full, or a majority of the disks was lost, the result is inconclusive. A
+write that is lost looks the same as one that is not learned again in time: in both cases clients cannot have it.
 
 Rules
 -----
@@ -31,7 +31,7 @@ def check(case: Case) -> CheckResult:
     acknowledged = case.acknowledged
     positions = final_positions(case)
     counted = set(case.roster.learner_names)
-    if changes_members(case.plan):  # who was removed, or is still to be added, need not hold anything
+    if changes_members(case.plan):  # removed nodes and spares need not hold anything
         counted = {case.roster.names[one] for one in electorate_of(case).latest.agents}
     needed = len(counted) // 2 + 1
     covered = sorted((slot for name, slot in positions.items() if name in counted), reverse=True)

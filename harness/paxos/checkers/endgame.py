@@ -22,13 +22,11 @@ from harness.record.rows import AgentEvent, FaultEvent, Operation, RecordedRun
 from nemesis.plan import Plan
 
 CHECKS = SIMULATED
-"""Those of the registry that judge what is in memory, too."""
+"""The registered checkers that also work on the in-memory record."""
 
 
 class Ledger:
-    """What the checks at the end need to know of the agents. ``handlers`` are called beside those of the online checks.
-    Those in ``first`` are called only for the first event of each slot; the positions of agents come from the online
-    checks, which see every slot."""
+    """Collects what the final checks need. ``handlers`` see every event, and ``first`` only the first event of each slot."""
 
     def __init__(self, names: Mapping[int, str], learners: frozenset[int]) -> None:
         self.names = names
@@ -44,11 +42,11 @@ class Ledger:
         """Agent -> slots up to this are cut from its log."""
         self.floor_before_cut: dict[int, int] = {}
         self.leaders: list[tuple[int, int]] = []
-        """(time, agent) of each beginning leadership."""
+        """(time, agent) of each election won."""
         self.damaged: list[tuple[int, int]] = []
-        """(time, agent) whenever one finds that its state is damaged, or may be."""
+        """(time, agent) whenever an agent finds its state damaged or in doubt."""
         self.forgetful: set[int] = set()
-        """Agents that take no part since they lost their memory."""
+        """Agents that abstain because they lost their memory."""
         self.first = {"chosen": self.on_chosen, "applied": self.on_applied}
         self.handlers = {
             "installed": self.on_installed,
@@ -156,7 +154,7 @@ def case_of(
 
 
 def judge(case: Case) -> list[Violation]:
-    """All violations that the end of a run shows. In memory nothing is lost, so what is missing was never there."""
+    """All violations that the end of a run shows. Nothing is lost in memory, so a missing row is a violation."""
     found: list[Violation] = []
     for check in CHECKS:
         found.extend(check(case).violations)

@@ -1,11 +1,9 @@
-"""Protocol rules in a recorded trace: the online checks (``all_oracles.py``), applied to the record in the order of
-time.
+"""Protocol rules in a recorded trace: the online checks (``all_oracles.py``), applied to the record in the order of time.
 
 They name the step that broke safety, often long before a client could notice. Where a trace ends at its limit or is
 missing, everything up to there is checked. A violation found is a violation; finding none is then INCONCLUSIVE.
 
-Some rules can be checked only while a simulated run goes on (``all_oracles.py`` lists them). Their violations are noted
-in the record.
+Some rules can be checked only while a simulated run goes on. Their violations are noted in the record.
 """
 
 from __future__ import annotations
@@ -44,7 +42,7 @@ def check(case: Case) -> CheckResult:
         for row in events
         if until is None or row.time_ns < until
     ]
-    rows.sort(key=lambda item: item[:2])  # stable: one file keeps its order; traced steps before what they decided
+    rows.sort(key=lambda item: item[:2])  # stable: each file keeps its order, and steps precede their decisions
     cut_ns, situations = None if case.final_cut is None else case.final_cut[0], None
     for time_ns, _, agent, incarnation, row in rows:
         if situations is None and cut_ns is not None and time_ns >= cut_ns:

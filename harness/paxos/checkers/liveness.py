@@ -1,19 +1,18 @@
 """Liveness: after the final heal, within ``plan.settle_ns``, every client gets answers and all learners catch up.
 
-* *Progress*: each client that asked for anything after the heal got at least one answer in time. An expired session is
-  no lack of progress; whether it may have expired is checked by ``sessions``. The history does not always tell clients
-  of one process apart. Then the run's own count of clients that made progress decides (note ``settled``).
-* *Convergence*: after its last restart every learner covers all slots chosen before the heal, and all acknowledged
-  ones.
-* *Settled leadership* (only in the simulator, where no process is late by chance): some election timeouts after the
-  heal the leader does not change any more, and no client waits in vain. A slot that nobody has was never decided: a
-  *gap*. And logs have been cut as the snapshots allow.
+* *Progress*: each client that asked for anything after the heal got at least one answer in time. An expired session is no
+  lack of progress; whether it may have expired is checked by ``sessions``. The history does not always distinguish the
+  clients of one process. Then the run's own count of clients that made progress decides (note ``settled``).
+* *Convergence*: after its last restart every learner covers all slots chosen before the heal, and all acknowledged ones.
+* *Settled leadership* (only in the simulator, where no process is late by chance): some election timeouts after the heal
+  the leader does not change any more, and no operation times out. No undecided slot (*gap*) is left below a decided one,
+  and logs are compacted as the snapshots allow.
 
 What the machine itself broke (a disk that is really full, a kill by the system) excuses the cluster: INCONCLUSIVE. So do
 faults that took the disks of a majority of the voters.
 
-If the power of all agents is cut at the end, the time for convergence counts from their restart. Learners whose log a
-fault of the plan damaged may refuse to start, and nobody waits for them.
+If the power of all agents is cut at the end, the time for convergence counts from their restart. Learners whose log a fault
+of the plan damaged may refuse to start, and nobody waits for them.
 
 Rules
 -----
@@ -43,9 +42,9 @@ NAME = "liveness"
 SETTLED_TIMEOUTS = 10
 """Election timeouts after the heal within which the leadership must have settled."""
 NOT_TAKEN = "no leader took it"
-"""What it says if every attempt was refused until the client gave up."""
+"""The error of an operation whose every attempt was refused."""
 EXPIRED = "session expired"
-"""What it says if the cluster answered, but did not know the session any more."""
+"""The error of an operation whose session the cluster no longer knew."""
 SLOTS_ON_THE_WAY = 100
 """Slots that may be applied while a snapshot is written to disk."""
 LARGE_STATE_BYTES = 1 << 18
@@ -108,11 +107,11 @@ def _gap(case: Case) -> Iterable[Violation]:
 
 
 def _unsettled(case: Case, healed: int) -> list[Violation]:
-    """Leaders that are elected although everything was healed long ago: somebody deposes a healthy one."""
+    """Elections long after the heal, which mean that a healthy leader was deposed."""
     leaders = sorted(
         (row.time_ns, name) for (name, _), rows in case.trace.items() for row in rows if row.kind == "leader"
     )
-    # A leader whose memory was damaged gives up when that is noticed, which may be after the heal.
+    # A leader with damaged memory steps down when that is detected, which may be after the heal.
     noticed = [
         row.time_ns
         for rows in (*case.trace.values(), *case.decided.values())
@@ -120,7 +119,7 @@ def _unsettled(case: Case, healed: int) -> list[Violation]:
         if row.kind in ("state_damaged", "state_doubted")
     ]
     settled = max([healed, *noticed]) + SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns
-    # Not at the very end, when agents that were left broken return with what they knew before.
+    # Ignore the very end, when agents that were left broken return with stale state.
     late = [(time_ns, name) for time_ns, name in leaders if settled < time_ns < healed + case.plan.settle_ns]
     if not late:
         return []
@@ -137,8 +136,8 @@ def _unsettled(case: Case, healed: int) -> list[Violation]:
 
 
 def _given_up(case: Case, timeouts: list[Operation], healed: int) -> list[Violation]:
-    """An operation that got no answer although the leadership had time to settle before: its client waited in vain,
-    however well others were served. (An operation that was refused until then got its answer.)"""
+    """An operation that timed out after the leadership had time to settle, even if others succeeded. Refusals count as
+    answers."""
     settled = healed + SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns
     ended = {(row.process, row.seq): row.time_ns for row in timeouts if row.time_ns > settled}
     if not ended:
@@ -178,7 +177,7 @@ def _first_answers(asked: dict[int, list[Call]], healed: int) -> dict[str, int |
 
 
 def _is_answered(call: Call) -> bool:
-    """Also by the log's refusal of an operation that was bound to an earlier epoch."""
+    """The refusal of an operation bound to an old epoch counts as an answer."""
     return call.type == "ok" or call.error == OUTDATED
 
 
@@ -205,13 +204,13 @@ def _no_progress(
 
 
 def _too_late(case: Case, call: Call, deadline: int) -> bool:
-    """Asked so late that its client would still wait for the answer."""
+    """Invoked so late that its client would still be waiting."""
     return call.call_ns > deadline - min(case.plan.timing.operation_timeout_ns, 2 * case.plan.settle_ns // 5)
 
 
 def _given_up_early(case: Case, timeouts: list[Operation], healed: int, bound: int) -> set[tuple[int, int]]:
-    """(process, seq) of operations that were given up while the leadership was still settling. In the simulator the
-    load may be so small that the client does not ask again, so these say nothing."""
+    """(process, seq) of operations abandoned while the leadership was settling. Under a small load the client may not ask
+    again."""
     settled = healed + min(SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns, bound // 2)
     if not case.deterministic:
         return set()
@@ -220,8 +219,8 @@ def _given_up_early(case: Case, timeouts: list[Operation], healed: int, bound: i
 
 
 def _expired(case: Case) -> set[tuple[int, int]]:
-    """(process, seq) of operations that met an expired session. A client that got a new session after a lost answer has
-    left its old one behind, and that may push out another client's."""
+    """(process, seq) of operations whose session had expired. A session abandoned after a lost answer may evict another
+    client's."""
     return {(row.process, row.seq) for row in case.operations if row.type == "info" and row.error == EXPIRED}
 
 
@@ -249,8 +248,8 @@ def _not_settled(case: Case, healed: int, bound: int) -> Iterable[Violation]:
 
 
 def _left_broken(case: Case, healed: int) -> set[str]:
-    """Agents that a fault still separated from others after the heal. A link has two ends, and either may have fallen
-    behind; an agent cut off from many is alone in that."""
+    """Agents that a fault still isolated after the heal. Either end of a cut link may lag, unless one end is cut off from
+    many."""
     peers = {index: str(fault.params.get("peer", "")) for index, fault in enumerate(case.plan.faults)}
     left: set[str] = set()
     for row in case.faults:
@@ -279,8 +278,8 @@ def _apart(case: Case, healed: int) -> Iterable[Violation]:
 
 
 def _not_cut(case: Case, healed: int) -> Iterable[Violation]:
-    """Logs that only grow, although snapshots would allow to cut them. The last snapshots may not be durable yet, also
-    after a late catch-up. Classic acceptors keep what a majority of the learners may still miss."""
+    """Logs that keep growing although snapshots allow compaction. It allows for snapshots that are not durable yet, and for
+    what classic acceptors keep for lagging learners."""
     limits, roster = case.plan.limits, case.roster
     if not limits.snapshot_every or not case.positions_before_cut:
         return
@@ -305,10 +304,9 @@ def _not_cut(case: Case, healed: int) -> Iterable[Violation]:
 
 
 def _next_snapshot(case: Case, floor: int) -> int:
-    """The last slot at which a process that keeps all values above ``floor`` may have taken its next snapshot.
+    """The latest slot at which a process that keeps all values above ``floor`` takes its next snapshot.
 
-    While the state is small that is soon. That of a large one waits until what was chosen since weighs as much (here: twice,
-    since a state has sessions too), and then for the turn of that process.
+    A large state waits until the log has outgrown it (here: twice, to allow for sessions), and then for the process's turn.
     """
     covered = grown = 0
     covered_slot = floor + case.plan.limits.keep_slots

@@ -2,12 +2,11 @@
 
 Such an answer is wrong, but the protocol is not. It is excused only if all of this holds:
 
-* the agent that gave it is the one whose memory was damaged, and that was before;
+* it came from the damaged agent, after the damage;
 * the agreed log, replayed with exactly this entry changed after exactly that slot, gives this very answer;
 * the log without the damage does not.
 
-So whatever else is wrong with an answer stays a violation. That the damage is noticed in time is checked by
-``online/checksums.py``.
+Any other wrong answer remains a violation. That the damage is noticed in time is checked by ``oracles/checksums.py``.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ from harness.checkers.model import KNOWN, KeyValueModel, Outcome, difference
 from harness.record.rows import AgentEvent
 
 CURED = frozenset({"state_damaged", "installed"})
-"""Steps with which an agent has another state than the damaged one."""
+"""Steps that replace the damaged state."""
 
 
 def misled(case: Case) -> frozenset[int]:
@@ -79,7 +78,7 @@ def _by_an_entry(case: Case, calls: dict[int, Call], entry: dict[str, Any]) -> I
         wrong.state[entry["key"]] = entry["value"]
     read_up_to(1 << 62)
     yield from explained - sound
-    if case.plan.cluster.reads != "log":  # the log does not tell from which state a read was answered
+    if case.plan.cluster.reads != "log":  # the log does not show which state answered a read
         yield from (call.index for call in calls.values() if call.f == "read" and call.result in told.get(call.key, ()))
 
 
@@ -88,7 +87,7 @@ def _fits(call: Call, outcome: Outcome) -> bool:
 
 
 def _is_kept_answer(call: Call, entry: dict[str, Any]) -> bool:
-    """A retry was answered from the session, where another answer stands now."""
+    """A retry was answered with the damaged result in its session."""
     if (call.process, call.seq) != (entry["client"], entry["seq"]):
         return False
     answer = entry["answer"]
@@ -98,7 +97,7 @@ def _is_kept_answer(call: Call, entry: dict[str, Any]) -> bool:
 
 
 class RottenTimes:
-    """When the state of a learner was damaged, as the record has it."""
+    """The periods in which a learner's state was damaged, according to the record."""
 
     def __init__(self, decided: dict[Learner, list[AgentEvent]]) -> None:
         self._times: dict[Learner, tuple[int, int]] = {}
@@ -109,6 +108,6 @@ class RottenTimes:
                 self._times[learner] = (rows[begun].time_ns, next(cured, 1 << 62))
 
     def has(self, learner: Learner, time_ns: int) -> bool:
-        """Whether what this learner tells of its state then says nothing about the protocol."""
+        """Whether this learner's state was damaged at that time."""
         begin_ns, end_ns = self._times.get(learner, (0, -1))
         return begin_ns <= time_ns < end_ns

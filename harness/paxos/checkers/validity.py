@@ -26,7 +26,7 @@ ABOUT = "Only commands that a client requested are chosen, unaltered, and not be
 def check(case: Case) -> CheckResult:
     commands = 0
     most = case.plan.limits.batch_commands
-    # Each with its slot, and the place of the command in it.
+    # (slot, index in the slot, violation)
     broken: list[tuple[int, int, Violation]] = []
     for slot, chosen in case.log.items():
         if len(chosen.value) > most:
@@ -63,7 +63,7 @@ def asks_for(call: Call, command: Command) -> bool:
 
 
 def _as_asked(guard: Any) -> Any:
-    """Clients ask for "the present epoch" and are told later which one that is."""
+    """Clients leave the epoch open, and bind it later."""
     return [[test, key, None if test == "epoch" else operand] for test, key, operand in guard]
 
 

@@ -1,9 +1,9 @@
 """Witness: the agreed log proves that the history is linearizable, if clients got the answers that it gives.
 
-Replaying the log on the model must give every client its answer, and the log's order must respect real time: an
-operation that ended before another began comes before it. This takes time in proportion to the log. A pass proves
-linearizability. A failure means that the log is no legal order; the check of the history alone says whether clients
-could notice. If leaders may answer reads from their state, the log says nothing of reads, and only that check judges them.
+Replaying the log on the model must give every client its answer, and the log's order must respect real time: an operation
+that ended before another began comes before it. This takes time in proportion to the log. A pass proves linearizability. A
+failure means that the log is no legal order; the check of the history alone says whether clients could notice. If leaders
+may answer reads from their state, the log says nothing of reads, and only that check covers them.
 
 Rules
 -----
@@ -11,8 +11,7 @@ Rules
 * witness/answer-differs: replaying the log in order gives the result that the client got. A read that was retried may have
   been chosen in several slots, and is answered from one of them. Answers from a damaged entry are excused (``misled.py``).
 * witness/failed-but-executed: an operation that was reported as failed is not executed.
-* witness/real-time-order: an operation that ended before another began comes before it in the log (Herlihy and Wing
-  1990).
+* witness/real-time-order: an operation that ended before another began comes before it in the log (Herlihy and Wing 1990).
 """
 
 from __future__ import annotations
@@ -38,8 +37,7 @@ def check(case: Case) -> CheckResult:
 
 
 def _missing(case: Case) -> list[Violation]:
-    """Answers to operations that no slot executed, and failures that did take place. (Acknowledged writes are checked
-    by ``durability``.)"""
+    """Answers to operations that no slot executed, and failures that took effect. ``durability`` checks acknowledged writes."""
     found: list[Violation] = []
     execution_of = case.execution_of
     for call in case.calls:
@@ -86,12 +84,12 @@ def _replay(case: Case) -> list[Violation]:
 
 
 def _needs_no_slot(case: Case, call: Call) -> bool:
-    """A read that the leader may have answered from its state. If it was chosen too, its client need not know that answer."""
+    """A read that the leader may have answered from its state, even if a copy was also chosen."""
     return call.f == "read" and case.plan.cluster.reads != "log"
 
 
 def _is_explained(call: Call, again: Iterable[Outcome]) -> bool:
-    """Whether a read got the answer of one of the further places where its retries were chosen."""
+    """Whether a read's answer matches another slot in which a retry of it was chosen."""
     return any(difference(call.f, call.result, call.applied, call.seen, outcome) is None for outcome in again)
 
 

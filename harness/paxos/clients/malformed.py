@@ -1,5 +1,4 @@
-"""Requests that every leader must refuse. They are sent beside the load, nobody waits for the answer, and no history has
-them."""
+"""Requests that every leader must refuse. They are sent alongside the load, and appear in no history."""
 
 from __future__ import annotations
 
@@ -41,5 +40,5 @@ REQUESTS: tuple[tuple[str, str, Any, Any], ...] = (
 
 
 def malformed_request(address: int, seq: int, draw: Draw) -> Request:
-    """One of them, from the client process with this address."""
+    """A random one of ``REQUESTS``, from the client process with this address."""
     return Request(Command(address << CLIENT_SERIAL_BITS | MALFORMED_SERIAL, seq, 1, *choice(draw, REQUESTS)))

@@ -6,7 +6,7 @@ Rules
 * A logical client has one operation in flight. If none is idle the operation waits; the backlog is bounded, what does not
   fit is shed and counted, never silently dropped.
 * The invocation is recorded before its first message leaves.
-* A client whose operation ended in ``info`` goes on under a new client id: the old one may still take effect.
+* A client whose operation ended in ``info`` continues under a new client id: the old one may still take effect.
 * ``rate`` 0 is a closed loop: every client asks again at once (for benchmarks).
 """
 
@@ -30,7 +30,7 @@ Draw = Callable[[], float]
 
 
 class LogicalClient:
-    """A place in the load: its present session and the operation in flight."""
+    """One logical client: its current session and its operation in flight."""
 
     __slots__ = ("index", "intended_ns", "intent", "ok_count", "seq", "session")
 
@@ -39,13 +39,13 @@ class LogicalClient:
         self.session = session
         self.intent: Intent | None = None
         self.seq = 0
-        """Of the operation in flight, as it was invoked: what the session makes of it later is not the history's."""
+        """The seq of the operation in flight, as recorded in the history."""
         self.intended_ns = 0
         self.ok_count = 0
 
 
 class OpenLoop:
-    """All logical clients behind one address. The host takes ``outbox``, hands in replies, calls ``on_time`` at
+    """All logical clients behind one address. The host sends ``outbox``, delivers replies, and calls ``on_time`` at
     ``deadline_ns()``."""
 
     def __init__(
@@ -87,7 +87,6 @@ class OpenLoop:
     # -- host side ------------------------------------------------------------------------------------------------------
 
     def start(self, now_ns: int) -> None:
-        """Begin the schedule."""
         if self._interval_ns:
             self._next_ns = now_ns + int(self._interval_ns * self.draw())
             return
@@ -95,7 +94,7 @@ class OpenLoop:
             self._begin(self._idle.popleft(), now_ns, now_ns)
 
     def slow_down(self, share: float) -> None:
-        """From now on only that share of the rate."""
+        """Continue at this share of the rate."""
         self._interval_ns /= share
 
     def stop(self) -> None:
@@ -105,7 +104,7 @@ class OpenLoop:
         self._backlog.clear()
 
     def read_back(self, now_ns: int) -> None:
-        """Read every key once, before anything else that is wanted."""
+        """Read every key once, ahead of other waiting operations."""
         self._errands.extend(self.intents.reads())
         while self._idle and self._errands:
             self._begin(self._idle.popleft(), now_ns, now_ns)
@@ -155,7 +154,7 @@ class OpenLoop:
         self._after(client, finished, now_ns)
 
     def give_up(self, now_ns: int) -> None:
-        """The run ends: what is still in flight may have happened."""
+        """End the run: operations still in flight get an unknown outcome."""
         for client in self.clients:
             if client.intent is not None:
                 self._complete(client, Finished("info", None, -1, "run ended"), now_ns)
@@ -253,7 +252,7 @@ class OpenLoop:
 
 
 def _cas_answer(result: Any) -> tuple[Any, Any]:
-    """(took place, value found). What is no such pair is recorded as it came, for the checkers to see."""
+    """(swapped, value found). A malformed result is recorded as it is, for the checkers to see."""
     return tuple(result) if isinstance(result, list | tuple) and len(result) == 2 else (None, result)
 
 

@@ -1,7 +1,4 @@
-"""The operators of a run: each asks for the changes of members that one fault of the plan wants. The same in every world.
-
-They are clients like the others: their messages cross the same network, and nobody else tells the agents of a change.
-"""
+"""The operators of a run, one for each membership fault. They are ordinary clients, whose messages cross the same network."""
 
 from __future__ import annotations
 
@@ -14,11 +11,11 @@ from paxos_impl.messages import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, Change
 from paxos_impl.operator import Operator, Wish
 
 FIRST_OPERATOR = FIRST_CLIENT_ADDRESS << CLIENT_SERIAL_BITS | 1 << (CLIENT_SERIAL_BITS - 1)
-"""The client id of the operator of fault 0. They share the address of the first clients, whose numbers begin with 1."""
+"""The client id of fault 0's operator. Operators share the address of the first client process."""
 
 
 class Operators:
-    """The host takes ``outbox``, hands in the answers, and calls ``on_time`` at ``deadline_ns()``."""
+    """The host sends ``outbox``, delivers replies, and calls ``on_time`` at ``deadline_ns()``."""
 
     def __init__(self, plan: Plan) -> None:
         self.servers = agents_playing(plan, "proposer")
@@ -26,7 +23,7 @@ class Operators:
         self.names = [spec.name for spec in agent_specs(plan)]
         self.outbox: list[tuple[int, ChangeMembers]] = []
         self.at_work: dict[int, tuple[Operator, list[Wish]]] = {}
-        """Fault -> its operator, and what that wants."""
+        """Fault -> (its operator, the requested changes)."""
 
     def begin(self, fault: int, changes: Sequence[MemberChange], now_ns: int) -> Evidence:
         operator = Operator(FIRST_OPERATOR + fault, self.servers, self.timing.client_retry_ns, self.timing.heartbeat_ns)
@@ -38,7 +35,7 @@ class Operators:
         return {"asked_for": [self._in_words(wish) for wish in wishes]}
 
     def end(self, fault: int) -> Evidence:
-        """What came of it. What is not in force yet may still come into force."""
+        """The outcome so far. A pending change may still come into force later."""
         _, wishes = self.at_work.pop(fault, (None, []))
         done = [self._in_words(wish) for wish in wishes if wish.status == "ok"]
         left = {self._in_words(wish): wish.why or "no answer" for wish in wishes if wish.status != "ok"}

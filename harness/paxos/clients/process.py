@@ -1,12 +1,10 @@
 """A client process: some of the plan's logical clients behind one address, over a mailbox.
 
-Orders, ``[word, number]``: ``start``; ``mark`` (count progress from here); ``read_back`` (the first process reads every
-key once, beside or without load);
-``stop`` (no new operations; those in flight end by themselves); ``finish`` (give up what is in flight, and end).
-``["change_members", number, fault, [[add, remove], ...]]`` and ``["end_change", number, fault]``: for operators, who are in
-the first process (``operator.py``).
-Reports, ten a second: ``["progress", {...}]``, see ``ClientProcess.progress``; after an order to an operator
-``["operator", fault, what came of it]``.
+Orders are ``[word, number]``: ``start``; ``mark`` (count progress from here); ``read_back`` (the first process reads every
+key); ``stop`` (start no new operations); ``finish`` (abandon operations in flight, and exit). The first process also runs
+the operators: ``["change_members", number, fault, [[add, remove], ...]]`` and ``["end_change", number, fault]``.
+
+It reports ``["progress", {...}]`` ten times a second, and ``["operator", fault, outcome]`` after an order to an operator.
 """
 
 from __future__ import annotations
@@ -45,8 +43,6 @@ def share_of(workload: Workload, place: int, processes: int) -> Workload:
 
 
 class ClientProcess:
-    """The loop of one client process."""
-
     def __init__(self, plan: Plan, directory: Path, mailbox: Mailbox, processes: int) -> None:
         place = mailbox.address - FIRST_CLIENT_ADDRESS
         workload = share_of(plan.workload, place, processes)
@@ -60,14 +56,13 @@ class ClientProcess:
             mailbox.address, workload, intents, make_client_config(plan), draw, self._record, make_parts(plan).client
         )
         self.operators = Operators(plan)
-        """Only those of the first process are ever asked for something."""
+        """Used only in the first process."""
         self.marked: list[int] = [0] * len(self.loop.clients)
         self.obeyed = 0
         self.finished = False
         self._report_ns = 0
 
     def run(self) -> int:
-        """Until the network is gone; returns the exit code."""
         try:
             while not self.finished:
                 frames = self.mailbox.receive_all(FRAMES_AT_ONCE, self._timeout_ms())
@@ -121,8 +116,8 @@ class ClientProcess:
             self.operators.outbox.clear()
 
     def progress(self) -> dict[str, Any]:
-        """Operations by type; ``shed``, ``in_flight``; ``clients``, and how many ``progressed`` since the last mark;
-        ``order``: number of the order obeyed last."""
+        """Operations by type, ``shed``, ``in_flight``, ``clients``, how many ``progressed`` since the mark, and the last
+        ``order``."""
         return {
             "order": self.obeyed,
             **self.counts,
@@ -159,7 +154,7 @@ class ClientProcess:
 
 
 def run_client(plan: Plan, directory: Path, queue: SeqQueue, address: int, processes: int) -> int:
-    """What the launcher's child becomes; returns the exit code."""
+    """The main function of a client process; returns the exit code."""
     gc.set_threshold(50_000, 20, 50)
     try:
         return ClientProcess(plan, directory, Mailbox(queue, address, 1), processes).run()

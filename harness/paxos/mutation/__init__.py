@@ -1,1 +1,1 @@
-"""Planted bugs: which are found, how soon, and by what."""
+"""The kill matrix: which planted bugs are found, how quickly, and by which rule."""

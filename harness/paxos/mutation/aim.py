@@ -1,8 +1,8 @@
-"""Which strategy reaches a planted bug.
+"""Chooses the strategy that can reach a planted bug.
 
-Many rules are used only with an option or a fault that few plans of the portfolio have: leases, a change of members, a lost
-disk. A bug in one of them gets most of its plans from the strategy for that rule. The rule is known from the methods that the
-bug overrides and the names that it uses, so this is the same for the bugs of a user's file.
+Many rules matter only with a feature or fault that few portfolio plans have, such as leases, membership changes or a lost
+disk. A bug in such a rule gets most of its plans from that feature's strategy. The feature is inferred from the methods
+that the bug overrides and the names that it uses, so this also works for a user's bugs.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from paxos_impl.parts import CORRECT
 
 PORTFOLIO = "portfolio"
 TURN = 4
-"""One plan of so many stays the portfolio's: the method may matter elsewhere too."""
+"""One plan in this many still comes from the portfolio, because the method may matter elsewhere too."""
 
 MODULES = {
     "members": ("members", "changes", "quorums"),
@@ -47,7 +47,7 @@ METHODS = {
     "malformed": ("problem_with",),
     PORTFOLIO: ("promise_quorum", "has_promises"),
 }  # fmt: skip
-"""Strategy -> methods that need it, in whatever module they stand."""
+"""Strategy -> methods that need it, in any module."""
 USED = {
     "heavy": ("FORGOTTEN", "forget_long_results", "size_bytes", "batch_bytes", "is_large", "freeze", "thaw"),
     "second_try": ("voted", "told_before"),
@@ -56,7 +56,7 @@ USED = {
     "epochs": ("is_outdated", "epoch"),
     "forgetful": ("forgot", "votes_from"),
 }
-"""Strategy -> names in the code of a bug that need it, if the methods tell nothing."""
+"""Strategy -> names that need it when a bug uses them. Consulted last."""
 FAMILIES = {
     "checksums": "checksums",
     "epochs": "epochs",
@@ -64,11 +64,11 @@ FAMILIES = {
     "member_changes": "members",
     "multi_op": "multi_ops",
 }
-"""Name of a file of planted bugs -> strategy, for those whose methods tell nothing."""
+"""File of planted bugs -> strategy, for bugs whose methods give no hint."""
 
 
 def strategy_for(strategy: str, mutants: Sequence[Mutant], seed: int = 0) -> str:
-    """The strategy that makes the plan of this seed, in a trial of ``strategy``."""
+    """The strategy that generates this seed's plan in a trial of ``strategy``."""
     if strategy != PORTFOLIO or seed % TURN == TURN - 1:
         return strategy
     needed = next((some for mutant in mutants for some in _needs(mutant) if some), [strategy])
@@ -76,7 +76,7 @@ def strategy_for(strategy: str, mutants: Sequence[Mutant], seed: int = 0) -> str
 
 
 def _needs(mutant: Mutant) -> Iterator[list[str]]:
-    """Strategies that take turns, by one sign after the other. The surest comes first."""
+    """Candidate strategies from each kind of hint, the most reliable first."""
     for place, class_ in mutant.classes:
         bases = getattr(CORRECT, place).__mro__[::-1]
         for name in vars(class_):

@@ -1,13 +1,13 @@
-"""Confirms the kill matrix: does a plan that killed a planted bug in the simulator kill it on real processes too?
+"""Confirms the kill matrix: does a plan that killed a planted bug in the simulator also kill it on real processes?
 
 Rules
-* The plan is shrunk and run *in lockstep* once. It must break the same rule with the same digest.
-* In *real time* it gets several tries, the shrunk plan and the whole one in turn, each under another seed. The rule
-  that killed may be one that no record shows; then a plan of the same trial is used that breaks a rule which a record
-  does show. A try counts if any rule is broken, and the unmodified code breaks none with the same plan. A lack of
-  progress, which a busy machine causes too, counts only for bugs that the simulator found by it.
+* The plan is shrunk and run once *in lockstep*. It must break the same rule with the same digest.
+* In *real time* it gets several tries with different seeds, alternating between the shrunk and the whole plan. If a record
+  cannot show the rule that killed, another plan of the trial is used. A try counts if it breaks any rule and the unmodified
+  code passes the same plan. A busy machine can stall progress, so liveness counts only for bugs that it found in the
+  simulator.
 * Bugs that show only in the simulator (``seen_in``) get no tries.
-* Results are appended to a state file. What it has for the same source is not done again.
+* Results are appended to a state file, and are not repeated for the same source.
 """
 
 from __future__ import annotations
@@ -29,28 +29,26 @@ from paxos_impl.mutants.registry import find, plant
 FREE_TRIES = 20
 SHRINK_BUDGET = 200
 RECORDED_SCHEDULES = 100
-"""Looked through for one that breaks a rule which a record shows."""
+"""How many schedules are searched for a violation that a record can show."""
 FREE_DURATION_NS = 2 * SECOND
 """A shrunk plan may end before a real cluster has elected its first leader."""
 
 
 class Confirmation(msgspec.Struct, frozen=True):
-    """What became of the plan that killed one planted bug."""
-
     mutant: str
     source_hash: str
     rule: str
-    """Broken in the simulator; empty: the matrix holds no kill of it."""
+    """The rule broken in the simulator; empty if the matrix has no kill."""
     plan: Plan | None
-    """Shrunk."""
+    """The shrunk plan."""
     faults_before: int
     faults: int
     lockstep: bool
     free_tries: int
-    """Made; the last one showed it if ``free_rule`` is not empty."""
+    """Tries in real time. The last one succeeded if ``free_rule`` is set."""
     free_rule: str = ""
     not_free: str = ""
-    """Why real processes under real signals cannot show it."""
+    """Why the bug cannot show in real time."""
 
 
 Progress = Callable[[Confirmation, int, int], None]
@@ -67,7 +65,7 @@ def killing_plan(trial: Trial) -> Plan:
 def confirm(
     trial: Trial, *, tries: int = FREE_TRIES, in_lockstep: Runner = lockstep, freely: Runner = free
 ) -> Confirmation:
-    """Shrink what killed, and run it on real processes."""
+    """Shrink the killing plan, and run it on real processes."""
     whole = killing_plan(trial)
     shrunk = shrink(whole, budget=SHRINK_BUDGET)
     if shrunk.rule is None:
@@ -82,7 +80,7 @@ def confirm(
 
 
 def not_free(ids: str) -> str:
-    """Why no try on free processes is made; empty if there is no reason."""
+    """Why the bug is not tried in real time, or ""."""
     hidden = [
         one for one in find(ids) if "free" not in one.seen_in and one.seen_in.startswith(("simulated", "lockstep"))
     ]
@@ -90,8 +88,8 @@ def not_free(ids: str) -> str:
 
 
 def plan_for_free(trial: Trial, shrunk: ShrinkResult) -> tuple[Plan, Plan, str]:
-    """(shrunk plan, whole plan, rule) of the first schedule, from the one that killed on, in which a record would show the bug;
-    if there is none, those of the kill."""
+    """(shrunk plan, whole plan, rule) of the first schedule from the kill on whose record would show the bug, or else of
+    the kill."""
     parts = plant(find(trial.mutant))
     for seed in range(trial.seed, trial.seed + RECORDED_SCHEDULES):
         whole = killing_plan(msgspec.structs.replace(trial, seed=seed))
@@ -122,7 +120,7 @@ def _freely(shrunk: Plan, whole: Plan, rule: str, tries: int, run: Runner) -> tu
 
 
 def first_kills(trials: Sequence[Trial]) -> list[Trial]:
-    """Of each mutant that must die and did: what is to be confirmed."""
+    """The first killing trial of each bug that is not equivalent."""
     first: dict[str, Trial] = {}
     for trial in trials:
         if trial.mutant and trial.killed and not is_equivalent(find(trial.mutant)):
@@ -138,7 +136,7 @@ def confirm_all(
     progress: Progress | None = None,
     one: Callable[..., Confirmation] = confirm,
 ) -> list[Confirmation]:
-    """Each killed mutant once, by its first kill; an interrupt ends it, and what was finished stands in ``state``."""
+    """Confirm each bug's first kill. After an interrupt, the finished results are in ``state``."""
     first = first_kills(trials)
     known = {done.mutant: done for done in read_confirmations(state)} if state is not None else {}
     found: list[Confirmation] = []
@@ -158,12 +156,12 @@ def confirm_all(
 
 
 def _tried_less(done: Confirmation, tries: int) -> bool:
-    """Whether it was not seen on free processes, and more tries are wanted than were made."""
+    """The bug has not shown in real time, and more tries are wanted than were made."""
     return not done.free_rule and not done.not_free and done.free_tries < tries
 
 
 def read_confirmations(state: Path) -> list[Confirmation]:
-    """Those of a state file; a line torn at its end is left out."""
+    """The confirmations in a state file, ignoring a torn last line."""
     if not state.exists():
         return []
     whole = [line for line in state.read_bytes().split(b"\n")[:-1] if line]
@@ -171,7 +169,7 @@ def read_confirmations(state: Path) -> list[Confirmation]:
 
 
 def table(confirmations: Sequence[Confirmation]) -> str:
-    """Markdown: the shares first, then one line a mutant."""
+    """Markdown: the totals, then one row per bug."""
     tried = [one for one in confirmations if one.free_tries]
     lockstep_share = sum(one.lockstep for one in confirmations) / max(1, len(confirmations))
     free_share = sum(bool(one.free_rule) for one in tried) / max(1, len(tried))

@@ -1,4 +1,4 @@
-"""``docs/reference/kill-matrix.md``: the recorded kill matrix, to read."""
+"""Generates ``docs/reference/kill-matrix.md`` from the recorded kill matrix."""
 
 from __future__ import annotations
 
@@ -12,11 +12,10 @@ from harness.paxos.mutation.record import Recorded
 from harness.paxos.mutation.summary import MatrixRow
 from harness.paxos.mutation.trial import is_equivalent
 from paxos_impl.mutants.registry import Mutant, all_mutants, find
-from paxos_impl.mutants.waiting import PAIRS, WAITING
+from paxos_impl.mutants.waiting import PAIRS
 
 
 def document(recorded: Recorded) -> str:
-    """``docs/reference/kill-matrix.md``, from the recorded rows alone."""
     known = all_mutants()
     rows = [row for row in recorded.rows if row.strategy == "portfolio"]
     real = [row for row in rows if not is_equivalent(find(row.mutant))]
@@ -39,7 +38,6 @@ def document(recorded: Recorded) -> str:
         "This is a score after tuning: strategies were improved with the surviving bugs in view. A few trials say little",
         "about a single row, and bugs without a row have not been measured. For a forecast, see the",
         "[blind scores](../measured.md#blind-planted-bugs).",
-        *_measured_with(recorded),
         "",
         "| id | bug | family | trials | killed | schedules: median | p95 | events: median | p95 | fired first | clients |",
         "|---|---|---|---:|---:|---:|---:|---:|---:|---|---:|",
@@ -53,46 +51,25 @@ def document(recorded: Recorded) -> str:
             survived = row.trials * row.most_schedules
             lines.append(f"| {one.id} | {one.about} | {one.equivalent} | {survived} | {row.killed} |")
     lines += ["", "## Single strategies", "", *_strategies(recorded.rows)]
-    lines += ["", "## Known bugs that are not planted", "", "| id | bug | source | needs |", "|---|---|---|---|"]
-    lines += [f"| {one.id} | {one.about} | {origin(one.source)} | {one.waits_for} |" for one in WAITING]
     return "\n".join(lines) + "\n"
 
 
 def origin(source: str) -> str:
-    """Where a bug is known from, for readers: the system, without the number of a report."""
+    """The system in which a bug was found, without the report number."""
     text = re.sub(r" \(docs/[^)]*\)|\s(?:#|PR )\d+", "", source)
     text = re.sub(r"the seed package(?: \([^)]*\)|, [^;]*)?", "an earlier Paxos", text)
     return re.sub(r"CASSANDRA-\d+", "cassandra", text)
 
 
-def _measured_with(recorded: Recorded) -> list[str]:
-    """Which version of the code ran the trials of most rows, and which rows others ran. Nothing of a matrix that was recorded
-    without it."""
-    ids: dict[str, list[str]] = {code: [] for code in recorded.codes}
-    for row in recorded.rows:
-        for code in row.codes:
-            ids[code].append(row.mutant)
-    if not ids:
-        return []
-    most, *others = sorted(ids, key=lambda code: len(ids[code]), reverse=True)
-    told = f"with the code of hash `{most}`"
-    if others:
-        told += ", except for " + "; ".join(f"{', '.join(sorted(set(ids[code])))} (`{code}`)" for code in others)
-    return [
-        "",
-        f"The trials were run {told} (`paxos_impl`, `nemesis` and `harness`; `harness.search.campaign.code_hash`).",
-    ]
-
-
 def _within(rows: Sequence[MatrixRow]) -> str:
-    """How many of them half of the trials kill within few schedules, and within more."""
+    """A sentence on how many bugs have a median within 1, 5, 20 and 100 schedules."""
     medians = [_or_infinite(row.schedules_median) for row in rows]
     counts = [f"{sum(one <= most for one in medians)} within {most}" for most in (1, 5, 20, 100)]
-    return f"Bugs killed, by median number of schedules:  {', '.join(counts)}."
+    return f"Bugs killed, by median number of schedules: {', '.join(counts)}."
 
 
 def _outlived(rows: Sequence[MatrixRow]) -> str:
-    """Which of them some trials did not kill, and which none did."""
+    """Sentences on the bugs that survived some or all trials."""
     some = [f"{row.mutant} ({row.killed} of {row.trials})" for row in rows if 0 < row.killed < row.trials]
     never = [f"{row.mutant} ({row.most_schedules:,} schedules)" for row in rows if not row.killed]
     told = f" Killed in some trials only: {', '.join(some)}." if some else ""

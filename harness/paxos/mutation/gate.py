@@ -1,8 +1,7 @@
-"""The gate of the kill matrix: every recorded bug must be killed again, within a multiple of the schedules that it took
-before.
+"""The mutation check: every recorded bug must be killed again, within a multiple of the schedules that it took before.
 
-The number of schedules to a kill varies much, so the multiple is large: another order of schedules alone fails nothing.
-The unmodified code and the harmless changes must survive meanwhile.
+The number of schedules to a kill varies widely, so the multiple is large. The unmodified code and the equivalent mutants
+must survive.
 """
 
 from __future__ import annotations
@@ -22,12 +21,12 @@ from paxos_impl.mutants.registry import all_mutants, find
 from paxos_impl.mutants.waiting import PAIRS
 
 GATE_FACTOR = 13
-"""Times the expected number of schedules. That is roughly geometric, so a bug survives this many with probability
+"""The budget, as a multiple of the expected schedules. These are roughly geometric, so a bug survives with probability
 e^-13."""
 GATE_PRIOR = 20
-"""Schedules of one more trial that is added to the recorded ones, since a few trials may all have been lucky."""
+"""The schedules of an imaginary extra trial, in case the few recorded ones were all lucky."""
 GATE_BASE = 1000
-"""The seeds are others than those of the recorded matrix."""
+"""Keeps the seeds apart from those of the recorded matrix."""
 
 
 class GateResult(msgspec.Struct, frozen=True):
@@ -64,9 +63,9 @@ def gate(
     state: Path | None = None,
     progress: Progress | None = None,
 ) -> GateResult:
-    """Kill every mutant again with seeds of its own, each within ``factor`` times the schedules its record lets expect.
+    """Kill every mutant again with new seeds, each within ``factor`` times its expected schedules.
 
-    ``deepest``: mutants of a higher recorded mean (schedules) are left to the nightly run; None: all.
+    Mutants whose recorded mean exceeds ``deepest`` are left to the nightly run; None runs them all.
     """
     rows = {row.mutant: row for row in recorded.rows if row.strategy == "portfolio" and row.killed}
     names = list(ids) if ids is not None else [*all_mutants(), *(pair.ids for pair in PAIRS)]

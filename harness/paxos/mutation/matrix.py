@@ -3,9 +3,8 @@
 Rules
 * Each bug and strategy has several trials (``trial.py``), with seeds far apart.
 * Harmless changes (equivalent mutants) must survive.
-* The search goes deeper in rounds: first every trial runs a few schedules, then the survivors run up to ten times as
-  many, and so on to the whole budget. Most bugs are killed soon, and none waits for a hard one. The result is the same
-  as without rounds.
+* The search goes deeper in rounds: first every trial runs a few schedules, then the survivors run up to ten times as many,
+  and so on to the whole budget. Easy bugs therefore never wait for hard ones. The result is the same as without rounds.
 * For each survivor it counts how often the bug's own code was called: a bug that no schedule reaches was not tried.
 """
 
@@ -30,37 +29,32 @@ from paxos_impl.mutants.waiting import PAIRS
 PORTFOLIO_BASES = 20
 SINGLE_BASES = 5
 BUDGET = 5000
-"""Most schedules of a trial."""
+"""The most schedules in a trial."""
 FIRST_ROUND = 20
 """Schedules that each trial runs before any trial runs more."""
 DEEPER = 10
-"""The next round runs this many times as many."""
+"""Each round runs this many times as many schedules as the one before."""
 
 
 class Round(msgspec.Struct, frozen=True):
-    """One round of the search."""
-
     number: int
     of: int
     up_to: int
-    """Schedules of a trial, those of earlier rounds included."""
+    """Schedules per trial, including earlier rounds."""
     trials: int
-    """That run in it."""
     most: int
-    """Schedules that all of them together run in it if none is killed."""
+    """The total schedules of this round if nothing is killed."""
     before: int
-    """Schedules that were run in earlier rounds, by this process and its workers."""
+    """The total schedules of earlier rounds."""
 
 
 OnRound = Callable[[Round], None]
-"""Called at the begin of a round."""
 
 
 def tasks_for(
     ids: Iterable[str] | None, strategies: Sequence[str], budget: int, bases: int | None, equivalent_budget: int
 ) -> list[Task]:
-    """All trials of a matrix, the first base of every mutant before the second. ``ids`` None: all mutants and pairs. No budget
-    is larger than ``budget``."""
+    """All trials of a matrix, every mutant's first before any second. ``ids`` None means all mutants and pairs."""
     known = all_mutants()
     names = list(ids) if ids is not None else [*known, *(pair.ids for pair in PAIRS)]
     counts = {name: bases or (PORTFOLIO_BASES if name == "portfolio" else SINGLE_BASES) for name in strategies}
@@ -88,9 +82,9 @@ def run_matrix(
     on_round: OnRound | None = None,
     make_executor: Callable[[int], Executor] | None = None,
 ) -> MatrixResult:
-    """Run all trials that ``state`` does not hold yet, and summarise.
+    """Run all trials that ``state`` does not contain yet, and summarise.
 
-    ``ids``: as in the registry, ``A+B`` for pairs, ``FILE.py:ID`` for one's own. ``bases``: trials for each mutant and
+    ``ids``: as in the registry, ``A+B`` for pairs, ``FILE.py:ID`` for your own. ``bases``: trials for each mutant and
     strategy (default: 20 for the portfolio, 5 for any other). Raises UserError if an id is unknown.
     """
     try:
@@ -104,8 +98,7 @@ def run_matrix(
 
 
 def round_levels(budget: int) -> list[int]:
-    """How many schedules of each trial are run after the first round, the second, and so on; the last is the budget, and at
-    least three times the one before."""
+    """The cumulative schedules per trial after each round. The last is the budget, and at least three times the one before."""
     levels = []
     level = FIRST_ROUND
     while 3 * level <= budget:
@@ -124,9 +117,9 @@ def run_tasks(
     on_round: OnRound | None = None,
     make_executor: Callable[[int], Executor] | None = None,
 ) -> MatrixResult:
-    """Run tasks, each from its first seed, in rounds that end after so many schedules (``levels``; empty: in one piece).
+    """Run tasks in rounds that end at the schedule counts in ``levels``, or in one round if it is empty.
 
-    An interrupt ends it; what was reached before the round that was under way stands in ``state``.
+    After an interrupt, ``state`` holds the results of the finished rounds.
     """
     search = Search(tasks, state, progress)
     known = len(search.ended)
@@ -156,8 +149,7 @@ def run_tasks(
 def _in_processes(
     tasks: Sequence[Task], jobs: int, make: Callable[[int], Executor], add: Callable[[Task, Trial], None]
 ) -> list[Task]:
-    """Run the tasks. Returns those that were running when a worker died: one of them killed it, and nobody knows which.
-    An exception of a task is raised when the others have ended."""
+    """Run the tasks, and return those that were running when a worker died. A task's exception is raised after the rest end."""
     lost = []
     raised: Exception | None = None
     pool: Pool[Task] = Pool(partial(make, jobs))

@@ -1,9 +1,7 @@
-"""Counts how often the code of a planted bug was called. A bug that survives because no schedule reaches it was never
-tried.
+"""Counts the calls of a planted bug's code, to distinguish a bug that survived from one that was never reached.
 
-Counted are the methods that the bug's classes override, by a wrapper that replaces each of them while a trial runs. Not
-counted is what is neither a function nor a property, and what is called during a trial restart (``rehearsal.py``),
-which happens to no agent of the run.
+Each overridden function or property is wrapped while a trial runs. Calls during a trial restart (``rehearsal.py``) are not
+counted, because they are not part of the run.
 """
 
 from __future__ import annotations
@@ -23,21 +21,17 @@ from paxos_impl.parts import CORRECT
 
 
 class MethodCalls(msgspec.Struct, frozen=True):
-    """Of one method."""
-
     method: str
     calls: int
     schedules: int
-    """In which it was called."""
+    """The schedules in which it was called, out of ``of``."""
     of: int
-    """Schedules that were run."""
     otherwise: int | None = None
-    """Calls that the rule would have answered otherwise; None: it cannot be asked without an effect (``pure_rules``)."""
+    """Calls in which the correct method would have returned something else; None if it has side effects (``pure_rules``)."""
 
 
 class CallCounter:
-    """Counts for one trial; a schedule at a time. ``rules``: method -> the rule to compare its answers with. ``aside``: whether
-    what is called now is to be left out."""
+    """Counts one trial. ``rules``: method -> the correct one to compare with. ``aside``: whether to ignore the current call."""
 
     def __init__(self, methods: Iterable[str], rules: dict[str, Callable[..., Any]], aside: Callable[[], bool]) -> None:
         self._calls = dict.fromkeys(methods, 0)
@@ -93,7 +87,6 @@ def _differs(answer: Any, rule: Callable[..., Any], args: Any, options: Any) -> 
 
 @contextlib.contextmanager
 def counting(mutants: Sequence[Mutant]) -> Iterator[CallCounter]:
-    """Count what is called of these bugs while the block runs."""
     from harness.paxos.backends.simulated.rehearsal import Rehearsals
 
     methods = _methods(mutants)
@@ -108,19 +101,19 @@ def counting(mutants: Sequence[Mutant]) -> Iterator[CallCounter]:
 
 
 def _rules(mutants: Sequence[Mutant]) -> dict[str, Callable[..., Any]]:
-    """Of one bug of one class alone: two of them may meet in what they leave behind."""
+    """Only for a single bug in a single class, because two could interact through their state."""
     classes = [each for one in mutants for each in one.classes]
     found = [pure_rule(class_, getattr(CORRECT, place)) for place, class_ in classes] if len(classes) == 1 else []
     return dict(one for one in found if one is not None)
 
 
 def _put(class_: type, name: str, value: Any) -> None:
-    """As ``setattr``, but past whatever a metaclass makes of that."""
+    """Like ``setattr``, but bypasses any metaclass."""
     type.__setattr__(class_, name, value)
 
 
 def _methods(mutants: Sequence[Mutant]) -> dict[str, tuple[type, str, Any]]:
-    """Method as it is told -> class, name and what stands there. ``__init__`` counts where nothing else is overridden."""
+    """Reported name -> (class, attribute, value). ``__init__`` counts only if nothing else is overridden."""
     found: dict[tuple[type, str], Any] = {}
     for one in mutants:
         for place, class_ in one.classes:
@@ -153,7 +146,7 @@ def _counted(found: Any, wrap: Callable[[Any], Any]) -> Any:
 
 
 def total(many: Iterable[tuple[MethodCalls, ...]]) -> tuple[MethodCalls, ...]:
-    """Those of several trials together."""
+    """The sum over several trials."""
     by_method: dict[str, list[MethodCalls]] = {}
     for one in (one for calls in many for one in calls):
         by_method.setdefault(one.method, []).append(one)
@@ -172,7 +165,7 @@ def _sum(method: str, each: Sequence[MethodCalls]) -> MethodCalls:
 
 
 def sentence(calls: Sequence[MethodCalls]) -> str:
-    """What became of a bug that survived; empty if nothing was counted."""
+    """Describes the calls of a surviving bug; empty if nothing was counted."""
     if not calls:
         return ""
     told = [f"{one.method} was called in {one.schedules} of them ({_times(one)})" for one in calls if one.calls]

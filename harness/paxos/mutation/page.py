@@ -1,4 +1,4 @@
-"""From recorded trials to the rows of the kill-matrix page: adds what the registry of planted bugs knows."""
+"""Builds the rows of the kill-matrix page from recorded trials and the registry of planted bugs."""
 
 from __future__ import annotations
 
@@ -18,15 +18,12 @@ from reports.kill_matrix import BugRow, HarmlessRow, KillMatrix, StrategyRow, wr
 
 
 def write_page(rows: Sequence[MatrixRow], path: Path) -> Path:
-    """Write the page of these rows to ``path``."""
     return write_kill_matrix_page(kill_matrix(rows), path)
 
 
 def kill_matrix(rows: Sequence[MatrixRow]) -> KillMatrix:
-    """The rows, told apart into bugs and harmless changes; rows of the unmodified code are left out.
-
-    Bugs are told by the portfolio, or by the only strategy that was tried on them; those of one's own by their ids alone.
-    """
+    """Split the rows into bugs and harmless changes, omitting the unmodified code. Each bug shows the portfolio's row if it
+    has one."""
     known = [row for row in rows if row.mutant]
     measured: dict[str, list[MatrixRow]] = defaultdict(list)
     for row in known:

@@ -1,13 +1,12 @@
-"""Power: events to a kill, of the portfolio against a Jepsen-style nemesis, over the same mutants and oracles.
+"""Statistical power: the events to a kill of the portfolio and of a Jepsen-style nemesis, with the same bugs and oracles.
 
-The nemesis is measured twice: on the clusters and loads that the portfolio draws, where only the faults differ, and on one
-usual cluster with one usual load, as such tests are commonly run.
+The nemesis is measured twice: on the portfolio's clusters and loads, so that only the faults differ, and on one typical
+cluster and load, as such tests are usually run.
 
-For each mutant and strategy the mean of events to a kill is estimated from all trials: events run, divided by kills (the
-maximum-likelihood estimate of a memoryless search; trials that ended without a kill count in with their events). Where
-the Jepsen-style nemesis never killed, its events are taken as if the last of them had: a lower bound, and said so.
-The figure is the geometric mean of the ratios; its interval comes from a bootstrap over mutants and, within each, trials.
-With a single lower bound among the ratios both are lower bounds too: that they do not lie above 1 tells nothing then.
+A bug's mean events to a kill are all events run, divided by the kills (the maximum-likelihood estimate for a memoryless
+search). If the nemesis never killed, one kill is assumed, which gives a lower bound. The result is the geometric mean of
+the ratios, with an interval from a bootstrap over bugs and their trials. If any ratio is a lower bound, so are both of
+these.
 """
 
 from __future__ import annotations
@@ -51,45 +50,41 @@ class Ratio(msgspec.Struct, frozen=True):
 
 class PowerResult(msgspec.Struct, frozen=True):
     rival: str
-    """Strategy the portfolio was compared with."""
+    """The strategy that the portfolio was compared with."""
     ratios: tuple[Ratio, ...]
     mean: float
     """Geometric mean of the ratios."""
     low: float
     high: float
-    """Interval of 95 %."""
+    """The 95 % interval."""
     bounds: int
     """Ratios that are lower bounds."""
     left_out: tuple[str, ...]
-    """Mutants the portfolio did not kill, or that one of both was not run on."""
+    """Mutants that the portfolio did not kill, or that one side did not run."""
     budget: int = 0
-    """Most schedules of a trial of the portfolio."""
+    """The most schedules in a trial of the portfolio; ``rival_budget`` is the same for the rival."""
     rival_budget: int = 0
-    """Most schedules of a trial of the rival."""
     trials: int = 0
-    """Of each mutant and side, at least."""
+    """The fewest trials of any mutant and side."""
 
     @property
     def exit_code(self) -> int:
-        """0: the interval lies above 1. 1: it does not. 3: nothing to compare, or it need not lie there, since it is a lower
-        bound."""
+        """0: the interval lies above 1. 3: nothing to compare, or it is only a lower bound. 1: otherwise."""
         if self.ratios and self.low > 1:
             return 0
         return 3 if self.bounds or not self.ratios else 1
 
 
 def compare_all(trials: Sequence[Trial]) -> tuple[PowerResult, ...]:
-    """With each of the ``RIVALS``."""
     return tuple(compare(trials, rival) for rival in RIVALS)
 
 
 def _most(usable: dict[str, dict[str, list[Trial]]], strategy: str) -> int:
-    """Budget of the longest trial."""
     return max(trial.budget for both in usable.values() for trial in both[strategy])
 
 
 def exit_code(results: Sequence[PowerResult]) -> int:
-    """1: some interval does not lie above 1. 3: else, if somewhere nobody can tell. 0: it is as it should be."""
+    """The worst exit code of the results: 1, then 3, then 0."""
     codes = {result.exit_code for result in results}
     return next((code for code in (1, 3) if code in codes), 0)
 
@@ -148,7 +143,7 @@ def _interval(mutants: list[dict[str, list[Trial]]], rival: str, resamples: int,
 
 
 def table(result: PowerResult) -> str:
-    """Markdown: one line a mutant, the largest ratios first."""
+    """Markdown: one row per mutant, the largest ratios first."""
     left_out = ", ".join(result.left_out) or "none"
     names = [*all_mutants(), *(pair.ids for pair in PAIRS)]
     planted = sum(not is_equivalent(find(name)) for name in names)
@@ -177,7 +172,7 @@ def table(result: PowerResult) -> str:
 
 
 def _number(ratio: float) -> str:
-    """Below 1 two digits that tell something, wherever they stand: half a percent is not nothing."""
+    """Below 1, show two significant digits."""
     if not 0 < ratio < 1:
         return f"{ratio:,.1f}"
     return f"{ratio:.{1 - math.floor(math.log10(ratio))}f}"

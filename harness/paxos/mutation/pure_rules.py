@@ -1,8 +1,7 @@
-"""Which rules can be asked a second time without any effect, to tell whether a planted bug answered otherwise than they do.
+"""Finds rule methods without side effects, which can be called again to see whether a planted bug changed the answer.
 
-Decided from the text, by a short list of what it may hold: only a method that reads, compares and returns is taken, and what it
-calls must be as harmless. The bug's own method must be so too, and the only one it has, else nobody knows what it left where
-the rule will read. What is not surely harmless is left out.
+Purity is decided conservatively from the source: a method, and all that it calls, may only read, compare and return. The
+bug's override must be pure too, and must be its only method, or it could change what the rule reads.
 """
 
 from __future__ import annotations
@@ -38,14 +37,14 @@ BUILTINS = {
     "tuple",
 }
 OF_MAPPINGS = {"get", "items", "keys", "values"}
-"""Methods that only read. No class of the protocol code has one of such a name (a test looks)."""
+"""Read-only methods. A test checks that no protocol class has a method with one of these names."""
 ANSWERS = {"bool", "int", "int | None"}
 
 
 @functools.cache
 def pure_rule(class_: type, base: type) -> tuple[str, Callable[..., Any]] | None:
-    """The method that the bug ``class_`` overrides, and the rule in its place. None unless that is all the bug does, and both
-    are harmless and answer with a truth or a number."""
+    """(name, correct method) that the bug overrides; None unless it is the only override, and both are pure and return a
+    number."""
     own = {name: value for name, value in vars(class_).items() if name[:2] != "__" or isinstance(value, FunctionType)}
     if len(own) != 1 or class_.__bases__ != (base,) or type(class_) is not type(base):
         return None
@@ -57,7 +56,7 @@ def pure_rule(class_: type, base: type) -> tuple[str, Callable[..., Any]] | None
 
 
 def _is_pure(found: Any, class_: type, base: type, above: tuple[Any, ...] = ()) -> bool:
-    """``class_``: where the methods of ``self`` are looked up; ``base``: those of ``super()``."""
+    """``self``'s methods are looked up in ``class_``, and ``super()``'s in ``base``."""
     if found in above:
         return True
     body = _body_of(found)
@@ -74,7 +73,7 @@ def _is_pure(found: Any, class_: type, base: type, above: tuple[Any, ...] = ()) 
 
 
 def _body_of(found: Any) -> list[ast.stmt]:
-    """The statements of a plain method, without its docstring; empty for whatever else it is."""
+    """The statements of a plain method, without its docstring; empty for anything else."""
     if not isinstance(found, FunctionType):
         return []
     try:

@@ -1,4 +1,4 @@
-"""``docs/kill-matrix.json``: the kill matrix as it was measured, row by row."""
+"""Reads and writes ``docs/kill-matrix.json``, the measured kill matrix."""
 
 from __future__ import annotations
 
@@ -11,8 +11,6 @@ from harness.paxos.mutation.summary import MatrixResult, MatrixRow
 
 
 class Recorded(msgspec.Struct, frozen=True):
-    """``docs/kill-matrix.json``: the matrix as it was measured."""
-
     schema_version: int
     rows: tuple[MatrixRow, ...]
 
@@ -23,7 +21,7 @@ class Recorded(msgspec.Struct, frozen=True):
 
 
 def write_recorded(result: MatrixResult, path: Path, before: Recorded | None = None) -> None:
-    """``before``: a record whose rows stay unless the result has newer ones."""
+    """Rows of ``before`` are kept unless the result has newer ones."""
     rows = {(row.strategy, row.mutant): row for row in (*(before.rows if before else ()), *result.rows)}
     ordered = sorted(rows.values(), key=lambda row: (row.strategy != "portfolio", row.strategy, row.mutant))
     path.write_bytes(msgspec.json.format(msgspec.json.encode(Recorded(1, tuple(ordered))), indent=1) + b"\n")

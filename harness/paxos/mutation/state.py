@@ -1,9 +1,7 @@
-"""How far each trial has come, according to the state file, and which part of it must run next.
+"""The progress of each trial, according to the state file, and the part of it that must run next.
 
-Rules
-* After each round the result of a trial is appended to the state file, so that an interrupted matrix goes on where it
-  stopped. A result counts only for the same source of the bug, whatever file that is in. A survivor goes on only with
-  the code that it survived; with other code it begins anew.
+A trial's result is appended to the state file after each round, so an interrupted matrix resumes. A result counts only for
+the same source of the bug, in any file. An unfinished trial starts over if the harness has changed.
 """
 
 from __future__ import annotations
@@ -24,19 +22,19 @@ Progress = Callable[[Trial, int, int], None]
 
 
 class Search:
-    """What is known of each task: its trial, or the part of it that was run so far."""
+    """Each task's finished or partial trial."""
 
     def __init__(self, tasks: Sequence[Task], state: Path | None, progress: Progress | None) -> None:
         self.tasks = tuple(dict.fromkeys(tasks))
         self.ended: dict[Task, Trial] = {}
         self.reached: dict[Task, Trial] = {}
-        """Trials that have survived so far and go on."""
+        """Unfinished trials that have survived so far."""
         self.schedules = 0
-        """Run by us."""
+        """Schedules run in this session."""
         self._state = state
         self._progress = progress
         self._whole: dict[Task, Task] = {}
-        """Part under way -> the task that it is a part of."""
+        """Running part -> its whole task."""
         recorded = {_key(trial): trial for trial in read_trials(state)} if state is not None else {}
         hashes = {task.mutant: hash_of(find(task.mutant)) if task.mutant else "" for task in self.tasks}
         for task in self.tasks:
@@ -50,7 +48,7 @@ class Search:
                 self.reached[task] = found
 
     def parts(self, up_to: int) -> Sequence[Task]:
-        """What is to be run so that each task ends or reaches so many schedules."""
+        """The parts to run so that each task ends or reaches ``up_to`` schedules."""
         self._whole = {}
         for task in self.tasks:
             begin = self.reached[task].schedules if task in self.reached else 0
@@ -60,7 +58,6 @@ class Search:
         return tuple(self._whole)
 
     def add(self, part: Task, trial: Trial) -> None:
-        """Take in the result of a part."""
         task = self._whole[part]
         self.schedules += trial.schedules
         before = [self.reached[task]] if task in self.reached else []
@@ -76,7 +73,7 @@ class Search:
             self._progress(trial, len(self.ended), len(self.tasks))
 
     def in_order(self, trials: dict[Task, Trial]) -> list[Trial]:
-        """As the tasks were given, in whatever order they ended."""
+        """The trials in the order of the tasks."""
         return [trials[task] for task in self.tasks if task in trials]
 
 
@@ -90,7 +87,7 @@ def _key(trial: Trial) -> tuple[str, str, str, int]:
 
 
 def read_trials(state: Path) -> list[Trial]:
-    """The trials of a state file; the last one of a key counts. A line torn at the end is left out."""
+    """The trials of a state file. The last one for each key counts, and a torn last line is ignored."""
     if not state.exists():
         return []
     trials: dict[tuple[str, str, str, int], Trial] = {}

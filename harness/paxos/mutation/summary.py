@@ -16,56 +16,53 @@ from paxos_impl.mutants.registry import find
 
 
 class MatrixRow(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What the trials of one mutant and strategy came to."""
+    """The summary of the trials of one mutant and strategy."""
 
     mutant: str
     strategy: str
     trials: int
     killed: int
     schedules_mean: float
-    """Schedules run by kills (all trials): the estimate of the mean that survivors, too, count in."""
+    """All schedules divided by kills: an estimate of the mean that includes surviving trials."""
     schedules_median: float | None
-    """None, here and below: that trial outlived its budget, or what it has run of it so far."""
+    """None, here and below, if the trial at that quantile has no kill."""
     schedules_p95: float | None
     events_median: float | None
     events_p95: float | None
     rules: dict[str, int]
     """Rule that fired first -> trials."""
     seen_by_clients: int
-    """Kills that the history alone shows too."""
+    """Kills that the client history alone also shows."""
     most_schedules: int
     calls: tuple[MethodCalls, ...] = ()
-    """In the trials that it survived."""
+    """Counted in the trials that it survived."""
     unfinished: int = 0
-    """Trials that have neither killed it nor reached their budget: it survives so far."""
+    """Trials that have neither killed it nor reached their budget."""
     codes: tuple[str, ...] = ()
     """Versions of the code that the trials were run with."""
 
 
 class MatrixResult(msgspec.Struct, frozen=True):
     trials: tuple[Trial, ...]
-    """Ended: by a kill or with their budget."""
+    """Those that ended with a kill or at their budget."""
     rows: tuple[MatrixRow, ...]
     survivors: tuple[str, ...]
-    """Of real bugs that outlived a trial of the portfolio, or of the only strategies asked for: ``mutant/strategy base``, and
-    how often their own code was called."""
+    """One line for each real bug that survived a trial of the portfolio, or of the other strategies if it was not run."""
     killed_equivalents: tuple[str, ...]
     clean_violations: tuple[tuple[str, int, str], ...]
     """(strategy, seed, rule) of the unmodified code."""
     interrupted: bool = False
     planned: int = 0
-    """Trials asked for."""
     known: int = 0
-    """Trials that had ended before, by the state file."""
+    """Trials that the state file already had."""
     unfinished: tuple[str, ...] = ()
-    """Trials that an interrupt left between two rounds: ``mutant/strategy base``, and what they survived so far."""
+    """One line for each trial that an interrupt left between two rounds."""
     unsteady: tuple[str, ...] = ()
-    """Trials that count nowhere, since their bug does not behave the same twice: ``mutant/strategy base``, and what it did."""
+    """One line for each trial that does not count because its bug is not deterministic."""
 
     @property
     def exit_code(self) -> int:
-        """0: as it should be. 1: a survivor, or a kill of an equivalent mutant or of the unmodified code. 3: cannot tell, also
-        of a bug that does not behave the same twice. 130: interrupted."""
+        """0: as expected. 1: a survivor, or a kill of correct code. 3: inconclusive. 130: interrupted."""
         if self.survivors or self.killed_equivalents or self.clean_violations:
             return 1
         if self.interrupted:
@@ -74,7 +71,7 @@ class MatrixResult(msgspec.Struct, frozen=True):
 
 
 def summarise(trials: Sequence[Trial], interrupted: bool = False, unfinished: Sequence[Trial] = ()) -> MatrixResult:
-    """``unfinished``: survivors that have not reached their budget; they are no survivors of it."""
+    """``unfinished``: trials that have not reached their budget, and so do not count as survivors."""
     grouped: dict[tuple[str, str], list[Trial]] = defaultdict(list)
     steady = [trial for trial in trials if not trial.unsteady]
     for trial in (*steady, *unfinished):
@@ -127,7 +124,7 @@ def _row(name: str, strategy: str, trials: list[Trial], unfinished: int) -> Matr
 
 
 def versions(trials: Iterable[Trial]) -> tuple[str, ...]:
-    """Of the code that ran the trials, each once."""
+    """The distinct code hashes of these trials."""
     return tuple(sorted({trial.code for trial in trials if trial.mutant}))
 
 

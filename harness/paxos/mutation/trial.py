@@ -1,12 +1,12 @@
 """One trial: schedules of one strategy on the code with one planted bug, until one breaks a rule.
 
 Rules
-* A *kill* counts only if the same plan passes on the unmodified code. If it does not, the unmodified code has a
-  problem: it is reported with its seed, and the trial goes on.
-* It also counts only if a second run of the plan breaks the same rule after the same number of events. Otherwise the
-  bug behaves differently each time, no figure can be repeated, and the trial ends without a kill.
+* A *kill* counts only if the same plan passes on the unmodified code. If it does not, the unmodified code has a problem: it
+  is reported with its seed, and the trial continues.
+* It also counts only if a second run of the plan breaks the same rule after the same number of events. Otherwise the bug
+  behaves differently each time, no figure can be repeated, and the trial ends without a kill.
 * A schedule that hangs is a kill by ``harness/hang``.
-* *Client view*: the killing plan is run to its end, and the history alone is judged, without traces and logs.
+* *Client view*: the killing plan is run to its end, and the history alone is checked, without traces and logs.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from paxos_impl.parts import CORRECT, Parts
 
 HANG_S = 60.0
 SEEDS_APART = 1_000_000
-"""Between the first seeds of two trials."""
+"""The distance between the first seeds of two trials."""
 
 
 class Trial(msgspec.Struct, frozen=True):
@@ -54,17 +54,17 @@ class Trial(msgspec.Struct, frozen=True):
     sentence: str = ""
     seed: int = -1
     drawn: str = ""
-    """Strategy that made the killing plan (the portfolio draws one)."""
+    """The strategy that generated the killing plan."""
     client_rule: str = ""
-    """What the history alone shows of the killing run; empty: nothing."""
+    """The rule that the client history alone shows to be broken; empty if none."""
     clean_violations: tuple[tuple[int, str], ...] = ()
     """(seed, rule) of plans that the unmodified code did not pass."""
     code: str = ""
-    """Hash of the code that ran it (``campaign.code_hash``, shortened); empty: not known."""
+    """The shortened ``code_hash`` of the harness; empty if unknown."""
     calls: tuple[MethodCalls, ...] = ()
     """Calls of the methods that the mutant overrides; empty: not counted."""
     unsteady: str = ""
-    """If the second run of the killing plan ended otherwise: how both ended. Empty: they were the same."""
+    """How the two runs of the killing plan differed; empty if they did not."""
 
     @property
     def over(self) -> bool:
@@ -84,22 +84,21 @@ class Task(msgspec.Struct, frozen=True):
     base: int
     budget: int
     skip: int = 0
-    """Seeds left out, because they were run before."""
+    """Seeds to skip, because they have already run."""
 
 
 def plan_for(strategy: str, seed: int, mutants: Sequence[Mutant]) -> Plan:
-    """The plan a trial of these bugs runs for that seed, with what they need to show at all."""
+    """This seed's plan in a trial of these bugs, with the features that they need."""
     return plan_of(strategy_for(strategy, mutants, seed), seed, common_deployments(mutants))
 
 
 def plan_of(strategy: str, seed: int, deployments: tuple[str, ...]) -> Plan:
-    """The plan a trial runs for that seed; a mutant that lives in one deployment only fixes it."""
+    """This seed's plan. A mutant that exists in only one deployment fixes that deployment."""
     deployment: Any = deployments[0] if len(deployments) == 1 else None
     return generate(strategy, seed, Frame(deployment=deployment))
 
 
 def run_trial(task: Task) -> Trial:
-    """Search until a kill or the end of the budget."""
     mutants = find(task.mutant) if task.mutant else []
     parts = plant(mutants)
     source_hash = hash_of(mutants) if mutants else ""
@@ -127,7 +126,7 @@ def run_trial(task: Task) -> Trial:
                     task.mutant, source_hash, task.strategy, task.base, task.budget, False, seed - first + 1, events,
                     clean_violations=tuple(unclean), code=code, calls=calls, unsteady=unsteady,
                 )  # fmt: skip
-            # If the schedule does not end with the bug, it does not end for the client view either.
+            # A schedule that hangs or raises would do so in the client view too.
             client_rule = client_view(plan, parts) if mutants and not found.rule.startswith("harness/") else ""
             return Trial(
                 task.mutant, source_hash, task.strategy, task.base, task.budget, True, seed - first + 1, events, found.rule,
@@ -140,8 +139,7 @@ def run_trial(task: Task) -> Trial:
 
 
 def _second_run(plan: Plan, parts: Parts, found: Violation, steps: int) -> str:
-    """How the plan ended and how it ended the second time, if that differs. A hang is not run again, since the time
-    limit decides when it ends."""
+    """How a second run of the plan differs, or "". A hang is not run again, since the time limit decides when it ends."""
     if found.rule == "harness/hang":
         return ""
     again, steps_again = first_violation(plan, parts)
@@ -154,7 +152,6 @@ def _second_run(plan: Plan, parts: Parts, found: Violation, steps: int) -> str:
 
 
 def short_code() -> str:
-    """Identifies the version of the code."""
     return code_hash()[:12]
 
 
@@ -167,7 +164,7 @@ def common_deployments(mutants: Sequence[Mutant]) -> tuple[str, ...]:
 
 
 def first_violation(plan: Plan, parts: Parts, *, as_recorded: bool = False) -> tuple[Violation | None, int]:
-    """What goes wrong first when the plan is run, and the events until then; ``as_recorded``: that a record would show."""
+    """The plan's first violation, and the events until then. ``as_recorded``: only violations that a record would show."""
     from harness.paxos.backends.simulated.world import SimulatedWorld
 
     world = None
@@ -187,8 +184,7 @@ def first_violation(plan: Plan, parts: Parts, *, as_recorded: bool = False) -> t
 
 
 def client_view(plan: Plan, parts: Parts) -> str:
-    """The rule that the clients' history alone shows to be broken when the plan is run to its end; empty: none, or the bug
-    lets the run not come to its end."""
+    """The rule that the client history of the whole run breaks; empty if none, or if the bug keeps the run from ending."""
     from harness.checkers.case import pair
     from harness.checkers.linearizability.check import check
     from harness.checkers.recorded.linearizable import histories_of
@@ -255,7 +251,7 @@ def _run_unmodified(plan: Plan) -> None:
 
 
 def joined(parts: Sequence[Trial], budget: int) -> Trial:
-    """One trial made of parts that were run one after the other. All but the last were survived."""
+    """Join the consecutive parts of one trial."""
     return replace(
         parts[-1],
         budget=budget,

@@ -24,7 +24,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from harness.paxos.oracles.oracle import NO_BALLOT, Handler, Sink, show
+from harness.paxos.oracles.oracle import NO_BALLOT, Sink, handlers_of, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
 
@@ -45,14 +45,7 @@ class AcceptorMemory:
         """Acceptor -> the entry of ``votes`` for its last vote. A cache: the next vote usually has the same ballot."""
         self.snapshots: dict[int, int] = {}
         """Agent -> the slot of the last durable snapshot that it reported."""
-        self.handlers: dict[str, Handler] = {
-            "told_promise": self.on_told_promise,
-            "told_vote": self.on_told_vote,
-            "told_snapshot": self.on_told_snapshot,
-            "recovered": self.on_recovered,
-            "started": self.on_started,
-            "memory_lost": self.on_memory_lost,
-        }
+        self.handlers = handlers_of(self)
 
     def on_told_promise(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
@@ -140,14 +133,8 @@ class AcceptorMemory:
             self.pages[agent] = (of, END, reported)
         told = self.promises.get(agent, NO_BALLOT)
         if (ballot or NO_BALLOT) < told:
-            self.sink.add(
-                "promise/forgotten",
-                f"{self.sink.name(agent)} restarts with a promise of {show(ballot)}, but had sent a promise of {show(told)}",
-                time_ns,
-                (agent,),
-                ballot=told,
-                recovered=ballot,
-            )
+            what = f"restarts with a promise of {show(ballot)}, but had sent a promise of {show(told)}"
+            self.sink.blame("promise/forgotten", agent, what, time_ns, ballot=told, recovered=ballot)
         floor = self.floor.get(agent, 0)
         votes = {voted: [at for at in slots if at > floor] for voted, slots in self.votes.get(agent, {}).items()}
         self.votes[agent] = votes
@@ -157,16 +144,8 @@ class AcceptorMemory:
         if forgotten:
             first = min(forgotten)[0]
             voted = max(voted for at, voted in forgotten if at == first)
-            self.sink.add(
-                "vote/forgotten",
-                f"{self.sink.name(agent)} restarts with {_vote_at(back.get(first))} in slot {first}, but had sent a vote at "
-                f"{show(voted)}",
-                time_ns,
-                (agent,),
-                first,
-                ballot=voted,
-                recovered=back.get(first),
-            )
+            what = f"restarts with {_vote_at(back.get(first))} in slot {first}, but had sent a vote at {show(voted)}"
+            self.sink.blame("vote/forgotten", agent, what, time_ns, first, ballot=voted, recovered=back.get(first))
 
     def is_missing(self, agent: int, promise: Ballot | None, floor: int, votes: Mapping[int, Ballot]) -> bool:
         """Whether a promise, or a vote above ``floor``, that the acceptor has sent is missing from the given state."""
@@ -181,14 +160,11 @@ class AcceptorMemory:
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         told = self.snapshots.get(agent, 0)
         if isinstance(extra, dict) and int(extra.get("commit", told)) < told:
-            self.sink.add(
-                "snapshot/forgotten",
-                f"{self.sink.name(agent)} restarts from a snapshot of slot {extra['commit']}, but had reported that one of "
-                f"slot {told} is durable",
-                time_ns,
-                (agent,),
-                told,
+            what = (
+                f"restarts from a snapshot of slot {extra['commit']}, but had reported that one of slot {told} is "
+                "durable"
             )
+            self.sink.blame("snapshot/forgotten", agent, what, time_ns, told)
 
 
 END = 1 << 62

@@ -21,7 +21,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.oracle import Sink, handlers_of, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
 from paxos_impl.decrees import MEMBER
@@ -55,12 +55,7 @@ class Answers:
         self.votes = votes
         self.executed: set[Key] = set()
         self.desks: dict[int, _Desk] = {}
-        self.handlers: dict[str, Handler] = {
-            "request": self.on_request,
-            "told_answer": self.on_told_answer,
-            "leader": self.on_leader,
-            "propose": self.on_propose,
-        }
+        self.handlers = handlers_of(self)
 
     def _desk(self, agent: int, inc: int) -> _Desk:
         desk = self.desks.get(agent)
@@ -101,15 +96,11 @@ class Answers:
 
     def _not_twice(self, agent: int, time_ns: int, ballot: Ballot, slot: int, key: Key, before: int) -> None:
         if before not in self.votes.chosen and not self.votes.has_quorum(before):
-            self.sink.add(
-                "proposal/twice",
-                f"{self.sink.name(agent)} proposes command {key[1]} of client {key[0]} in slot {slot} at {show(ballot)}; it "
-                f"already has it in flight in slot {before}",
-                time_ns,
-                (agent,),
-                slot,
-                ballot=ballot,
+            what = (
+                f"proposes command {key[1]} of client {key[0]} in slot {slot} at {show(ballot)}; it already has it in "
+                f"flight in slot {before}"
             )
+            self.sink.blame("proposal/twice", agent, what, time_ns, slot, ballot=ballot)
 
     def on_told_answer(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -119,13 +110,8 @@ class Answers:
             return
         if value == "ok":
             if extra not in self.executed:
-                self.sink.add(
-                    "answer/not-executed",
-                    f"{self.sink.name(agent)} answers that command {extra[1]} of client {extra[0]} is done, but no "
-                    "node has applied it",
-                    time_ns,
-                    (agent,),
-                )
+                what = f"answers that command {extra[1]} of client {extra[0]} is done, but no node has applied it"
+                self.sink.blame("answer/not-executed", agent, what, time_ns)
         elif value not in ("expired", "new_epoch"):  # these refusals come from the log, not from this agent
             desk = self._desk(agent, inc)
             desk.refused[extra] = desk.refused.get(extra, 0) + 1
@@ -135,13 +121,11 @@ class Answers:
     def _each_once(self, desk: _Desk, agent: int, time_ns: int, key: Key, what: str) -> None:
         requests, proposed, refused = desk.requests.get(key, 0), desk.proposed[key], desk.refused[key]
         if proposed + refused > requests:
-            self.sink.add(
-                "answer/refused",
-                f"{self.sink.name(agent)} handles command {key[1]} of client {key[0]} more often than it was requested "
-                f"({requests} requests, {proposed} proposals, {refused} refusals); the latest step is that it {what}",
-                time_ns,
-                (agent,),
+            sentence = (
+                f"handles command {key[1]} of client {key[0]} more often than it was requested ({requests} requests, "
+                f"{proposed} proposals, {refused} refusals); the latest step is that it {what}"
             )
+            self.sink.blame("answer/refused", agent, sentence, time_ns)
 
 
 def _name(command: Any) -> Key:

@@ -24,7 +24,7 @@ from __future__ import annotations
 from typing import Any
 
 from harness.checkers.case import brief
-from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.oracle import Sink, handlers_of, show
 from harness.record.rows import Ballot
 
 
@@ -38,12 +38,7 @@ class Ballots:
         self.user: dict[Ballot, tuple[int, int]] = {}
         self.first_slot: dict[Ballot, int] = {}
         self.led: dict[Ballot, tuple[int, int]] = {}
-        self.handlers: dict[str, Handler] = {
-            "prepare": self.on_prepare,
-            "leader": self.on_leader,
-            "propose": self.on_propose,
-            "recovered_round": self.on_recovered_round,
-        }
+        self.handlers = handlers_of(self)
 
     def show(self, ballot: Ballot) -> None:
         """Record that another node has promised this ballot or voted in it."""
@@ -56,37 +51,25 @@ class Ballots:
     ) -> None:
         highest = self.highest_shown.get(agent, -1)
         if ballot[0] < highest:
-            self.sink.add(
-                "ballot/forgotten",
-                f"{self.sink.name(agent)} (incarnation {inc}) restarts as if it had tried no round above "
-                f"{ballot[0]}, although other nodes have seen its {show((highest, agent))}",
-                time_ns,
-                (agent,),
-                ballot=(highest, agent),
-                recovered=ballot[0],
+            what = (
+                f"(incarnation {inc}) restarts as if it had tried no round above {ballot[0]}, although other nodes "
+                f"have seen its {show((highest, agent))}"
             )
+            self.sink.blame("ballot/forgotten", agent, what, time_ns, ballot=(highest, agent), recovered=ballot[0])
 
     def _use(self, agent: int, incarnation: int, time_ns: int, ballot: Ballot, what: str) -> None:
         who = (agent, incarnation)
         if agent != ballot[1]:
-            self.sink.add(
-                "ballot/not-owner",
-                f"{self.sink.name(agent)} {what} {show(ballot)}, which belongs to {self.sink.name(ballot[1])}",
-                time_ns,
-                (agent, ballot[1]),
-                ballot=ballot,
-            )
+            sentence = f"{what} {show(ballot)}, which belongs to {self.sink.name(ballot[1])}"
+            self.sink.blame("ballot/not-owner", agent, sentence, time_ns, other=ballot[1], ballot=ballot)
         known = self.user.setdefault(ballot, who)
         if known != who:
             if ballot in self.shown and known[0] == agent:
-                self.sink.add(
-                    "ballot/reused",
-                    f"{self.sink.name(agent)} (incarnation {incarnation}) {what} {show(ballot)}, "
-                    f"which its incarnation {known[1]} used before it restarted",
-                    time_ns,
-                    (agent,),
-                    ballot=ballot,
+                sentence = (
+                    f"(incarnation {incarnation}) {what} {show(ballot)}, which its incarnation {known[1]} used before "
+                    "it restarted"
                 )
+                self.sink.blame("ballot/reused", agent, sentence, time_ns, ballot=ballot)
             self.user[ballot] = who
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
@@ -102,24 +85,11 @@ class Ballots:
         leads = self.led.get(ballot)
         if leads is None or leads[0] != agent or leads[1] != inc:
             self._use(agent, inc, time_ns, ballot, "proposes in")
-            self.sink.add(
-                "ballot/not-led",
-                f"{self.sink.name(agent)} proposes {brief(value)} in slot {slot} at {show(ballot)} "
-                "without having completed phase 1",
-                time_ns,
-                (agent,),
-                slot,
-                (value,),
-                ballot=ballot,
-            )
+            what = f"proposes {brief(value)} in slot {slot} at {show(ballot)} without having completed phase 1"
+            self.sink.blame("ballot/not-led", agent, what, time_ns, slot, (value,), ballot=ballot)
         elif slot < self.first_slot.get(ballot, slot):
-            self.sink.add(
-                "ballot/below-phase-1",
-                f"{self.sink.name(agent)} proposes {brief(value)} in slot {slot} at {show(ballot)}, "
-                f"whose phase 1 covers slots from {self.first_slot[ballot]} on",
-                time_ns,
-                (agent,),
-                slot,
-                (value,),
-                ballot=ballot,
+            what = (
+                f"proposes {brief(value)} in slot {slot} at {show(ballot)}, whose phase 1 covers slots from "
+                f"{self.first_slot[ballot]} on"
             )
+            self.sink.blame("ballot/below-phase-1", agent, what, time_ns, slot, (value,), ballot=ballot)

@@ -25,7 +25,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions
-from harness.paxos.oracles.oracle import Handler, Sink
+from harness.paxos.oracles.oracle import Sink, handlers_of
 
 Question = tuple[int, int]
 """(requester, first slot)"""
@@ -51,19 +51,9 @@ class CatchUps:
         """Learner -> ((slot, peer, changes of the reporting peer), consecutive requests, time of the first)."""
         self.fetched: dict[int, Counter[tuple[int, int]]] = {}
         """Learner -> (peer, page) -> requests since the last page arrived or anything else was requested."""
-        self.handlers: dict[str, Handler] = {
-            "told_fetch": self.on_told_fetch,
-            "heard_page": self.on_heard_page,
-            "told_catch_up": self.on_told_catch_up,
-            "heard_catch_up": self.on_heard_catch_up,
-            "told_learn": self.on_told_learn,
-            "told_page": self.on_told_page,
-            "started": self.on_started,
-            "leader": self.on_turns,
-            "step_down": self.on_turns,
-            "installed": self.on_floor,
-            "cut": self.on_floor,
-        }
+        self.handlers = handlers_of(
+            self, leader=self.on_turns, step_down=self.on_turns, installed=self.on_floor, cut=self.on_floor
+        )
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.open.pop(agent, None)
@@ -103,14 +93,11 @@ class CatchUps:
         self.in_a_row[agent] = (question, times + 1, since_ns)
         others = [one for one in self.learners if one not in (agent, peer)]
         if times + 1 == MOST_IN_A_ROW and others:
-            self.sink.add(
-                "catch-up/one-peer",
-                f"{self.sink.name(agent)} has asked {self.sink.name(peer)} {times + 1} times for the values chosen from slot "
-                f"{slot} on, and no other peer for {(time_ns - since_ns) / 1e9:.3f} s",
-                time_ns,
-                (agent, peer),
-                slot,
+            what = (
+                f"has asked {self.sink.name(peer)} {times + 1} times for the values chosen from slot {slot} on, and no "
+                f"other peer for {(time_ns - since_ns) / 1e9:.3f} s"
             )
+            self.sink.blame("catch-up/one-peer", agent, what, time_ns, slot, other=peer)
 
     def on_heard_page(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.fetched.pop(agent, None)
@@ -121,7 +108,7 @@ class CatchUps:
         asked[extra] += 1
         if extra is not None and asked[extra] == MOST_IN_A_ROW:
             what = f"has asked {self.sink.name(extra[0])} {MOST_IN_A_ROW} times for page {extra[1]}, and no other peer"
-            self.sink.add("catch-up/one-peer", f"{self.sink.name(agent)} {what}", time_ns, (agent, extra[0]), slot)
+            self.sink.blame("catch-up/one-peer", agent, what, time_ns, slot, other=extra[0])
 
     def on_heard_catch_up(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -134,14 +121,11 @@ class CatchUps:
             return
         since_ns = waiting.setdefault(question, time_ns)
         if self.patience_ns and time_ns - since_ns > self.patience_ns:
-            self.sink.add(
-                "catch-up/unanswered",
-                f"{self.sink.name(agent)} has the value chosen in slot {slot}; {self.sink.name(asker)} has requested it for "
-                f"{(time_ns - since_ns) / 1e9:.3f} s, and got no answer",
-                time_ns,
-                (agent, asker),
-                slot,
+            what = (
+                f"has the value chosen in slot {slot}; {self.sink.name(asker)} has requested it for "
+                f"{(time_ns - since_ns) / 1e9:.3f} s, and got no answer"
             )
+            self.sink.blame("catch-up/unanswered", agent, what, time_ns, slot, other=asker)
 
     def _holds(self, agent: int, inc: int, slot: int) -> bool:
         standing = self.decisions.standings.get(agent)

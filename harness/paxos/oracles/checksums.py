@@ -22,7 +22,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from harness.paxos.oracles.oracle import Handler, Sink
+from harness.paxos.oracles.oracle import Sink, handlers_of
 
 PATIENCE_TIMEOUTS = 3
 """Election timeouts within which the learners of a healed cluster have exchanged their checksums."""
@@ -44,21 +44,14 @@ class Checksums:
         """Agent -> since when it knows that its state is damaged or in doubt."""
         self.computed: dict[int, tuple[int, int]] = {}
         """Agent -> (slot, time) of its last checksum."""
-        self.handlers: dict[str, Handler] = {
-            "started": self.on_new_state,
-            "installed": self.on_installed,
-            "state_rotted": self.on_state_rotted,
-            "checksum": self.on_checksum,
-            "state_damaged": self.on_state_damaged,
-            "state_doubted": self.on_state_doubted,
-            "state_trusted": self.on_state_trusted,
-            "state_rotten": self.on_state_rotten,
-            "told_answer": self.on_told_answer,
-            "told_local_value": self.on_told_answer,
-            "prepare": self.on_leading,
-            "leader": self.on_leading,
-            "propose": self.on_leading,
-        }
+        self.handlers = handlers_of(
+            self,
+            started=self.on_new_state,
+            told_local_value=self.on_told_answer,
+            prepare=self.on_leading,
+            leader=self.on_leading,
+            propose=self.on_leading,
+        )
 
     def on_new_state(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.suspects.pop(agent, None)
@@ -115,37 +108,27 @@ class Checksums:
             what = f"was damaged after slot {since}, has computed the checksum of slot {computed}, and is still damaged"
             self._unnoticed(agent, time_ns, since, what)
         elif computed <= since and slot - since > self.latest:
-            self.sink.add(
-                "checksum/overdue",
-                f"{self.sink.name(agent)} has applied {slot - since} slots since its state was damaged, without any checksum",
-                time_ns,
-                (agent,),
-                slot,
-            )
+            what = f"has applied {slot - since} slots since its state was damaged, without any checksum"
+            self.sink.blame("checksum/overdue", agent, what, time_ns, slot)
 
     def _unnoticed(self, agent: int, time_ns: int, slot: int, what: str) -> None:
-        self.sink.add("checksum/unnoticed", f"{self.sink.name(agent)} {what}", time_ns, (agent,), slot)
+        self.sink.blame("checksum/unnoticed", agent, what, time_ns, slot)
 
     def on_told_answer(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         """``value``: the status."""
         if self.suspects and agent in self.suspects and value == "ok":
-            self.sink.add(
-                "checksum/serves",
-                f"{self.sink.name(agent)} answers a client, though it has known for "
-                f"{(time_ns - self.suspects[agent]) / 1e9:.3f} s that its state is damaged or in doubt",
-                time_ns,
-                (agent,),
+            what = (
+                f"answers a client, though it has known for {(time_ns - self.suspects[agent]) / 1e9:.3f} s that its "
+                "state is damaged or in doubt"
             )
+            self.sink.blame("checksum/serves", agent, what, time_ns)
 
     def on_leading(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         if self.suspects and time_ns > self.suspects.get(agent, time_ns):
-            self.sink.add(
-                "checksum/leads",
-                f"{self.sink.name(agent)} leads or tries to, though it has known for "
-                f"{(time_ns - self.suspects[agent]) / 1e9:.3f} s that its state is damaged or in doubt",
-                time_ns,
-                (agent,),
-                slot,
+            what = (
+                f"leads or tries to, though it has known for {(time_ns - self.suspects[agent]) / 1e9:.3f} s that its "
+                "state is damaged or in doubt"
             )
+            self.sink.blame("checksum/leads", agent, what, time_ns, slot)

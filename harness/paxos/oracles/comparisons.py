@@ -23,7 +23,7 @@ from typing import Any
 import msgspec
 
 from harness.paxos.oracles.electorate import Electorate, Term
-from harness.paxos.oracles.oracle import Handler, Sink
+from harness.paxos.oracles.oracle import Sink, handlers_of
 
 
 class _Known(msgspec.Struct):
@@ -51,14 +51,9 @@ class Comparisons:
         self.known: defaultdict[tuple[int, int], _Known] = defaultdict(_Known)
         """By agent and incarnation."""
         self.sees_messages = False
-        self.handlers: dict[str, Handler] = {
-            "memory_lost": self.on_memory_lost,
-            "checksum": self.on_checksum,
-            "heard_checksum": self.on_heard_checksum,
-            "snapshot": self.on_snapshot,
-            "state_doubted": self.on_state_doubted,
-            **dict.fromkeys(("state_trusted", "state_damaged", "installed"), self.on_doubt_over),
-        }
+        self.handlers = handlers_of(
+            self, state_trusted=self.on_doubt_over, state_damaged=self.on_doubt_over, installed=self.on_doubt_over
+        )
 
     def _majorities(self, slot: int, agents: int) -> list[bool]:
         """For each membership that a learner may know after that slot: whether ``agents`` (bits) are a majority of it."""
@@ -108,7 +103,7 @@ class Comparisons:
                 "still treats its state as unverified, though a majority has sent it the same checksum after slot "
                 f"{slot}"
             )
-            self.sink.add("checksum/still-doubts", f"{self.sink.name(agent)} {what}", time_ns, (agent,), slot)
+            self.sink.blame("checksum/still-doubts", agent, what, time_ns, slot)
 
     def on_snapshot(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         known = self.known[agent, inc]
@@ -117,4 +112,4 @@ class Comparisons:
             what = (
                 f"relies on its snapshot of slot {slot}, but no majority of the members has sent it the same checksum"
             )
-            self.sink.add("checksum/not-heard", f"{self.sink.name(agent)} {what}", time_ns, (agent,), slot)
+            self.sink.blame("checksum/not-heard", agent, what, time_ns, slot)

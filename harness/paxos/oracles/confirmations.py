@@ -19,7 +19,7 @@ from __future__ import annotations
 from typing import Any
 
 from harness.paxos.oracles.acceptor_memory import END, AcceptorMemory
-from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.oracle import Sink, handlers_of, show
 from harness.record.rows import Ballot
 
 
@@ -31,11 +31,7 @@ class Confirmations:
         """(ballot, heartbeat number) -> commit index."""
         self.votes_from: dict[int, int] = {}
         """New member -> its first slot."""
-        self.handlers: dict[str, Handler] = {
-            "told_confirmation": self.on_told_confirmation,
-            "told_heartbeat": self.on_told_heartbeat,
-            "rejoined": self.on_rejoined,
-        }
+        self.handlers = handlers_of(self)
 
     def on_rejoined(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.votes_from[agent] = slot

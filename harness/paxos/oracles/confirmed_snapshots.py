@@ -18,7 +18,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from harness.paxos.oracles.electorate import Electorate
-from harness.paxos.oracles.oracle import Handler, Sink
+from harness.paxos.oracles.oracle import Sink, handlers_of
 
 
 class ConfirmedSnapshots:
@@ -32,11 +32,7 @@ class ConfirmedSnapshots:
         """(slot, checksum) -> the learners that computed it."""
         self.excused: set[tuple[int, int]] = set()
         """(agent, incarnation) of those that lost their memory."""
-        self.handlers: dict[str, Handler] = {
-            "checksum": self.on_checksum,
-            "snapshot": self.on_snapshot,
-            "memory_lost": self.on_memory_lost,
-        }
+        self.handlers = handlers_of(self)
 
     def on_memory_lost(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -51,11 +47,8 @@ class ConfirmedSnapshots:
         alike = len(self.alike.get((slot, self.own.get((slot, agent))), ()))
         needed = min(len(self.learners) // 2 + 1, *(term.quorum for term in self.electorate.terms))
         if alike < needed and (agent, inc) not in self.excused:
-            self.sink.add(
-                "checksum/unconfirmed",
-                f"{self.sink.name(agent)} relies on its snapshot of slot {slot}, whose checksum only {alike} learners have "
-                f"computed; a majority is {needed}",
-                time_ns,
-                (agent,),
-                slot,
+            what = (
+                f"relies on its snapshot of slot {slot}, whose checksum only {alike} learners have computed; a "
+                f"majority is {needed}"
             )
+            self.sink.blame("checksum/unconfirmed", agent, what, time_ns, slot)

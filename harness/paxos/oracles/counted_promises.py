@@ -19,7 +19,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from harness.paxos.oracles.oracle import NO_BALLOT, Handler, Sink, show
+from harness.paxos.oracles.oracle import NO_BALLOT, Sink, handlers_of, show
 from harness.record.rows import Ballot
 
 BEHIND_ALL = 1 << 62
@@ -35,11 +35,7 @@ class CountedPromises:
         """Agent -> the ballot that it prepares, and sender -> (first slot of a page, first slot after it)."""
         self.before: dict[tuple[int, int], dict[Ballot, list[tuple[int, int]]]] = {}
         """(agent, sender) -> the pages of earlier ballots."""
-        self.handlers: dict[str, Handler] = {
-            "prepare": self.on_prepare,
-            "heard_promise": self.on_heard_promise,
-            "leader": self.on_leader,
-        }
+        self.handlers = handlers_of(self)
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.first_slot[agent] = slot
@@ -76,11 +72,7 @@ class CountedPromises:
                     told = max(told, behind)
             if told < BEHIND_ALL:
                 what = f"no page that covers slot {told}" if source in pages else "none"
-                self.sink.add(
-                    "promise/not-heard",
-                    f"{self.sink.name(agent)} leads {show(ballot)} and counts the promise of {self.sink.name(source)}, "
-                    f"but has received {what}",
-                    time_ns,
-                    (agent, source),
-                    ballot=ballot,
+                sentence = (
+                    f"leads {show(ballot)} and counts the promise of {self.sink.name(source)}, but has received {what}"
                 )
+                self.sink.blame("promise/not-heard", agent, sentence, time_ns, other=source, ballot=ballot)

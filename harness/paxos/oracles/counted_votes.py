@@ -22,7 +22,7 @@ from __future__ import annotations
 from typing import Any
 
 from harness.checkers.case import brief
-from harness.paxos.oracles.oracle import NO_BALLOT, Handler, Sink, show
+from harness.paxos.oracles.oracle import NO_BALLOT, Sink, handlers_of, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
 
@@ -34,11 +34,7 @@ class CountedVotes:
         self.sees_votes = False
         self.heard: dict[int, dict[tuple[Ballot, int], int]] = {}
         """Agent -> (ballot, slot) -> the acceptors (bits) whose votes it has received since its start, for open slots."""
-        self.handlers: dict[str, Handler] = {
-            "heard_vote": self.on_heard_vote,
-            "chosen": self.on_chosen,
-            "started": self.on_started,
-        }
+        self.handlers = handlers_of(self)
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.heard[agent] = {}
@@ -63,25 +59,15 @@ class CountedVotes:
             if not self.votes.electorate.is_quorum(slot, heard):
                 self._not_heard(agent, time_ns, ballot, slot, value, heard.bit_count())
         elif tally is None or not tally.ever >> agent & 1 or (tally.value is not value and tally.value != value):
-            self.sink.add(
-                "decision/not-voted",
-                f"{self.sink.name(agent)} considers {brief(value)} chosen in slot {slot} at {show(ballot)}, but did not vote "
-                "for it in that ballot",
-                time_ns,
-                (agent,),
-                slot,
-                (value,),
-                ballot=ballot,
+            what = (
+                f"considers {brief(value)} chosen in slot {slot} at {show(ballot)}, but did not vote for it in that "
+                "ballot"
             )
+            self.sink.blame("decision/not-voted", agent, what, time_ns, slot, (value,), ballot=ballot)
 
     def _not_heard(self, agent: int, time_ns: int, ballot: Ballot, slot: int, value: Any, heard: int) -> None:
-        self.sink.add(
-            "decision/not-heard",
-            f"{self.sink.name(agent)} considers {brief(value)} chosen in slot {slot} at {show(ballot)}, but has received "
-            f"{heard} {'vote' if heard == 1 else 'votes'} for it; a quorum is {self.votes.electorate.at(slot).quorum}",
-            time_ns,
-            (agent,),
-            slot,
-            (value,),
-            ballot=ballot,
+        what = (
+            f"considers {brief(value)} chosen in slot {slot} at {show(ballot)}, but has received {heard} "
+            f"{'vote' if heard == 1 else 'votes'} for it; a quorum is {self.votes.electorate.at(slot).quorum}"
         )
+        self.sink.blame("decision/not-heard", agent, what, time_ns, slot, (value,), ballot=ballot)

@@ -28,7 +28,7 @@ from typing import Any
 
 from harness.checkers.case import brief
 from harness.paxos.oracles.durable_votes import DurableVotes
-from harness.paxos.oracles.oracle import Handler, Sink, ignore
+from harness.paxos.oracles.oracle import Handler, Sink, handlers_of, ignore
 from harness.paxos.oracles.votes import Votes
 
 ROTTEN = -1
@@ -78,17 +78,7 @@ class Decisions:
         self.standings: dict[int, Standing] = {}
         self.rotten: set[int] = set()
         """Agents whose state is damaged by a fault, and not compared until it is replaced."""
-        self.handlers: dict[str, Handler] = {
-            "chosen": self.on_chosen,
-            "applied": self.on_applied,
-            "installed": self.on_installed,
-            "snapshot": self.on_snapshot,
-            "restored": self.on_snapshot,
-            "started": self.on_started,
-            "stopped": self.on_stopped,
-            "state_rotted": self.on_state_rotted,
-            "state_damaged": self.on_state_damaged,
-        }
+        self.handlers = handlers_of(self, restored=self.on_snapshot)
 
     def standing(self, agent: int) -> Standing:
         standing = self.standings.get(agent)
@@ -126,15 +116,8 @@ class Decisions:
             standing.open.discard(slot)
 
     def _forgotten(self, agent: int, time_ns: int, slot: int, value: Any) -> None:
-        self.sink.add(
-            "decision/forgotten",
-            f"{self.sink.name(agent)} learns {brief(value)} in slot {slot} again without a restart: it had lost the "
-            "chosen value",
-            time_ns,
-            (agent,),
-            slot,
-            (value,),
-        )
+        what = f"learns {brief(value)} in slot {slot} again without a restart: it had lost the chosen value"
+        self.sink.blame("decision/forgotten", agent, what, time_ns, slot, (value,))
 
     def _chosen_again(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, known: tuple[Any, int, int]
@@ -178,26 +161,15 @@ class Decisions:
 
     def _out_of_turn(self, standing: Standing, agent: int, inc: int, time_ns: int, slot: int) -> None:
         if standing.incarnation == inc:
-            self.sink.add(
-                "decision/order",
-                f"{self.sink.name(agent)} (incarnation {inc}) applies slot {slot}, but its state is at slot {standing.slot}",
-                time_ns,
-                (agent,),
-                slot,
-            )
+            what = f"(incarnation {inc}) applies slot {slot}, but its state is at slot {standing.slot}"
+            self.sink.blame("decision/order", agent, what, time_ns, slot)
         standing.incarnation, standing.slot = inc, slot
 
     def on_installed(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         standing = self.standing(agent)
         if standing.incarnation == inc and slot < standing.slot:
-            self.sink.add(
-                "decision/order",
-                f"{self.sink.name(agent)} (incarnation {inc}) installs a snapshot up to slot {slot} "
-                f"over its state of slot {standing.slot}",
-                time_ns,
-                (agent,),
-                slot,
-            )
+            what = f"(incarnation {inc}) installs a snapshot up to slot {slot} over its state of slot {standing.slot}"
+            self.sink.blame("decision/order", agent, what, time_ns, slot)
         standing.incarnation, standing.slot = inc, slot
         standing.cover(slot)
         self.rotten.discard(agent)

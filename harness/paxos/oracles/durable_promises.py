@@ -21,7 +21,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from harness.paxos.oracles.oracle import NO_BALLOT, Handler, Sink, show
+from harness.paxos.oracles.oracle import NO_BALLOT, Sink, handlers_of, show
 from harness.paxos.oracles.promises import Promises
 from harness.record.rows import Ballot
 
@@ -41,17 +41,7 @@ class DurablePromises:
         """Agent -> its last prepared ballot. It moves to ``syncing_tried`` and ``durable_tried`` with the next sync."""
         self.syncing_tried: dict[int, Ballot] = {}
         self.durable_tried: dict[int, Ballot] = {}
-        self.handlers: dict[str, Handler] = {
-            "sync_begun": self.on_sync_begun,
-            "sync_ended": self.on_sync_ended,
-            "power_lost": self.on_power_lost,
-            "recovered": self.on_recovered,
-            "recovered_round": self.on_recovered_round,
-            "prepare": self.on_prepare,
-            "leader": self.on_leader,
-            "told_promise": self.on_told_promise,
-            "told_prepare": self.on_told_prepare,
-        }
+        self.handlers = handlers_of(self)
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.tried[agent] = ballot
@@ -92,25 +82,13 @@ class DurablePromises:
             self._not_durable(agent, time_ns, ballot, f"leads {show(ballot)} and counts its own promise before")
 
     def _not_durable(self, agent: int, time_ns: int, ballot: Ballot, what: str) -> None:
-        self.sink.add(
-            "promise/not-durable",
-            f"{self.sink.name(agent)} {what} a sync has covered it; its last durable promise is "
-            f"{show(self.durable.get(agent))}",
-            time_ns,
-            (agent,),
-            ballot=ballot,
-        )
+        sentence = f"{what} a sync has covered it; its last durable promise is {show(self.durable.get(agent))}"
+        self.sink.blame("promise/not-durable", agent, sentence, time_ns, ballot=ballot)
 
     def on_told_prepare(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
         durable = self.durable_tried.get(agent, NO_BALLOT)
         if durable < ballot:
-            self.sink.add(
-                "ballot/not-durable",
-                f"{self.sink.name(agent)} prepares {show(ballot)} before its round is synced; the last durable one is "
-                f"{show(durable)}",
-                time_ns,
-                (agent,),
-                ballot=ballot,
-            )
+            what = f"prepares {show(ballot)} before its round is synced; the last durable one is {show(durable)}"
+            self.sink.blame("ballot/not-durable", agent, what, time_ns, ballot=ballot)

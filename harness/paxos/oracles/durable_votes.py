@@ -24,7 +24,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.oracle import Sink, handlers_of, show
 from harness.paxos.oracles.votes import Tally, Votes
 from harness.record.rows import Ballot
 
@@ -42,13 +42,7 @@ class DurableVotes:
         """Agents that have not restarted since their power was cut."""
         self.unjudged: set[int] = set()
         """Slots that have only been learned without a ballot so far."""
-        self.handlers: dict[str, Handler] = {
-            "sync_begun": self.on_sync_begun,
-            "sync_ended": self.on_sync_ended,
-            "power_lost": self.on_power_lost,
-            "recovered": self.on_recovered,
-            "told_vote": self.on_told_vote,
-        }
+        self.handlers = handlers_of(self)
 
     def on_sync_begun(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.sees_syncs = True
@@ -94,15 +88,11 @@ class DurableVotes:
         if (tally is not None and tally.durable >> agent & 1) or not self.sees_syncs:
             return
         was_cast = tally is not None and tally.ever >> agent & 1
-        self.sink.add(
-            "vote/not-durable",
-            f"{self.sink.name(agent)} sends a vote in slot {slot} at {show(ballot)} "
-            f"{'before a sync has covered it' if was_cast else 'that it has not cast'}",
-            time_ns,
-            (agent,),
-            slot,
-            ballot=ballot,
+        what = (
+            f"sends a vote in slot {slot} at {show(ballot)} "
+            f"{'before a sync has covered it' if was_cast else 'that it has not cast'}"
         )
+        self.sink.blame("vote/not-durable", agent, what, time_ns, slot, ballot=ballot)
 
     def learned(self, agent: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any) -> None:
         """Check a slot that was learned for the first time, or is still unchecked."""
@@ -117,13 +107,8 @@ class DurableVotes:
         if not self.votes.electorate.is_quorum(slot, durable):
             members = self.votes.electorate.at(slot)
             have = (durable & members.bits).bit_count()
-            self.sink.add(
-                "decision/not-durable",
-                f"{self.sink.name(agent)} considers slot {slot} chosen at {show(ballot)} while only {have} "
-                f"{'vote is' if have == 1 else 'votes are'} durable; a quorum is {members.quorum}",
-                time_ns,
-                (agent,),
-                slot,
-                (value,),
-                ballot=ballot,
+            what = (
+                f"considers slot {slot} chosen at {show(ballot)} while only {have} "
+                f"{'vote is' if have == 1 else 'votes are'} durable; a quorum is {members.quorum}"
             )
+            self.sink.blame("decision/not-durable", agent, what, time_ns, slot, (value,), ballot=ballot)

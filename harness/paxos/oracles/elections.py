@@ -30,7 +30,7 @@ from __future__ import annotations
 from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions
-from harness.paxos.oracles.oracle import NO_BALLOT, Handler, Sink, show
+from harness.paxos.oracles.oracle import NO_BALLOT, Sink, handlers_of, show
 from harness.paxos.oracles.promises import Promises
 from harness.record.rows import Ballot
 
@@ -68,16 +68,7 @@ class Elections:
         """Agent -> when it last stepped down as leader."""
         self.acted_ns: dict[int, int] = {}
         """Agent -> when it last campaigned, led or stepped down."""
-        self.handlers: dict[str, Handler] = {
-            "started": self.on_started,
-            "told_pre_vote": self.on_told_pre_vote,
-            "told_grant": self.on_told_grant,
-            "prepare": self.on_prepare,
-            "leader": self.on_leader,
-            "step_down": self.on_step_down,
-            "state_trusted": self.on_act,
-            "members": self.on_act,
-        }
+        self.handlers = handlers_of(self, state_trusted=self.on_act, members=self.on_act)
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.acted_ns[agent] = time_ns
@@ -113,14 +104,11 @@ class Elections:
             return
         waited_ns = time_ns - max(since_ns, extra)
         if waited_ns > IDLE_TIMEOUTS * self.timeout_ns:
-            self.sink.add(
-                "election/idle",
-                f"{self.sink.name(agent)} heard no leader and started no election for {waited_ns / 1e9:.3f} "
-                f"s, {waited_ns / self.timeout_ns:.1f} election timeouts",
-                time_ns,
-                (agent,),
-                ballot=ballot,
+            what = (
+                f"heard no leader and started no election for {waited_ns / 1e9:.3f} s, "
+                f"{waited_ns / self.timeout_ns:.1f} election timeouts"
             )
+            self.sink.blame("election/idle", agent, what, time_ns, ballot=ballot)
 
     def on_told_grant(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
@@ -132,29 +120,22 @@ class Elections:
         self._must_not_lag(agent, inc, time_ns, ballot)
         led, heard_ns = extra
         if self.timeout_ns // 2 < time_ns - heard_ns < self.timeout_ns and led >= self.promises.promise.get(agent, led):
-            self.sink.add(
-                "election/granted-too-soon",
-                f"{self.sink.name(agent)} grants {self.sink.name(ballot[1])} a pre-vote of {show(ballot)}, "
-                f"{(time_ns - heard_ns) / 1e9:.3f} s after it heard the leader of {show(led)}",
-                time_ns,
-                (agent, ballot[1]),
-                ballot=ballot,
-                led=led,
+            what = (
+                f"grants {self.sink.name(ballot[1])} a pre-vote of {show(ballot)}, {(time_ns - heard_ns) / 1e9:.3f} s "
+                f"after it heard the leader of {show(led)}"
             )
+            self.sink.blame("election/granted-too-soon", agent, what, time_ns, other=ballot[1], ballot=ballot, led=led)
 
     def _must_not_lag(self, agent: int, inc: int, time_ns: int, ballot: Ballot) -> None:
         is_member = self.promises.electorate.latest.has(agent)  # a removed node cannot lead instead
         own = self.decisions.learned_by(agent, inc) if self.lag_slots and is_member else None
         learned = self.position.get(ballot)
         if own is not None and learned is not None and own - learned > 2 * self.lag_slots:
-            self.sink.add(
-                "election/lagging",
-                f"{self.sink.name(agent)} grants a pre-vote for {show(ballot)} to the lagging candidate "
-                f"{self.sink.name(ballot[1])}, which has learned {learned} slots while the voter has learned {own}",
-                time_ns,
-                (agent, ballot[1]),
-                ballot=ballot,
+            what = (
+                f"grants a pre-vote for {show(ballot)} to the lagging candidate {self.sink.name(ballot[1])}, which has "
+                f"learned {learned} slots while the voter has learned {own}"
             )
+            self.sink.blame("election/lagging", agent, what, time_ns, other=ballot[1], ballot=ballot)
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.acted_ns[agent] = time_ns
@@ -166,11 +147,5 @@ class Elections:
         polls = {self.polled.get(agent, NO_BALLOT), *self.before.get(agent, ())}
         most = max(((self.granted.get(poll, 0) | 1 << agent) & members.bits).bit_count() for poll in polls)
         if quorum > 1 and most < quorum:
-            self.sink.add(
-                "election/no-pre-vote",
-                f"{self.sink.name(agent)} begins phase 1 of {show(ballot)} with {most} granted pre-votes; "
-                f"a quorum is {quorum}",
-                time_ns,
-                (agent,),
-                ballot=ballot,
-            )
+            what = f"begins phase 1 of {show(ballot)} with {most} granted pre-votes; a quorum is {quorum}"
+            self.sink.blame("election/no-pre-vote", agent, what, time_ns, ballot=ballot)

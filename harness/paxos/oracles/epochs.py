@@ -20,7 +20,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.oracle import Sink, handlers_of, show
 from harness.record.rows import Ballot
 
 
@@ -35,7 +35,7 @@ class Epochs:
         self.executed: set[tuple[int, int]] = set()
         self.bound: dict[tuple[int, int], int] = {}
         """(client, seq) -> the epoch that its first attempt named."""
-        self.handlers: dict[str, Handler] = {"leader": self.on_leader, "propose": self.on_propose}
+        self.handlers = handlers_of(self)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.first_own[agent] = slot

@@ -14,17 +14,14 @@ from __future__ import annotations
 
 from typing import Any
 
-from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.oracle import Sink, handlers_of, show
 
 
 class Floors:
     def __init__(self, sink: Sink) -> None:
         self.sink = sink
         self.covered: dict[int, int] = {}
-        self.handlers: dict[str, Handler] = {
-            **dict.fromkeys(("cut", "snapshot", "installed"), self.on_covered),
-            "told_floor": self.on_told_floor,
-        }
+        self.handlers = handlers_of(self, cut=self.on_covered, snapshot=self.on_covered, installed=self.on_covered)
 
     def on_covered(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.covered[agent] = max(slot, self.covered.get(agent, 0))
@@ -36,4 +33,4 @@ class Floors:
                 f"promises {show(ballot)} and reports its log as compacted up to slot {slot}, but its compactions and "
                 f"snapshots cover only slot {covered}"
             )
-            self.sink.add("promise/floor", f"{self.sink.name(agent)} {what}", time_ns, (agent,), slot, ballot=ballot)
+            self.sink.blame("promise/floor", agent, what, time_ns, slot, ballot=ballot)

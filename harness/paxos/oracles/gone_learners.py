@@ -18,7 +18,7 @@ from typing import Any
 
 import msgspec
 
-from harness.paxos.oracles.oracle import Handler, Sink
+from harness.paxos.oracles.oracle import Sink, handlers_of
 from harness.record.rows import Ballot
 
 GONE_TIMEOUTS = 10
@@ -43,10 +43,7 @@ class GoneLearners:
         self.learners = learners
         self.timeout_ns = election_timeout_ns
         self.watches: dict[int, _Watch] = {}
-        self.handlers: dict[str, Handler] = {
-            "heard_snapshot": self.on_heard_snapshot,
-            "told_heartbeat": self.on_told_heartbeat,
-        }
+        self.handlers = handlers_of(self)
 
     def on_heard_snapshot(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -69,9 +66,7 @@ class GoneLearners:
                 what = (
                     f"reports slot {stable} as stable, but the reachable learners have snapshots of slot {watch.due[1]}"
                 )
-                self.sink.add(
-                    "stable/held-up", f"{self.sink.name(agent)} {what}", time_ns, (agent,), stable, ballot=ballot
-                )
+                self.sink.blame("stable/held-up", agent, what, time_ns, stable, ballot=ballot)
             watch.due = time_ns + self.timeout_ns, self._covered_without_the_gone(watch, time_ns)
 
     def _covered_without_the_gone(self, watch: _Watch, time_ns: int) -> int:

@@ -29,7 +29,7 @@ from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.leaderships import Snapshots
-from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.oracle import Sink, handlers_of, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
 
@@ -70,13 +70,7 @@ class Heartbeats:
         self.gone_ns = GONE_TIMEOUTS * election_timeout_ns
         self.heard_ns: dict[tuple[int, int], int] = {}
         """(leader, learner) -> when the leader last listed that learner as heard."""
-        self.handlers: dict[str, Handler] = {
-            "leader": self.on_leader,
-            "told_heartbeat": self.on_told_heartbeat,
-            "heard_cut": self.on_heard_cut,
-            "told_accept": self.on_told_accept,
-            "cut": self.on_cut,
-        }
+        self.handlers = handlers_of(self)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.leads_since[agent] = (ballot, time_ns)
@@ -108,31 +102,22 @@ class Heartbeats:
         if there and stable <= snapshots.by_majority(there):
             snapshots.told = stable
         else:
-            self.sink.add(
-                "stable/not-durable",
-                f"{self.sink.name(agent)} says that a majority of the learners has durable snapshots up to slot {stable}; "
-                f"they have reported slot {snapshots.by_majority()}",
-                time_ns,
-                (agent,),
-                stable,
-                ballot=ballot,
+            what = (
+                f"says that a majority of the learners has durable snapshots up to slot {stable}; they have reported "
+                f"slot {snapshots.by_majority()}"
             )
+            self.sink.blame("stable/not-durable", agent, what, time_ns, stable, ballot=ballot)
 
     def _must_be_chosen(self, agent: int, time_ns: int, ballot: Ballot, commit: int) -> None:
         chosen, votes = self.decisions.chosen, self.votes
         while self.prefix < commit:
             slot = self.prefix + 1
             if slot not in chosen and not votes.has_quorum(slot):
-                self.sink.add(
-                    "commit/not-chosen",
-                    f"{self.sink.name(agent)} says at {show(ballot)} that all slots up to {commit} are chosen, but slot "
-                    f"{slot} is not: no quorum voted for one value in one ballot",
-                    time_ns,
-                    (agent,),
-                    slot,
-                    ballot=ballot,
-                    commit=commit,
+                what = (
+                    f"says at {show(ballot)} that all slots up to {commit} are chosen, but slot {slot} is not: no "
+                    "quorum voted for one value in one ballot"
                 )
+                self.sink.blame("commit/not-chosen", agent, what, time_ns, slot, ballot=ballot, commit=commit)
                 return
             self.prefix = slot
 
@@ -155,16 +140,11 @@ class Heartbeats:
         if of != ballot or commit >= floor:
             del self.overtaken[agent]
         elif time_ns > since_ns:
-            self.sink.add(
-                "leader/overtaken",
-                f"{self.sink.name(agent)} still leads {show(ballot)} with commit index {commit}, "
-                f"{(time_ns - since_ns) / 1e9:.3f} s after it learned that all slots up to {floor} are "
-                "compacted",
-                time_ns,
-                (agent,),
-                floor,
-                ballot=ballot,
+            what = (
+                f"still leads {show(ballot)} with commit index {commit}, {(time_ns - since_ns) / 1e9:.3f} s after it "
+                f"learned that all slots up to {floor} are compacted"
             )
+            self.sink.blame("leader/overtaken", agent, what, time_ns, floor, ballot=ballot)
 
     def _must_hear(self, agent: int, time_ns: int, ballot: Ballot, open_slot: int, heard: list[int]) -> None:
         led, since_ns = self.leads_since.get(agent, (ballot, time_ns))
@@ -175,24 +155,17 @@ class Heartbeats:
             return  # it was removed, which members/goes-on checks
         signs = {one for one in (*heard, agent) if members.bits >> one & 1}
         if len(signs) < members.quorum:
-            self.sink.add(
-                "leader/deaf",
-                f"{self.sink.name(agent)} still leads {show(ballot)}, though for {self.deaf_ns / 1e9:g} s it has reached only "
-                f"{len(signs)} of the {members.quorum} acceptors that make a quorum",
-                time_ns,
-                (agent,),
-                ballot=ballot,
-                heard=sorted(signs),
+            what = (
+                f"still leads {show(ballot)}, though for {self.deaf_ns / 1e9:g} s it has reached only {len(signs)} of "
+                f"the {members.quorum} acceptors that make a quorum"
             )
+            self.sink.blame("leader/deaf", agent, what, time_ns, ballot=ballot, heard=sorted(signs))
 
     def on_cut(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         snapshots = self.snapshots
         if snapshots.heard and agent not in snapshots.learners and slot > snapshots.stable():
-            self.sink.add(
-                "cut/not-stable",
-                f"{self.sink.name(agent)} compacts its log up to slot {slot}, but the learners' durable snapshots "
-                f"allow compaction only up to slot {snapshots.stable()}",
-                time_ns,
-                (agent,),
-                slot,
+            what = (
+                f"compacts its log up to slot {slot}, but the learners' durable snapshots allow compaction only up to "
+                f"slot {snapshots.stable()}"
             )
+            self.sink.blame("cut/not-stable", agent, what, time_ns, slot)

@@ -22,7 +22,7 @@ from typing import Any
 
 from harness.paxos.oracles.acceptor_memory import AcceptorMemory
 from harness.paxos.oracles.decisions import Decisions
-from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.oracle import Sink, handlers_of, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
 
@@ -73,12 +73,7 @@ class Leaderships:
         self.leads: dict[int, _Leadership] = {}
         self.applied: dict[int, int] = {}
         """Classic proposer -> the highest chosen slot that a learner has reported to it as applied."""
-        self.handlers: dict[str, Handler] = {
-            "heard_applied": self.on_heard_applied,
-            "prepare": self.on_prepare,
-            "leader": self.on_leader,
-            "propose": self.on_propose,
-        }
+        self.handlers = handlers_of(self)
 
     def on_heard_applied(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -92,16 +87,11 @@ class Leaderships:
         self.prepared[agent] = slot
         known = self._known(agent, inc)
         if known is not None and slot > known + 1:
-            self.sink.add(
-                "phase-1/uncovered",
-                f"{self.sink.name(agent)} runs phase 1 of {show(ballot)} from slot {slot} on; nothing shows that the slots "
-                f"after {known} are chosen",
-                time_ns,
-                (agent,),
-                slot,
-                ballot=ballot,
-                known=known,
+            what = (
+                f"runs phase 1 of {show(ballot)} from slot {slot} on; nothing shows that the slots after {known} are "
+                "chosen"
             )
+            self.sink.blame("phase-1/uncovered", agent, what, time_ns, slot, ballot=ballot, known=known)
 
     def _known(self, agent: int, inc: int) -> int | None:
         """The slot up to which its phase 1 may skip; None if unknown."""
@@ -128,16 +118,11 @@ class Leaderships:
         leads.next_own = max(leads.next_own, slot + 1)
         for at in below:
             if at not in leads.inherited and not self._is_chosen(at):
-                self.sink.add(
-                    "proposal/gap",
-                    f"{self.sink.name(agent)} proposes in slot {slot} at {show(ballot)} before slot {at}, leaving a "
-                    "gap: that slot is neither proposed by this leader nor known to be chosen",
-                    time_ns,
-                    (agent,),
-                    at,
-                    (value,),
-                    ballot=ballot,
+                what = (
+                    f"proposes in slot {slot} at {show(ballot)} before slot {at}, leaving a gap: that slot is neither "
+                    "proposed by this leader nor known to be chosen"
                 )
+                self.sink.blame("proposal/gap", agent, what, time_ns, at, (value,), ballot=ballot)
                 return
 
     def _is_chosen(self, slot: int) -> bool:

@@ -19,7 +19,7 @@ from __future__ import annotations
 from typing import Any
 
 from harness.paxos.oracles.electorate import Electorate
-from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.oracle import Sink, handlers_of, show
 from harness.record.rows import Ballot
 
 ROUNDING_NS = 1000
@@ -36,12 +36,7 @@ class Leases:
         """Acceptor -> node -> (ballot, when it granted the latest lease)."""
         self.restarted_ns: dict[int, int] = {}
         """Acceptor -> when it last restarted after having granted a lease."""
-        self.handlers: dict[str, Handler] = {
-            "started": self.on_started,
-            "leased": self.on_leased,
-            "promised": self.on_promised,
-            "read": self.on_read,
-        }
+        self.handlers = handlers_of(self)
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         if agent in self.granted:
@@ -55,20 +50,16 @@ class Leases:
     ) -> None:
         for node, (led, since_ns) in self.granted.get(agent, {}).items():
             if node != ballot[1] and time_ns - since_ns < self.lease_ns - ROUNDING_NS:
-                self.sink.add(
-                    "lease/broken",
-                    f"{self.sink.name(agent)} promises {show(ballot)} only {(time_ns - since_ns) / 1e6:.1f} ms after "
-                    f"it granted the leader of {show(led)} a lease, which lasts at least {self.lease_ns / 1e6:.1f} ms "
-                    "on a correct clock",
-                    time_ns,
-                    (agent, node),
-                    ballot=ballot,
+                what = (
+                    f"promises {show(ballot)} only {(time_ns - since_ns) / 1e6:.1f} ms after it granted the leader of "
+                    f"{show(led)} a lease, which lasts at least {self.lease_ns / 1e6:.1f} ms on a correct clock"
                 )
+                self.sink.blame("lease/broken", agent, what, time_ns, other=node, ballot=ballot)
                 return
         up_ns = time_ns - self.restarted_ns.get(agent, time_ns - self.lease_ns)
         if up_ns < self.lease_ns - ROUNDING_NS:
             what = f"promises {show(ballot)} {up_ns / 1e6:.1f} ms after its restart, when another node may still hold its lease"
-            self.sink.add("lease/after-restart", f"{self.sink.name(agent)} {what}", time_ns, (agent,), ballot=ballot)
+            self.sink.blame("lease/after-restart", agent, what, time_ns, ballot=ballot)
 
     def on_read(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         """``extra``: [client, seq, "index" or "lease", read index]."""
@@ -77,13 +68,8 @@ class Leases:
         since_ns = time_ns - self.lease_ns - ROUNDING_NS
         last = [one for one, leases in self.granted.items() if leases.get(agent, (ballot, since_ns))[1] > since_ns]
         if not self.electorate.is_quorum(max(extra[3], slot) + 1, sum(1 << one for one in last)):
-            self.sink.add(
-                "lease/not-granted",
-                f"{self.sink.name(agent)} answers read {extra[1]} of client {extra[0]} at {show(ballot)} by lease, but "
-                f"only {len(last)} acceptors (fewer than a quorum) have granted a lease that is still valid on a "
-                "correct clock",
-                time_ns,
-                (agent,),
-                slot,
-                ballot=ballot,
+            what = (
+                f"answers read {extra[1]} of client {extra[0]} at {show(ballot)} by lease, but only {len(last)} "
+                "acceptors (fewer than a quorum) have granted a lease that is still valid on a correct clock"
             )
+            self.sink.blame("lease/not-granted", agent, what, time_ns, slot, ballot=ballot)

@@ -59,23 +59,14 @@ class LostMemory:
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         if agent not in self.damaged:
-            self.sink.add(
-                "memory/not-lost",
-                f"{self.sink.name(agent)} abstains because {extra}, but no fault damaged its disk",
-                time_ns,
-                (agent,),
-            )
+            what = f"abstains because {extra}, but no fault damaged its disk"
+            self.sink.blame("memory/not-lost", agent, what, time_ns)
 
     def took_part(self, agent: int, time_ns: int, ballot: Ballot, what: str) -> None:
         """The agent did something that requires intact memory."""
         if agent in self.lost:
-            self.sink.add(
-                "memory/takes-part",
-                f"{self.sink.name(agent)} {what} {show(ballot)}, though it has forgotten what it promised and voted before",
-                time_ns,
-                (agent,),
-                ballot=ballot,
-            )
+            sentence = f"{what} {show(ballot)}, though it has forgotten what it promised and voted before"
+            self.sink.blame("memory/takes-part", agent, sentence, time_ns, ballot=ballot)
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.took_part(agent, time_ns, ballot, "prepares")

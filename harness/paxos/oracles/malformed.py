@@ -15,14 +15,14 @@ from __future__ import annotations
 import reprlib
 from typing import Any
 
-from harness.paxos.oracles.oracle import Handler, Sink
+from harness.paxos.oracles.oracle import Sink, handlers_of
 from harness.record.rows import MALFORMED_SERIAL
 
 
 class Malformed:
     def __init__(self, sink: Sink) -> None:
         self.sink = sink
-        self.handlers: dict[str, Handler] = {"propose": self.on_propose}
+        self.handlers = handlers_of(self)
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         for command in value or ():

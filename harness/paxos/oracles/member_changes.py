@@ -30,7 +30,7 @@ from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.elections import Elections
-from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.oracle import Sink, handlers_of, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
 from paxos_impl.decrees import CHANGE
@@ -77,31 +77,18 @@ class MemberChanges:
         """Agent -> the highest slot that its state has ever covered."""
         self.before_restart: dict[int, tuple[int, int]] = {}
         """Agent -> (``reached``, time) at its last start."""
-        self.handlers: dict[str, Handler] = {
-            **dict.fromkeys(("applied", "installed"), self.on_applied),
-            "members": self.on_members,
-            "accepted": self.on_accepted,
-            "propose": self.on_propose,
-            "told_heartbeat": self.on_told_heartbeat,
-            "told_pre_vote": self.on_told_pre_vote,
-            "told_grant": self.on_told_grant,
-            "started": self.on_started,
-        }
+        self.handlers = handlers_of(self, installed=self.on_applied)
 
     def decreed(self, agent: int, time_ns: int, slot: int, command: Any, carried_out: bool, rightly: bool) -> None:
         """``Memberships`` reports each decree when it is first applied."""
         if carried_out == rightly:
             return
         what = "carries out" if carried_out else "does not carry out"
-        self.sink.add(
-            "members/not-as-decreed",
-            f"{self.sink.name(agent)} {what} {command.f} {command.key} in slot {slot}; the command expects the "
-            f"membership of slot {command.expected}, and the latest membership change was in slot "
-            f"{self.electorate.last_change}",
-            time_ns,
-            (agent,),
-            slot,
+        sentence = (
+            f"{what} {command.f} {command.key} in slot {slot}; the command expects the membership of slot "
+            f"{command.expected}, and the latest membership change was in slot {self.electorate.last_change}"
         )
+        self.sink.blame("members/not-as-decreed", agent, sentence, time_ns, slot)
 
     def on_first_applied(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -122,14 +109,11 @@ class MemberChanges:
         self.out[agent] = time_ns, slot - self.electorate.window, members
         term = self.electorate.at(slot)
         if (term.first > slot or members != frozenset(term.agents)) and self.electorate.window:
-            self.sink.add(
-                "members/not-as-decreed",
-                f"{self.sink.name(agent)} has {self._names(members)} as members from slot {slot} on; according to "
-                f"the log they are {self._names(term.agents)}, since slot {term.first}",
-                time_ns,
-                (agent,),
-                slot,
+            what = (
+                f"has {self._names(members)} as members from slot {slot} on; according to the log they are "
+                f"{self._names(term.agents)}, since slot {term.first}"
             )
+            self.sink.blame("members/not-as-decreed", agent, what, time_ns, slot)
 
     def _names(self, agents: Any) -> str:
         return ", ".join(self.sink.name(one) for one in sorted(agents))
@@ -143,15 +127,11 @@ class MemberChanges:
             self._no_member(agent, time_ns, ballot, slot, "votes")
 
     def _no_member(self, agent: int, time_ns: int, ballot: Ballot, slot: int, what: str) -> None:
-        self.sink.add(
-            "members/no-member",
-            f"{self.sink.name(agent)} {what} in slot {slot} at {show(ballot)}, where only "
-            f"{self._names(self.electorate.at(slot).agents)} are members",
-            time_ns,
-            (agent,),
-            slot,
-            ballot=ballot,
+        sentence = (
+            f"{what} in slot {slot} at {show(ballot)}, where only {self._names(self.electorate.at(slot).agents)} are "
+            "members"
         )
+        self.sink.blame("members/no-member", agent, sentence, time_ns, slot, ballot=ballot)
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         if not self.electorate.at(slot).has(agent):
@@ -174,7 +154,7 @@ class MemberChanges:
                 f"proposes in slot {slot} but has learned only up to slot {learned}, so it knows the members of just "
                 f"the next {window} slots"
             )
-            self.sink.add("members/not-known", f"{self.sink.name(agent)} {what}", time_ns, (agent,), slot)
+            self.sink.blame("members/not-known", agent, what, time_ns, slot)
 
     def _must_fill_up(self, agent: int, time_ns: int, ballot: Ballot, commit: int) -> None:
         first = self.electorate.last_change
@@ -183,7 +163,7 @@ class MemberChanges:
         rested_ns = time_ns - self.rests.setdefault((ballot, commit), time_ns)
         if rested_ns > self.timeout_ns // 2:
             what = f"has proposed nothing after slot {commit} for {rested_ns / 1e9:.3f} s; new members wait for slot {first}"
-            self.sink.add("members/not-filled", f"{self.sink.name(agent)} {what}", time_ns, (agent,), commit + 1)
+            self.sink.blame("members/not-filled", agent, what, time_ns, commit + 1)
 
     def _must_be_possible(self, agent: int, time_ns: int, slot: int, change: str) -> None:
         if not self.is_itself.get(agent) or not self.timeout_ns:
@@ -202,29 +182,23 @@ class MemberChanges:
                 applied = max(applied, before)  # the leader may not know of the restart yet
             known = bisect_right(self.applied_ns, time_ns - LAG_TIMEOUTS * self.timeout_ns)
             if applied < known:
-                self.sink.add(
-                    "members/lagging",
-                    f"{self.sink.name(agent)} proposes {self.sink.name(one)} as a member in slot {slot}, but that node "
-                    f"lags: it has applied only slot {applied}, while {known} slots were already applied "
-                    f"{LAG_TIMEOUTS} election timeouts ago",
-                    time_ns,
-                    (agent, one),
-                    slot,
+                what = (
+                    f"proposes {self.sink.name(one)} as a member in slot {slot}, but that node lags: it has applied "
+                    f"only slot {applied}, while {known} slots were already applied {LAG_TIMEOUTS} election timeouts "
+                    "ago"
                 )
+                self.sink.blame("members/lagging", agent, what, time_ns, slot, other=one)
         self.wanted[agent] = time_ns, slot, members
 
     def _must_be_there(self, agent: int, time_ns: int, heard: list[int]) -> None:
         since_ns, slot, members = self.wanted.pop(agent, (0, 0, set()))
         there = members.intersection((*heard, agent))
         if time_ns - since_ns < self.timeout_ns and len(there) < len(members) // 2 + 1:
-            self.sink.add(
-                "members/no-quorum-left",
-                f"{self.sink.name(agent)} proposes the membership {self._names(members)} in slot {slot}, but cannot "
-                f"reach a majority of it (reachable: {self._names(there) or 'none'})",
-                since_ns,
-                (agent,),
-                slot,
+            what = (
+                f"proposes the membership {self._names(members)} in slot {slot}, but cannot reach a majority of it "
+                f"(reachable: {self._names(there) or 'none'})"
             )
+            self.sink.blame("members/no-quorum-left", agent, what, since_ns, slot)
 
     # -- who goes -------------------------------------------------------------------------------------------------------
 
@@ -243,16 +217,11 @@ class MemberChanges:
             return
         since_ns = self.over.setdefault((agent, ballot), time_ns)
         if time_ns - since_ns > self.timeout_ns // 2:
-            self.sink.add(
-                "members/goes-on",
-                f"{self.sink.name(agent)} still leads {show(ballot)}, {(time_ns - since_ns) / 1e9:.3f} s after its "
-                "last slot as a member was chosen; the members are now "
-                f"{self._names(self.electorate.at(slot + 1).agents)}",
-                time_ns,
-                (agent,),
-                slot + 1,
-                ballot=ballot,
+            what = (
+                f"still leads {show(ballot)}, {(time_ns - since_ns) / 1e9:.3f} s after its last slot as a member was "
+                f"chosen; the members are now {self._names(self.electorate.at(slot + 1).agents)}"
             )
+            self.sink.blame("members/goes-on", agent, what, time_ns, slot + 1, ballot=ballot)
 
     def on_told_pre_vote(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any

@@ -29,7 +29,7 @@ from harness.paxos.oracles.acceptor_memory import AcceptorMemory
 from harness.paxos.oracles.ballots import Ballots
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.lost_memory import LostMemory
-from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.oracle import Sink, handlers_of, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
 from paxos_impl.decrees import CHANGE, MEMBER
@@ -68,13 +68,7 @@ class Memberships:
         """New member -> the first slot in which it votes."""
         self.came_back_as: dict[int, int] = {}
         """New member -> the incarnation that its decree names."""
-        self.handlers: dict[str, Handler] = {
-            "rejoined": self.on_rejoined,
-            "memory_lost": self.on_memory_lost,
-            "started": self.on_started,
-            "accepted": self.on_accepted,
-            "propose": self.on_propose,
-        }
+        self.handlers = handlers_of(self)
 
     def on_first_applied(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -139,28 +133,18 @@ class Memberships:
     def _must_know(self, agent: int, time_ns: int, learned: int | None) -> None:
         slot = self.votes_from[agent]
         if learned is not None and learned < slot - 1:
-            self.sink.add(
-                "members/too-early",
-                f"{self.sink.name(agent)} votes again from slot {slot} on, but has learned only up to slot {learned}",
-                time_ns,
-                (agent,),
-                slot,
-            )
+            what = f"votes again from slot {slot} on, but has learned only up to slot {learned}"
+            self.sink.blame("members/too-early", agent, what, time_ns, slot)
 
     def on_accepted(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
         if self.votes_from and slot < self.votes_from.get(agent, 0):
-            self.sink.add(
-                "members/old-slot",
-                f"{self.sink.name(agent)} votes in slot {slot} at {show(ballot)}, but it is a new member and votes from slot "
-                f"{self.votes_from[agent]} on",
-                time_ns,
-                (agent,),
-                slot,
-                (value,),
-                ballot=ballot,
+            what = (
+                f"votes in slot {slot} at {show(ballot)}, but it is a new member and votes from slot "
+                f"{self.votes_from[agent]} on"
             )
+            self.sink.blame("members/old-slot", agent, what, time_ns, slot, (value,), ballot=ballot)
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         if not self.electorate.last_change or slot < self.renewed_at:
@@ -171,13 +155,8 @@ class Memberships:
         if not self.electorate.is_quorum(slot, promised):
             members = self.electorate.at(slot)
             have = (promised & members.bits).bit_count()
-            self.sink.add(
-                "members/not-promised",
-                f"{self.sink.name(agent)} proposes in slot {slot} at {show(ballot)}, but only {have} members of that "
-                f"slot promised the ballot; a quorum is {members.quorum}",
-                time_ns,
-                (agent,),
-                slot,
-                (value,),
-                ballot=ballot,
+            what = (
+                f"proposes in slot {slot} at {show(ballot)}, but only {have} members of that slot promised the ballot; "
+                f"a quorum is {members.quorum}"
             )
+            self.sink.blame("members/not-promised", agent, what, time_ns, slot, (value,), ballot=ballot)

@@ -21,7 +21,7 @@ from __future__ import annotations
 from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions
-from harness.paxos.oracles.oracle import Handler, Sink
+from harness.paxos.oracles.oracle import Sink, handlers_of
 from harness.record.rows import Ballot
 
 
@@ -33,11 +33,7 @@ class OpenSlots:
         self.window = window
         self.standing = decisions.standing
         self.first_own: dict[int, int] = {}
-        self.handlers: dict[str, Handler] = {
-            "leader": self.on_leader,
-            "propose": self.on_propose,
-            "step_down": self.on_end,
-        }
+        self.handlers = handlers_of(self, step_down=self.on_end)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.standing(agent).open = set()
@@ -53,16 +49,11 @@ class OpenSlots:
             return
         first = min(open_slots)
         if len(open_slots) > self.window or slot - first >= self.window:
-            self.sink.add(
-                "proposal/window",
-                f"{self.sink.name(agent)} begins slot {slot} with {len(open_slots) - 1} slots in flight, the first of them "
-                f"{first}; its window is {self.window}",
-                time_ns,
-                (agent,),
-                slot,
-                (value,),
-                ballot=ballot,
+            what = (
+                f"begins slot {slot} with {len(open_slots) - 1} slots in flight, the first of them {first}; its window "
+                f"is {self.window}"
             )
+            self.sink.blame("proposal/window", agent, what, time_ns, slot, (value,), ballot=ballot)
 
     def on_end(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.standing(agent).open = None

@@ -19,7 +19,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from harness.paxos.oracles.electorate import Electorate, Term
-from harness.paxos.oracles.oracle import Handler, Sink
+from harness.paxos.oracles.oracle import Sink, handlers_of
 
 
 class OperatorAnswers:
@@ -31,10 +31,7 @@ class OperatorAnswers:
         self.wishes: dict[tuple[int, int], tuple[int, int, int]] = {}
         """(client, seq) -> (node to add, node to remove, first open slot when the request first arrived)."""
         self.applied = applied
-        self.handlers: dict[str, Handler] = {
-            "heard_change": self.on_heard_change,
-            "told_change": self.on_told_change,
-        }
+        self.handlers = handlers_of(self)
 
     def on_first_applied(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -68,9 +65,7 @@ class OperatorAnswers:
                 what = (
                     f"tells an operator ok before a quorum of the new members has applied slot {wanted[-1].first - 1}"
                 )
-                self.sink.add(
-                    "members/answered-early", f"{self.sink.name(agent)} {what}", time_ns, (agent,), wanted[-1].first
-                )
+                self.sink.blame("members/answered-early", agent, what, time_ns, wanted[-1].first)
             return
         name, members = self.sink.name, terms[-1].agents
         claim = f"{name(remove)} is not a member" if remove in members else f"{name(add)} is a member"

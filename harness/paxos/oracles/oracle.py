@@ -55,6 +55,25 @@ class Sink:
                 )
             )
 
+    def blame(
+        self,
+        rule: str,
+        agent: int,
+        what: str,
+        time_ns: int,
+        *slot_and_values: Any,
+        other: int | None = None,
+        **details: Any,
+    ) -> None:
+        """Add a violation whose sentence is the agent's name followed by ``what``. ``other``: a second agent involved."""
+        agents = (agent,) if other is None else (agent, other)
+        self.add(rule, f"{self.name(agent)} {what}", time_ns, agents, *slot_and_values, **details)
+
+
+def handlers_of(oracle: object, **shared: Handler) -> dict[str, Handler]:
+    """Each method ``on_KIND`` handles that kind of step. ``shared`` adds kinds whose method has another name."""
+    return {name.removeprefix("on_"): getattr(oracle, name) for name in dir(oracle) if name.startswith("on_")} | shared
+
 
 def show(ballot: Ballot | None) -> str:
     return "no ballot" if ballot is None or ballot == NO_BALLOT else f"ballot {ballot[0]}.{ballot[1]}"

@@ -24,7 +24,7 @@ from typing import Any
 from harness.paxos.oracles.ballots import Ballots
 from harness.paxos.oracles.electorate import Electorate
 from harness.paxos.oracles.lost_memory import LostMemory
-from harness.paxos.oracles.oracle import NO_BALLOT, Handler, Sink, show
+from harness.paxos.oracles.oracle import NO_BALLOT, Sink, handlers_of, show
 from harness.record.rows import Ballot
 
 
@@ -53,11 +53,7 @@ class Promises:
         self.led: list[Ballot] = []
         self.counted: dict[Ballot, int] = {}
         """Ballot -> acceptors (bits) whose promises its leader says it counted."""
-        self.handlers: dict[str, Handler] = {
-            "promised": self.on_promised,
-            "recovered": self.on_recovered,
-            "leader": self.on_leader,
-        }
+        self.handlers = handlers_of(self)
 
     def on_promised(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
@@ -67,14 +63,8 @@ class Promises:
             self.memory.took_part(agent, time_ns, ballot, "promises")
         held = self.promise.get(agent, NO_BALLOT)
         if ballot < held:
-            self.sink.add(
-                "promise/lowered",
-                f"{self.sink.name(agent)} promises {show(ballot)} after {show(held)}",
-                time_ns,
-                (agent,),
-                ballot=ballot,
-                held=held,
-            )
+            what = f"promises {show(ballot)} after {show(held)}"
+            self.sink.blame("promise/lowered", agent, what, time_ns, ballot=ballot, held=held)
         self._holds(agent, ballot)
 
     def voted(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any) -> None:
@@ -86,16 +76,8 @@ class Promises:
         if ballot == held:
             return
         if ballot < held:
-            self.sink.add(
-                "promise/broken",
-                f"{self.sink.name(agent)} votes at {show(ballot)} in slot {slot} though it has promised {show(held)}",
-                time_ns,
-                (agent,),
-                slot,
-                (value,),
-                ballot=ballot,
-                promised=held,
-            )
+            what = f"votes at {show(ballot)} in slot {slot} though it has promised {show(held)}"
+            self.sink.blame("promise/broken", agent, what, time_ns, slot, (value,), ballot=ballot, promised=held)
             return
         self._holds(agent, ballot)
 
@@ -116,14 +98,8 @@ class Promises:
                     what = f"{self.sink.name(led[1])} counted its promise of {show(led)}"
                 else:
                     continue
-                self.sink.add(
-                    "promise/forgotten",
-                    f"{self.sink.name(agent)} restarts with a promise of {show(held)}; {what}",
-                    time_ns,
-                    (agent, led[1]),
-                    ballot=led,
-                    recovered=held,
-                )
+                sentence = f"restarts with a promise of {show(held)}; {what}"
+                self.sink.blame("promise/forgotten", agent, sentence, time_ns, other=led[1], ballot=led, recovered=held)
         for promised, mask in self.at.items():
             if promised > held and mask & bit:
                 self.at[promised] = mask & ~bit
@@ -138,14 +114,8 @@ class Promises:
         if not self._may_lead(ballot, promised):
             members = self.electorate.at(self.ballots.first_slot.get(ballot, 0))
             have = (promised & members.bits).bit_count()
-            self.sink.add(
-                "promise/no-quorum",
-                f"{self.sink.name(agent)} became leader of {show(ballot)} with only {have} promises; a quorum is "
-                f"{members.quorum}",
-                time_ns,
-                (agent,),
-                ballot=ballot,
-            )
+            what = f"became leader of {show(ballot)} with only {have} promises; a quorum is {members.quorum}"
+            self.sink.blame("promise/no-quorum", agent, what, time_ns, ballot=ballot)
         self.led.append(ballot)
 
     def _may_lead(self, ballot: Ballot, promised: int) -> bool:

@@ -23,7 +23,7 @@ from typing import Any
 from harness.paxos.oracles.answers import Answers, Key
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.memberships import Memberships
-from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.oracle import Sink, handlers_of, show
 from harness.record.rows import Ballot
 
 
@@ -44,13 +44,7 @@ class Reads:
         self.first_own: dict[int, int] = {}
         self.followed: dict[Ballot, dict[tuple[int, int], int]] = {}
         """Ballot -> (acceptor, its first slot as that member) -> when it last confirmed the ballot."""
-        self.handlers: dict[str, Handler] = {
-            "leader": self.on_leader,
-            "request": self.on_request,
-            "read": self.on_read,
-            "told_snapshot": self.on_followed,
-            "told_vote": self.on_followed,
-        }
+        self.handlers = handlers_of(self, told_snapshot=self.on_followed, told_vote=self.on_followed)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.came[agent] = {}
@@ -86,9 +80,8 @@ class Reads:
         else:
             return
         what = f"answers read {seq} of client {client} at {show(ballot)} from its state after slot {slot}"
-        self.sink.add(
-            rule, f"{self.sink.name(agent)} {what}; {why}", time_ns, (agent,), max(applied, last_open), ballot=ballot
-        )
+        sentence = f"{what}; {why}"
+        self.sink.blame(rule, agent, sentence, time_ns, max(applied, last_open), ballot=ballot)
 
     def _is_confirmed(self, leader: int, ballot: Ballot, slot: int, since_ns: int) -> bool:
         followers = 1 << leader

@@ -23,7 +23,7 @@ from typing import Any
 
 from harness.paxos.oracles.counted_votes import CountedVotes
 from harness.paxos.oracles.decisions import Decisions
-from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.oracle import Sink, handlers_of, show
 from harness.record.rows import Ballot
 
 PATIENCE_INTERVALS = 3
@@ -66,14 +66,7 @@ class Retransmissions:
         self.open: dict[int, dict[int, int]] = {}
         """Leader -> slot -> when it was proposed. Chosen slots are removed lazily."""
         self.watched: dict[int, _Watch] = {}
-        self.handlers: dict[str, Handler] = {
-            "leader": self.on_leader,
-            "propose": self.on_propose,
-            "step_down": self.on_end,
-            "started": self.on_end,
-            "told_accept": self.on_told_accept,
-            "told_heartbeat": self.on_told_heartbeat,
-        }
+        self.handlers = handlers_of(self, step_down=self.on_end, started=self.on_end)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.open[agent] = {}
@@ -153,13 +146,9 @@ class Retransmissions:
     def _not_repeated(
         self, agent: int, time_ns: int, ballot: Ballot, slot: int, since_ns: int, whom: str, why: str
     ) -> None:
-        self.sink.add(
-            "proposal/not-repeated",
-            f"{self.sink.name(agent)} leads {show(ballot)} and has not resent its Accept to {whom} for slot {slot} for "
-            f"{(time_ns - since_ns) / 1e9:.3f} s, though {why}",
-            time_ns,
-            (agent,),
-            slot,
-            ballot=ballot,
+        what = (
+            f"leads {show(ballot)} and has not resent its Accept to {whom} for slot {slot} for "
+            f"{(time_ns - since_ns) / 1e9:.3f} s, though {why}"
         )
+        self.sink.blame("proposal/not-repeated", agent, what, time_ns, slot, ballot=ballot)
         self.watched[agent] = _Watch(slot, time_ns)

@@ -24,7 +24,7 @@ from __future__ import annotations
 from typing import Any
 
 from harness.paxos.oracles.durable_votes import DurableVotes
-from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.oracle import Sink, handlers_of, show
 from harness.paxos.oracles.promises import Promises
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
@@ -38,7 +38,7 @@ class ReturnedVotes:
         self.durable = durable
         self.recovered: set[int] = set()
         """Acceptors that have restarted at least once."""
-        self.handlers: dict[str, Handler] = {"recovered": self.on_recovered}
+        self.handlers = handlers_of(self)
 
     def on_recovered(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any, extra: Any
@@ -59,12 +59,7 @@ class ReturnedVotes:
                 return
 
     def _returned(self, agent: int, time_ns: int, ballot: Ballot, slot: int | None, what: str) -> None:
-        self.sink.add(
-            "vote/returned",
-            f"{self.sink.name(agent)} restarts with {what}, but it did not have that after its previous restart and "
-            "has not made it since",
-            time_ns,
-            (agent,),
-            slot,
-            ballot=ballot,
+        sentence = (
+            f"restarts with {what}, but it did not have that after its previous restart and has not made it since"
         )
+        self.sink.blame("vote/returned", agent, sentence, time_ns, slot, ballot=ballot)

@@ -10,7 +10,7 @@ from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.durable_votes import DurableVotes
-from harness.paxos.oracles.oracle import NO_BALLOT, Handler
+from harness.paxos.oracles.oracle import NO_BALLOT, handlers_of
 from harness.record.rows import Ballot
 
 SITUATIONS = {
@@ -61,20 +61,7 @@ class Situations:
         self._highest_led: Ballot = NO_BALLOT
         self._told: tuple[Ballot, dict[int, Ballot]] = (NO_BALLOT, {})
         """The highest ballot promised, and slot -> ballot of a vote that its promises report."""
-        self.handlers: dict[str, Handler] = {
-            "prepare": self.on_prepare,
-            "leader": self.on_leader,
-            "step_down": self.on_step_down,
-            "started": self.on_started,
-            "propose": self.on_propose,
-            "told_promise": self.on_told_promise,
-            "power_lost": self.on_power_lost,
-            "recovered": self.on_recovered,
-            "restored": self.on_restored,
-            "installed": self.on_installed,
-            "heard_cut": self.on_heard_cut,
-            "told_catch_up": self.on_told_catch_up,
-        }
+        self.handlers = handlers_of(self)
 
     # -- who leads ------------------------------------------------------------------------------------------------------
 

@@ -27,7 +27,7 @@ from __future__ import annotations
 from typing import Any
 
 from harness.checkers.case import brief
-from harness.paxos.oracles.oracle import NO_BALLOT, Handler, Sink, show
+from harness.paxos.oracles.oracle import NO_BALLOT, Sink, handlers_of, show
 from harness.paxos.oracles.promises import Promises
 from harness.record.rows import Ballot
 
@@ -66,14 +66,7 @@ class Votes:
         """Acceptor -> the slot up to which it knows everything as chosen."""
         self.chosen: dict[int, Any] = {}
         """Slot -> the value that was learned first."""
-        self.handlers: dict[str, Handler] = {
-            "propose": self.on_propose,
-            "accepted": self.on_accepted,
-            "recovered": self.on_recovered,
-            "cut": self.on_floor,
-            "installed": self.on_floor,
-            "started": self.on_started,
-        }
+        self.handlers = handlers_of(self, cut=self.on_floor, installed=self.on_floor)
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         tallies = self.slots.get(slot)
@@ -127,16 +120,11 @@ class Votes:
             if self.electorate.is_quorum(slot, tally.ever) and (tally.value is value or tally.value == value):
                 return
         votes = {show(b): t.ever.bit_count() for b, t in sorted(self.slots.get(slot, {}).items())}
-        self.sink.add(
-            "decision/no-quorum",
-            f"{self.sink.name(agent)} considers {brief(value)} chosen in slot {slot}, but no quorum of one ballot "
-            f"voted for it (votes: {votes or 'none'})",
-            time_ns,
-            (agent,),
-            slot,
-            (value,),
-            ballot=ballot,
+        what = (
+            f"considers {brief(value)} chosen in slot {slot}, but no quorum of one ballot voted for it (votes: "
+            f"{votes or 'none'})"
         )
+        self.sink.blame("decision/no-quorum", agent, what, time_ns, slot, (value,), ballot=ballot)
 
     def has_quorum(self, slot: int) -> bool:
         """Whether a quorum voted for one value there, in one ballot."""
@@ -203,16 +191,11 @@ class Votes:
             if self.floor[other] >= slot:
                 keepers |= 1 << other
         if not self.electorate.is_quorum(slot, keepers):
-            self.sink.add(
-                "vote/forgotten",
-                f"{self.sink.name(agent)} restarts without its vote in slot {slot}; of the votes that chose "
-                f"{brief(value)} at {show(min(choosing))} only {keepers.bit_count()} are left",
-                time_ns,
-                (agent,),
-                slot,
-                (value,),
-                ballot=min(choosing),
+            what = (
+                f"restarts without its vote in slot {slot}; of the votes that chose {brief(value)} at "
+                f"{show(min(choosing))} only {keepers.bit_count()} are left"
             )
+            self.sink.blame("vote/forgotten", agent, what, time_ns, slot, (value,), ballot=min(choosing))
 
     # -- violations ----------------------------------------------------------------------------------------------------
 
@@ -245,12 +228,15 @@ class Votes:
                 and tally.value is not value
                 and tally.value != value
             ):
-                self.sink.add(
+                sentence = (
+                    f"{what} {brief(value)} in slot {slot} at {show(ballot)}, though a quorum voted for "
+                    f"{brief(tally.value)} at {show(lower)}"
+                )
+                self.sink.blame(
                     "vote/contradicts-quorum",
-                    f"{self.sink.name(agent)} {what} {brief(value)} in slot {slot} at {show(ballot)}, "
-                    f"though a quorum voted for {brief(tally.value)} at {show(lower)}",
+                    agent,
+                    sentence,
                     time_ns,
-                    (agent,),
                     slot,
                     (tally.value, value),
                     ballot=ballot,
@@ -263,12 +249,15 @@ class Votes:
     ) -> None:
         for higher, tally in tallies.items():
             if higher > ballot and tally.value is not value and tally.value != value:
-                self.sink.add(
+                what = (
+                    f"completes a quorum for {brief(value)} in slot {slot} at {show(ballot)}, though "
+                    f"{brief(tally.value)} was already proposed at {show(higher)}"
+                )
+                self.sink.blame(
                     "vote/contradicts-quorum",
-                    f"{self.sink.name(agent)} completes a quorum for {brief(value)} in slot {slot} at {show(ballot)}, "
-                    f"though {brief(tally.value)} was already proposed at {show(higher)}",
+                    agent,
+                    what,
                     time_ns,
-                    (agent,),
                     slot,
                     (value, tally.value),
                     ballot=higher,
@@ -312,13 +301,8 @@ class Votes:
             return
         if any(top >= least and (voted is value or voted == value) for top, voted in (*highest, *others)):
             return
-        self.sink.add(
-            "vote/unsafe-value",
-            f"{self.sink.name(agent)} proposes {brief(value)} in slot {slot} at {show(ballot)}; every quorum that promised "
-            f"it holds a vote of {show(least)} or higher for another value ({brief(highest[weakest][1])})",
-            time_ns,
-            (agent,),
-            slot,
-            (value, highest[weakest][1]),
-            ballot=ballot,
+        what = (
+            f"proposes {brief(value)} in slot {slot} at {show(ballot)}; every quorum that promised it holds a vote of "
+            f"{show(least)} or higher for another value ({brief(highest[weakest][1])})"
         )
+        self.sink.blame("vote/unsafe-value", agent, what, time_ns, slot, (value, highest[weakest][1]), ballot=ballot)

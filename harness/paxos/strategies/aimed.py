@@ -1,7 +1,7 @@
 """Aimed: faults where the protocol is most sensitive: at the leader, with a bare quorum left, between append and sync.
 
-A plan is made of a few *moves*, each a function here. Triggers make them hit the very step they are meant for. Besides,
-an ordinary fault about every two election timeouts makes leaders change.
+A plan combines a few *moves*, each a function here, whose triggers hit an exact step. An ordinary fault about every two
+election timeouts forces leader changes.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     for _ in range(between(draw, 2, 5)):
         move = choice(draw, _MOVES)
         if move is rotten_disk and any(fault.kind == "corrupt" for fault in faults):
-            continue  # a second acceptor that stays away could be the majority
+            continue  # a second absent acceptor could cost the majority
         faults += move(plan, draw)
     at_ns = spread(draw, unit(plan), 1.0, 3.0)
     while at_ns < plan.duration_ns:
@@ -80,8 +80,8 @@ def leader_in_mid_proposal(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def value_at_one_acceptor(plan: Plan, draw: Draw) -> list[Fault]:
-    """One message of a broadcast passes, the others are lost, and the sender fails. The next leader must find the value
-    at that one acceptor, or not at all."""
+    """Only one message of a broadcast arrives, and its sender fails. The next leader finds the value at one acceptor or
+    none."""
     event = choice(draw, ("sent_accept", "sent_accept", "sent_prepare"))
     number, lost = between(draw, 1, choice(draw, (4, 150))), between(draw, 1, 3)
     kind = choice(draw, ("kill", "pause", "partition", "power"))
@@ -130,9 +130,8 @@ def edge_of_the_quorum(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def handover(plan: Plan, draw: Draw) -> list[Fault]:
-    """A leader is cut off with votes that nobody else has. Its successor crashes while its own votes are on their way,
-    just before the first leader returns. The third leader finds different values in one slot and must choose the right
-    one."""
+    """A leader is isolated with votes that no other node has. Its successor crashes with its own votes in flight, just
+    before the first returns. The third leader must choose between different values in one slot."""
     at_ns = spread(draw, plan.duration_ns, 0.05, 0.7)
     away_ns = spread(draw, unit(plan), 1.5, 3.5)
     fall_ns = min(at_ns + away_ns - spread(draw, unit(plan), 0.0, 0.3), plan.duration_ns - 1)
@@ -161,8 +160,8 @@ def left_behind(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def rotten_disk(plan: Plan, draw: Draw) -> list[Fault]:
-    """Old records of an acceptor are damaged while it is down. It must notice that and stay away for good. A power cut
-    comes first and takes the newest lines of its marker, so that the log alone has to tell."""
+    """Old records of an acceptor are corrupted while it is down, and it must refuse to start. A power cut first removes the
+    newest lines of its marker, so that the log alone has to reveal the damage."""
     at_ns, length_ns = spread(draw, plan.duration_ns, 0.2, 0.9), random_length(plan, draw, "kill")
     whom = choice(stream(f"{plan.seed}/rotten disk"), playing(plan.cluster, "acceptor"))
     return [Fault(kind, f"agent:{whom}", at_ns=at_ns, duration_ns=length_ns) for kind in ("power", "corrupt")]

@@ -1,8 +1,7 @@
-"""Brink: a bare quorum is left, its disks are slow, and the power fails.
+"""Crash in recovery: a bare quorum is left, its disks are slow, and the power fails.
 
-While a minority is away every vote counts. While syncs are slow something is always appended and not durable. While
-messages are repeated, answers are given from memory. A crash in such a moment, and a second one during the recovery,
-shows whether anything was sent too early, or forgotten.
+With a minority away, every vote counts. With slow syncs, some record is always unsynced. With duplicated messages, answers
+come from memory. A crash then, and another during recovery, shows whether anything was sent too early or forgotten.
 """
 
 from __future__ import annotations
@@ -36,7 +35,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _few_in_flight(plan: Plan, draw: Draw, frame: Frame) -> Plan:
-    """Often few commands follow the records in doubt, since later ones would be synced and hide that these were not."""
+    """Often limit the commands, because later syncs would hide that the records in question were not durable."""
     clients, window = choice(draw, (1, 2, 3, 8)), choice(draw, (1, 1, 4, 16))
     return msgspec.structs.replace(
         plan,
@@ -46,7 +45,7 @@ def _few_in_flight(plan: Plan, draw: Draw, frame: Frame) -> Plan:
 
 
 def _brink(plan: Plan, draw: Draw, at_ns: int, lasts_ns: int) -> list[Fault]:
-    """A time with a bare quorum, and the crashes in it."""
+    """A period with a bare quorum, and the crashes in it."""
     slow: dict[str, Parameter] = {"delay_ns": spread(draw, unit(plan), 0.05, 1.2)}
     copies: dict[str, Parameter] = {
         "probability": round(0.2 + 0.7 * draw(), 2),
@@ -81,8 +80,8 @@ def _crash(plan: Plan, draw: Draw, agent: str, at_ns: int, lasts_ns: int) -> lis
 
 
 def _two_crashes(plan: Plan, draw: Draw, agent: str, at_ns: int, lasts_ns: int) -> list[Fault]:
-    """The agent is killed while something is appended and not durable. It restarts with what the operating system kept,
-    and then its power fails. Whatever it sent in between must have been durable."""
+    """Kill the agent with unsynced records, let it restart from the page cache, and then cut its power. Whatever it sent in
+    between must have been durable."""
     trigger = _moment(draw, agent, ("appended", "appended", "accepted", "promised", "prepare", "snapshot", "installed"))
     again_ns = SHORTEST_NS + spread(draw, unit(plan), 0.06, 1.2)
     first, second = choice(draw, ("kill", "kill", "power")), choice(draw, ("power", "power", "power", "kill"))

@@ -1,14 +1,10 @@
-"""Castaway: a leader is cut off while it works, goes on voting alone, and returns when other values were chosen.
+"""Isolated leader: a leader is cut off, keeps voting alone, and returns after other values were chosen.
 
-Its log then holds votes that no other agent has, in slots that the others have put into a snapshot and cut. It is given
-their snapshot; from then on it must not take its own old votes for chosen values. To test that, its power fails once or
-twice while the new state is being written, or it becomes leader next and is asked for these slots.
+Its log then has votes in slots that the others have compacted. After installing their snapshot, it must not mistake those
+votes for chosen values. So its power fails while it writes the new state, or it becomes the next leader.
 
-In other plans most voters are gone, so that the leader hears no quorum and must give up.
-
-Or others hear the leader and it hears nobody, while its clients wait. When it gives up it must not tell them that its
-proposals were refused, since some agents may have voted for them. If it leads again it must not propose what it did
-refuse.
+In other plans most voters are gone, so the leader must step down. Or the leader can send but not receive. When it steps
+down, it must not refuse commands that it has proposed, and if it leads again it must not propose those that it refused.
 """
 
 from __future__ import annotations
@@ -24,10 +20,10 @@ from nemesis.strategies.moves import hop, unit
 from nemesis.triggers import ordinal
 
 _WAIT_NS = 200 * MILLISECOND
-"""Clients wait this long before they ask again: longer than a leader that hears nobody stays leader."""
+"""The clients' retry interval: longer than a deaf leader stays in office."""
 
 _MOST_GONE = 0.15
-"""Share of plans in which voters go away, most or a few of them, instead of the leader being cut off."""
+"""The share of plans in which voters go down instead of the leader being isolated."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:
@@ -75,7 +71,7 @@ def _many_slots(plan: Plan, draw: Draw, frame: Frame) -> Plan:
 
 
 def _cast_off(plan: Plan, draw: Draw, at_ns: int, away_ns: int, deaf: bool) -> list[Fault]:
-    """From now on nobody hears the leader, or only few; or the leader hears nobody."""
+    """Few or no nodes hear the leader from now on, or it hears none."""
     faults: list[Fault] = []
     if draw() < 0.4:
         few: dict[str, Parameter] = {"probability": round(0.5 + 0.4 * draw(), 2), "way": "out"}

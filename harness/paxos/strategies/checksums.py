@@ -1,8 +1,6 @@
-"""Checksums: a plan of the portfolio in which replicas compare their states, and mostly the memory of one is damaged.
+"""Checksums: a portfolio plan in which replicas compare their states, and usually one's memory is damaged.
 
-The other faults of the plan go on. Everything is healed at its end: without a majority nobody can tell whose state is damaged.
-
-The portfolio draws this for a part of its plans.
+Everything is healed at the end, because only a majority can determine whose state is damaged.
 """
 
 from __future__ import annotations
@@ -19,11 +17,11 @@ from nemesis.strategies.moves import unit
 from nemesis.triggers import ordinal
 
 SHARE = 0.04
-"""Of the plans of the portfolio."""
+"""The share of the portfolio's plans."""
 _DAMAGED = 0.8
 """Share of these plans in which memory is damaged."""
 _DOUBTED = 0.4
-"""Share of those in which a minority is away just then, so that nobody may know whose state is right."""
+"""The share of those in which a minority is away at that time, so that there may be no majority checksum."""
 _CHANGES = 0.2
 """Share of the plans of this strategy in which the members change instead."""
 _MOMENTS = ("applied", "applied", "chosen", "snapshot", "checksum")
@@ -46,7 +44,7 @@ def draws_checksums(plan: Plan, frame: Frame) -> bool:
 
 
 def can_compare(plan: Plan) -> bool:
-    """A third learner must tell which of two states is right, so none may have lost its disk or be taken out."""
+    """A third learner must break the tie between two states, so none may lose its disk or be removed."""
     lost = any(fault.kind in ("wipe", "corrupt", "members") for fault in plan.faults)
     return len(playing(plan.cluster, "learner")) > 2 and not lost
 
@@ -54,7 +52,7 @@ def can_compare(plan: Plan) -> bool:
 def with_checksums(plan: Plan, *, damages: bool = True) -> Plan:
     draw = stream(f"{plan.seed}/checksums")
     often, seldom = choice(draw, (1, 2, 5, 10)), choice(draw, (20, 50))
-    # A checksum reads the whole state, and takes a slot of its own if a batch is one command: then it is rare.
+    # Checksums are rarer where they are expensive: with costs, or if each takes a slot of its own.
     dear = plan.costs is not None or plan.limits.batch_commands == 1
     limits = msgspec.structs.replace(plan.limits, checksum_every=seldom if dear else often)
     faults = [damage(plan, draw)] if draw() < _DAMAGED and damages else []

@@ -1,11 +1,9 @@
-"""Coup: the next leader and its quorum are drawn at random, again and again. Each leader is heard by few.
+"""Coup: repeated elections with a random candidate and a random bare quorum. Each leader reaches few voters.
 
-Two quorums may have only one member in common, and what that member missed is what phase 1 must get right. Without help
-the fastest agent wins each election with the votes of all. So here the clocks of a bare quorum jump until its members
-would grant a pre-vote, and the clock of one of them a bit further, so that it becomes a candidate. The others are away
-meanwhile. Each voter misses the leader's first Accepts, or the later ones, or some, or all. Sometimes two candidates
-have the same round. Sometimes the same agent is candidate again, and old answers to it arrive while it asks for new
-ones.
+Two quorums may share only one member, and phase 1 must cope with what that member missed. Normally the fastest agent wins
+with all votes. Here the clocks of a bare quorum jump until they would grant a pre-vote, and one jumps further to become the
+candidate, while the other agents are away. Each voter misses some of the leader's Accepts. Sometimes two candidates share a
+round, or a repeated candidate gets answers to its earlier attempt.
 """
 
 from __future__ import annotations
@@ -23,7 +21,7 @@ from nemesis.triggers import ordinal
 _HOPS = 6
 """Message delays from the jump of the clocks to the first Accepts: pre-vote, phase 1 and its syncs."""
 _COUPS = 12
-"""Elections in a run, about. A few in a row are enough, and short runs are cheap."""
+"""The approximate number of elections in a run. A few are enough, and short runs are cheap."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:
@@ -66,8 +64,8 @@ def _candidates(plan: Plan, draw: Draw) -> list[str]:
 
 
 def _election(plan: Plan, draw: Draw, at_ns: int, stands: list[str]) -> list[Fault]:
-    """The candidates start an election that a bare quorum hears. If there are two, the Prepares of one may arrive when
-    the other one leads."""
+    """An election that only a bare quorum hears. With two candidates, one's Prepares may arrive when the other already
+    leads."""
     voters = playing(plan.cluster, "acceptor")
     others = sample(draw, [name for name in voters if name not in stands], len(voters))
     needed = len(voters) // 2 + 1 - sum(name in voters for name in stands[:1])

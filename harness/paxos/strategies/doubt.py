@@ -1,12 +1,10 @@
 """Doubt: clients do not know whether their requests were executed.
 
-Answers are lost after the command was executed. Requests arrive twice, the second time much later and at another
-leader. Clients give up and come back as new clients, so that sessions push each other out. The servers have little
-trouble, but leaders change: the next one must know from the log what was executed, and in which session.
+Answers are lost after execution. Requests arrive again much later, at another leader. Clients give up and return as new
+clients, so sessions evict each other. Each new leader must know from the log what was executed in which session.
 
-In other plans there is room for just as many sessions as there are clients. A late copy of the request that opened an
-old client's session then pushes out the session of a client that is still there. Or a client is refused by every server
-for as long as it waits, while copies of its request are still on their way.
+In other plans there are only as many sessions as clients, and a late copy of an old client's ``open`` evicts a live
+session. Or every server refuses a client while copies of its request are still in flight.
 """
 
 from __future__ import annotations
@@ -47,8 +45,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _impatient(plan: Plan, draw: Draw, frame: Frame) -> Plan:
-    """Clients give up soon and come back as new ones, and there are only as many sessions as clients. (Each client
-    still has time to ask every server, one of which may be down, but not to wait until all others are served.)"""
+    """Clients give up soon and return as new ones, with only as many sessions as clients. Each has time to try every server."""
     retry, patience = choice(draw, ((15, 200), (30, 300), (60, 500)))
     timing = patient(plan, retry * MILLISECOND, patience * MILLISECOND)
     clients, rate, keys = choice(draw, (1, 2, 3, 4, 8)), choice(draw, (50.0, 100.0, 200.0)), choice(draw, (1, 2))
@@ -76,8 +73,7 @@ def _impatient(plan: Plan, draw: Draw, frame: Frame) -> Plan:
 
 
 def _forgotten(plan: Plan, draw: Draw, frame: Frame) -> Plan:
-    """Few clients and as many sessions. Each request arrives again when its client has gone. Most answers are lost, or
-    there is no leader for longer than clients wait."""
+    """Few clients and as many sessions. Each request arrives again after its client has gone, and most get no answer."""
     patience_ns, clients = choice(draw, (100, 150, 300)) * MILLISECOND, choice(draw, (1, 1, 2))
     timing = patient(plan, 15 * MILLISECOND, patience_ns)
     patience_ns = timing.operation_timeout_ns
@@ -105,9 +101,8 @@ def _forgotten(plan: Plan, draw: Draw, frame: Frame) -> Plan:
 
 
 def _leaderless(plan: Plan, draw: Draw) -> list[Fault]:
-    """There is no leader for longer than clients wait, and all servers say so: the leader is down, and disks are too
-    slow for an election. A client that every server refused reports that nothing was done; then copies of its request
-    arrive late."""
+    """No leader for longer than clients wait: it is down, and disks are too slow for an election. A client that every
+    server refused reports a definite failure, and then copies of its request arrive."""
     faults: list[Fault] = []
     at_ns = spread(draw, unit(plan), 0.5, 2.0)
     while at_ns < plan.duration_ns:
@@ -122,7 +117,7 @@ def _leaderless(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _trouble(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
-    """Faults on the links of clients only."""
+    """Faults on client links only."""
     who = choice(draw, ("all", "leader", "one", "others"))
     length_ns = spread(draw, unit(plan), 0.5, 3.0)
     kind = choice(draw, ("drop", "drop", "duplicate", "duplicate", "delay", "reorder"))

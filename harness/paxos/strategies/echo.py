@@ -1,8 +1,8 @@
-"""Echo: an agent that was away is told what it missed, and is told it again long after it has moved on.
+"""Echo: an agent catches up after an absence, and gets the same answers again much later.
 
-Every agent is away for a moment in turn, so that every agent asks the others. The answers arrive a second time, one or
-several election timeouts later and in another order. What the agent has learned since must not be undone by them. At
-the end the agent that was never away often goes, and the others must pass on what they know to one that returns last.
+Each agent is briefly away in turn. The catch-up answers arrive a second time, reordered and election timeouts later, and
+must not undo what it has learned since. Often the agent that was never away then fails, and the others must inform the last
+to return.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _absence(plan: Plan, draw: Draw, name: str, at_ns: int) -> list[Fault]:
-    """The agent misses a little, and is told everything twice when it returns."""
+    """The agent misses a little, and gets every answer twice when it returns."""
     away_ns = spread(draw, unit(plan), 0.2, 1.5)
     kind = choice(draw, ("partition", "partition", "drop", "pause", "kill"))
     params: dict[str, Parameter] = {"probability": 0.5, "way": "in"} if kind == "drop" else {}
@@ -56,7 +56,7 @@ def _absence(plan: Plan, draw: Draw, name: str, at_ns: int) -> list[Fault]:
 
 
 def _handed_on(plan: Plan, draw: Draw, turn: list[str], last_ns: int) -> list[Fault]:
-    """One agent misses much. Shortly before it returns, the agent that was never away goes for good."""
+    """One agent misses a lot. Just before it returns, the agent that was never away fails permanently."""
     kind, back_ns = choice(draw, ("kill", "pause", "partition")), spread(draw, unit(plan), 0.05, 0.5)
     before_ns = back_ns + spread(draw, unit(plan), 0.0, between(draw, 1, 2))
     gone_ns = max(0, plan.duration_ns - before_ns)

@@ -1,7 +1,6 @@
-"""Epochs: a plan of the portfolio whose clients want no operation that waited for another leader.
+"""Epochs: a portfolio plan whose clients bind most of their multi-key operations to an epoch.
 
-They ask for several operations at once (transactions, transfers), and bind most of these to the epoch that they know. So an
-operation must be refused if its leader was replaced before it was executed.
+Such an operation must be refused if the leader changes before it is executed.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame
 
 SHARE = 0.02
-"""Of the plans of the portfolio."""
+"""The share of the portfolio's plans."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:

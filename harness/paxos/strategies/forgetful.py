@@ -1,9 +1,7 @@
-"""Forgetful: a plan of the portfolio in which an agent loses its disk, or the newest record on it is damaged.
+"""Forgetful: a portfolio plan in which an agent loses its disk, or its newest record is damaged.
 
-It has forgotten what it promised and voted. If it votes again, two values may be chosen in one slot. Most often that happens
-when the others that voted with it are away just then, so that is what some of these plans arrange.
-
-The portfolio draws this for a part of its plans.
+If it then votes again, two values may be chosen in one slot. That is most likely while the others that voted with it are
+away, so some plans arrange that.
 """
 
 from __future__ import annotations
@@ -19,13 +17,13 @@ from nemesis.strategies.moves import DOWN_NS, unit
 from nemesis.triggers import ordinal
 
 SHARE = 0.08
-"""Of the plans of the portfolio."""
+"""The share of the portfolio's plans."""
 _ARRANGED = 0.4
 """Share of these plans in which the others that voted are away."""
 EXPOSED = "first would_forget"
-"""When the portfolio cuts the power of an agent whose disk lacks something. In correct code that never happens."""
+"""The trigger for a power cut of an agent whose disk lacks something. In correct code it never fires."""
 _AGAIN = 0.5
-"""Share in which it loses its memory once more, when it is a member again."""
+"""The share in which it loses its memory again after its readmission."""
 _MOMENTS = ("accepted", "promised", "sent_accepted", "sent_promise", "synced")
 _MOMENTS_OF_LEADERS = ("leader", "propose")
 
@@ -43,7 +41,7 @@ def draws_lost_memory(plan: Plan) -> bool:
 
 
 def can_forget(plan: Plan) -> bool:
-    """A second agent that stays away could be the majority."""
+    """A second absent agent could cost the majority."""
     return len(playing(plan.cluster, "acceptor")) > 2 and not any(fault.kind == "corrupt" for fault in plan.faults)
 
 
@@ -63,7 +61,7 @@ def with_lost_memory(plan: Plan) -> Plan:
         draw() < 0.25 and len(playing(plan.cluster, "proposer")) > 1,
     )
     who, moment = ("proposer", choice(draw, _MOMENTS_OF_LEADERS)) if leads else ("acceptor", choice(draw, _MOMENTS))
-    # Mostly early: there are few promises and leaders, and a log of one record is a case of its own.
+    # Usually early, while there are few promises and leaders. A log with one record is a special case.
     trigger = f"{ordinal(1 + int(60 * draw() ** 3))} {who} {moment}"
     if arranged:
         faults = _while_others_are_away(plan, draw, Fault(kind, "it", at_ns=0, duration_ns=length_ns, params=params))
@@ -77,7 +75,7 @@ def with_lost_memory(plan: Plan) -> Plan:
 
 
 def _on_its_way_back(plan: Plan, draw: Draw) -> list[Fault]:
-    """It restarts before it is a new member or just after, or the leader is cut off when it has been asked for the decree."""
+    """It restarts just before or after its readmission, or the leader is isolated once it has the request."""
     faults = [
         Fault("kill", "it", trigger=trigger, after_ns=spread(draw, unit(plan), 0.0, 1.5))
         for trigger in ("first memory_lost", "2nd memory_lost", "first rejoined")
@@ -100,8 +98,8 @@ def _on_its_way_back(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _while_others_are_away(plan: Plan, draw: Draw, loss: Fault) -> list[Fault]:
-    """A minority is cut off, and a bare quorum chooses without it. When the minority returns, the quorum is gone, except for
-    the one that has forgotten all."""
+    """A bare quorum chooses values while a minority is isolated. When that returns, only the agent that forgot is left of
+    the quorum."""
     voters = playing(plan.cluster, "acceptor")
     mixed = sample(draw, voters, len(voters))
     quorum = len(voters) // 2 + 1

@@ -1,10 +1,9 @@
-"""Gaps: a leader's value reaches nobody, its next value reaches one agent, and later leaders must close the gap.
+"""Gaps: a leader's value reaches no agent, its next value reaches one, and later leaders must close the gap.
 
-The next leader closes such a gap with a no-op. A leader after it must not mistake "nothing was accepted in this slot"
-for "a no-op was accepted in this slot", must compare older votes, and must find what is chosen behind a slot that is
-not. That is tested only if it knows one and not the other. So several leaders follow each other; each loses the Accepts
-of one slot to all and those of the next slots to most, and goes. The agent with the oldest votes often leads again, or
-gets a snapshot that covers these votes and crashes before the snapshot is durable.
+The next leader closes it with a no-op. Its successor must distinguish "nothing accepted" from "no-op accepted", compare
+older votes, and find chosen slots after an open one. So several leaders follow each other, and each loses the Accepts of
+one slot to all voters and those of the next slots to most. The agent with the oldest votes often leads again, or installs a
+snapshot over them and crashes before it is durable.
 """
 
 from __future__ import annotations
@@ -44,8 +43,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _reign(plan: Plan, draw: Draw, leads: str, slot: int) -> tuple[list[Fault], list[str]]:
-    """The leader's value in that slot is lost to all others, its next values to most. Also returns the agents that hear
-    those."""
+    """The leader's value in ``slot`` reaches no other agent, and its next values few. Also returns those few."""
     lost: dict[str, Parameter] = {"probability": 1.0, "way": "out", "limit": len(playing(plan.cluster, "acceptor"))}
     faults = []
     if draw() < 0.9:
@@ -66,8 +64,7 @@ def _moment(plan: Plan) -> int:
 
 
 def _follows(plan: Plan, draw: Draw, trigger: str, leads: str, next_one: str, without: Sequence[str]) -> list[Fault]:
-    """From here on the leader is away and the next one becomes candidate. Often the voters that it does not need are
-    away too."""
+    """The leader is isolated, and the next one campaigns. Often the voters that it does not need are away too."""
     kind, after_ns = choice(draw, ("partition", "partition", "kill", "power")), spread(draw, hop(plan), 0.1, 3.0)
     waits_ns = after_ns + BACK_NS + spread(draw, hop(plan), 1.0, 12.0)
     away_ns = waits_ns + spread(draw, hop(plan), 4.0, choice(draw, (12.0, 40.0)))
@@ -92,7 +89,7 @@ def _follows(plan: Plan, draw: Draw, trigger: str, leads: str, next_one: str, wi
 
 
 def _goes(plan: Plan, draw: Draw, trigger: str, who: tuple[str, str, str], heard: list[str]) -> list[Fault]:
-    """The second leader goes too. The third is often elected without the agent that heard the values behind the gap."""
+    """The second leader fails too. The third is often elected without the agent that has the values after the gap."""
     first, second, third = who
     faults = _follows(plan, draw, trigger, second, third, choice(draw, ((), heard)))
     crash = _falls(plan, draw, choice(draw, (first, third)), "3rd leader", 6.0)
@@ -100,8 +97,7 @@ def _goes(plan: Plan, draw: Draw, trigger: str, who: tuple[str, str, str], heard
 
 
 def _yields(plan: Plan, draw: Draw, trigger: str, who: tuple[str, str, str], heard: list[str]) -> list[Fault]:
-    """The second leader votes for the third, and tells it what is chosen behind a slot that is not. Soon the third one
-    crashes."""
+    """The second leader promises to the third, and reports chosen slots after an open one. Then the third crashes."""
     _, second, third = who
     after_ns = BACK_NS + spread(draw, hop(plan), 4.0, 16.0)
     rest = [name for name in playing(plan.cluster, "acceptor") if name not in (second, third)]
@@ -110,8 +106,7 @@ def _yields(plan: Plan, draw: Draw, trigger: str, who: tuple[str, str, str], hea
 
 
 def _reigns_on(plan: Plan, draw: Draw, trigger: str, who: tuple[str, str, str], heard: list[str]) -> list[Fault]:
-    """The second leader stays. The first one gets a snapshot instead of the slots in which it voted, and crashes before
-    that is durable."""
+    """The second leader stays. The first installs a snapshot over its own votes, and crashes before it is durable."""
     slow: dict[str, Parameter] = {"delay_ns": spread(draw, hop(plan), 2.0, 12.0)}
     installed = f"first agent {who[0]} installed"
     falls = _falls(plan, draw, who[0], installed, 16.0)

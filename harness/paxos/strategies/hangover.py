@@ -1,9 +1,8 @@
-"""Hangover: what agents remember of a bad time must not block them when it is over.
+"""Bad clocks: state left over from a faulty period must not block agents after the heal.
 
-Elections are lost one after the other until the heal. Or most clocks run ahead while there is a leader, and are set
-back when it is gone. By then each agent has decided to wait longer, to protect a leader that it heard, or to repeat an
-old question. After the heal there is hardly time for that, and often only one agent is left that can lead. The load is
-small, so such a run is cheap.
+Elections fail repeatedly until the heal. Or most clocks run ahead under one leader, and are set back when it is gone.
+Agents are then left with long backoffs, a leader to protect, or old requests to repeat. Little time remains after the heal,
+and often only one agent can lead. The load is small, so such runs are cheap.
 """
 
 from __future__ import annotations
@@ -45,8 +44,8 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _lost_elections(plan: Plan, draw: Draw) -> list[Fault]:
-    """There is no first leader, or it goes. Every later candidate gets its pre-votes and then loses phase 1: the
-    promises do not arrive, or are not durable in time. Waits grow with each try."""
+    """There is no leader. Every candidate gets its pre-votes and then loses phase 1 to lost or slow promises, so backoffs
+    grow."""
     first, way, begin_ns = (
         choice(draw, (1, 1, 2)),
         choice(draw, ("in", "in", "out")),
@@ -67,8 +66,8 @@ def _lost_elections(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _clocks_set_back(plan: Plan, draw: Draw) -> list[Fault]:
-    """The clocks of a majority or of all are ahead, by more than the time left after the heal. The leader goes, and the
-    clocks are set back before there is another one."""
+    """Most clocks are ahead by more than the time left after the heal. The leader fails, and they are set back before an
+    election."""
     names = playing(plan.cluster, "proposer")
     voters = playing(plan.cluster, "acceptor")
     ahead: dict[str, Parameter] = {"offset_ns": stepped(int(unit(plan) * 5 * 20 ** draw()))}

@@ -1,9 +1,7 @@
-"""Heavy: a few values so long that every bound in bytes is reached, and one story of what can go wrong there.
+"""Heavy: a few values so large that every byte limit is reached, with one fault scenario for each limit.
 
-After a few writes the state is large: snapshots are taken, written and sent in pieces, batches and what is in flight are full,
-and sessions drop results. Unlike in ``sizes.py`` bytes take no time, so a few hundred commands are enough.
-
-The portfolio draws this for a part of its plans.
+After a few writes, snapshots are written and sent in pieces, batches and the window are full, and sessions drop results.
+Unlike in ``sizes.py``, bytes take no time, so a few hundred commands are enough.
 """
 
 from __future__ import annotations
@@ -19,9 +17,9 @@ from nemesis.strategies.moves import hop, unit
 from nemesis.triggers import ordinal
 
 SHARE = 0.04
-"""Of the plans of the portfolio."""
+"""The share of the portfolio's plans."""
 _TIMEOUTS = 18
-"""The length of a story: a learner counts as gone after ten."""
+"""The length of a scenario in election timeouts. A learner counts as gone after ten."""
 _MIXES = (
     {"read": 0.2, "write": 0.4, "cas": 0.4},
     {"read": 0.1, "write": 0.3, "cas": 0.1, "delete": 0.1, "append": 0.3, "counter": 0.1},
@@ -29,7 +27,7 @@ _MIXES = (
 
 
 def draws_heavy(seed: int, frame: Frame) -> bool:
-    """Whether the portfolio takes this for the seed. Never if its load or its limits are given."""
+    """Whether the portfolio uses this strategy for the seed. Never if the load or the limits are given."""
     return frame.workload is None and frame.limits is None and stream(f"{seed}/is heavy")() < SHARE
 
 
@@ -58,7 +56,7 @@ def generate(seed: int, frame: Frame) -> Plan:
         stories += [_learners_go, _learners_go, _learners_forget, _learners_forget]
     story = choice(draw, stories)
     if story is _sender_goes and len(playing(plan.cluster, "learner")) < 3:
-        plan = replace(plan, heal="all")  # the sender's disk may be the only one with the slots that were cut
+        plan = replace(plan, heal="all")  # only the sender's disk may have the compacted slots
     faults = story(plan, draw)
     return replace(plan, faults=tuple(fault for fault in faults if (fault.at_ns or 0) < plan.duration_ns))
 
@@ -75,7 +73,7 @@ def _full_flight(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _crashes_between_pieces(plan: Plan, draw: Draw) -> list[Fault]:
-    """While the checkpoint of a snapshot is written, one piece with each sync."""
+    """Crashes while a checkpoint is written in pieces."""
     sync_ns = plan.disk.sync_ns + plan.disk.jitter_ns
     return [
         Fault(
@@ -89,7 +87,7 @@ def _crashes_between_pieces(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _sender_goes(plan: Plan, draw: Draw) -> list[Fault]:
-    """A learner comes back and needs a snapshot. A peer is heard for a few round trips, and never again."""
+    """A returning learner needs a snapshot, and its peer fails after a few round trips."""
     learners = playing(plan.cluster, "learner")
     away, back_ns = f"agent:{choice(draw, learners)}", spread(draw, plan.duration_ns, 0.5, 0.7)
     slow: dict[str, Parameter] = {"delay_ns": unit(plan) // 4, "way": "out"}
@@ -115,7 +113,7 @@ def _answers_lost(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _learners_go(plan: Plan, draw: Draw) -> list[Fault]:
-    """For so long that the leader cuts the log without them."""
+    """Learners are away for so long that the leader compacts the log without them."""
     one = f"agent:{choice(draw, playing(plan.cluster, 'learner'))}"
     early_ns, late_ns = spread(draw, unit(plan), 2, 3), spread(draw, unit(plan), 3, 6)
     gone, at_ns = choice(draw, ((_all_learners(plan), late_ns), (one, early_ns), (one, 0)))
@@ -123,7 +121,7 @@ def _learners_go(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _learners_forget(plan: Plan, draw: Draw) -> list[Fault]:
-    """A new leader leaves out what they have applied, and then they restart from their snapshots."""
+    """A new leader skips the slots that the learners have applied, and then they restart from their snapshots."""
     return [
         Fault("kill", "leader", at_ns=spread(draw, plan.duration_ns, 0.15, 0.6), duration_ns=unit(plan)),
         Fault("kill", _all_learners(plan), trigger="2nd leader", after_ns=spread(draw, hop(plan), 0, 4)),

@@ -1,14 +1,13 @@
-"""Heir: one agent knows what is chosen and has it in a snapshot; the next leader (the heir) does not.
+"""Leader behind compaction: one agent has the chosen values in a snapshot, and the next leader (the heir) lacks them.
 
-The other agents know the latest values of a leader only as votes. When the leader has cut them from its log, no agent
-can say which values were chosen. So the agent that knows is not heard from the moment when it learned something, or the
-heir is away while the others go on. Then one of four things happens:
+The others know those values only as votes. Either the informed agent is not heard after it learns them, or the heir is
+away. Then one of four things happens:
 
-* The heir's Prepare does not reach the agent that knows. Its first vote in the new ballot is for a slot that its own
-  snapshot covers, and then it crashes.
-* As before, but it answers that this slot is cut. The heir must not go on there.
-* It is heard, says how far it has cut its log, and goes before it can pass on the values.
-* It stays, and the heir must not begin new slots right behind the votes that it was told of.
+* The heir's Prepare misses the informed agent, which votes in the new ballot for a slot that its snapshot covers, and
+  crashes.
+* As before, but it answers that the slot is compacted. The heir must stop proposing there.
+* It reports its compaction, and fails before it can pass on the values.
+* It stays, and the heir must not start new slots right after the reported votes.
 
 There are few commands, and snapshots every few slots.
 """
@@ -32,7 +31,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     plan = framed(seed, "heir", frame)
     draw = stream(f"{seed}/heir")
     stories = [(_first_word, 100), (_gone, 0), (_stays, 0)]
-    if plan.cluster.deployment == "collapsed":  # elsewhere acceptors cut only what learners have in their snapshots
+    if plan.cluster.deployment == "collapsed":  # classic acceptors compact only what learners have snapshotted
         stories.append((_overtaken, 0))
     story, kept = choice(draw, stories)
     kept = choice(draw, (kept, kept, kept, 1))
@@ -84,8 +83,8 @@ def _off(names: list[str], trigger: str, after_ns: int, lasts_ns: int, direction
 
 
 def _first_word(plan: Plan, draw: Draw, knows: str, heir: str) -> list[Fault]:
-    """From the moment when it learned something, the agent that knows is not heard. The heir's Prepare does not reach
-    it. It votes in the new ballot for slots that its snapshot covers, and crashes."""
+    """The informed agent is not heard and misses the heir's Prepare. It votes for slots that its snapshot covers, and
+    crashes."""
     event = choice(draw, ("chosen", "chosen", "applied"))
     trigger = f"{ordinal(between(draw, 1, choice(draw, (4, 12))))} agent {knows} {event}"
     others = _others(plan, draw, knows, heir)
@@ -104,8 +103,8 @@ def _first_word(plan: Plan, draw: Draw, knows: str, heir: str) -> list[Fault]:
 
 
 def _overtaken(plan: Plan, draw: Draw, knows: str, heir: str) -> list[Fault]:
-    """The heir's Prepare does not reach the agent that knows. That one answers the first Accepts with "these slots are
-    cut", while the votes of the others wait for slow disks."""
+    """The informed agent misses the Prepare, and answers the first Accepts with Truncated while other votes wait for slow
+    disks."""
     trigger = (
         f"{ordinal(between(draw, 1, choice(draw, (4, 12))))} agent {knows} {choice(draw, ('applied', 'snapshot'))}"
     )
@@ -124,8 +123,8 @@ def _overtaken(plan: Plan, draw: Draw, knows: str, heir: str) -> list[Fault]:
 
 
 def _gone(plan: Plan, draw: Draw, knows: str, heir: str) -> list[Fault]:
-    """The agent that knows is not heard until it has cut what only it knows. Then it is heard, elects the heir, and
-    goes for good."""
+    """The informed agent is not heard until it has compacted what only it knows. Then it elects the heir and fails
+    permanently."""
     event = choice(draw, ("chosen", "chosen", "applied", "snapshot"))
     trigger = f"{ordinal(between(draw, 1, choice(draw, (4, 12))))} agent {knows} {event}"
     others = _others(plan, draw, knows, heir)
@@ -146,8 +145,7 @@ def _gone(plan: Plan, draw: Draw, knows: str, heir: str) -> list[Fault]:
 
 
 def _stays(plan: Plan, draw: Draw, knows: str, heir: str) -> list[Fault]:
-    """The heir is away after one of its votes, while the others choose more values and cut them all. Then it becomes
-    leader, elected by the agent that knows. No further fault follows."""
+    """The heir is away while the others choose and compact more values. Then the informed agent elects it."""
     who = heir if plan.cluster.deployment == "collapsed" else choice(draw, _others(plan, draw))
     trigger = f"{ordinal(between(draw, 1, choice(draw, (4, 12))))} agent {who} accepted"
     others = sorted(_others(plan, draw, heir, who), key=lambda name: name != knows)

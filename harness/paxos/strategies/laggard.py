@@ -1,8 +1,7 @@
-"""Laggard: an agent falls so far behind that the others have cut their logs, and is disturbed while it catches up.
+"""Laggard: an agent falls behind the others' compaction, and is disturbed while it catches up.
 
-Snapshots are frequent, few values are kept and pages are small, so that catching up takes many messages. These are
-lost, late and repeated; the sender changes or crashes; and the agent loses its power just after it was given its new
-state.
+Snapshots are frequent and pages small, so catching up takes many messages. These are lost, delayed and duplicated; the
+sender changes or crashes; and the agent loses power just after installing its new state.
 """
 
 from __future__ import annotations
@@ -49,7 +48,7 @@ def _limits(plan: Plan, draw: Draw) -> Limits:
 
 
 def _absence(plan: Plan, draw: Draw, whom: str, at_ns: int, away_ns: int) -> list[Fault]:
-    """The agent is down, or hears only some messages. If it is the leader, it has votes that nobody else has."""
+    """The agent is down, or hears only some messages. As leader, it is left with votes that no other agent has."""
     kind = choice(draw, ("partition", "partition", "drop", "delay", "kill", "pause", "power"))
     params: dict[str, dict[str, Parameter]] = {
         "partition": {"shape": choice(draw, ("isolate", "one_way")), "direction": "deaf"},
@@ -63,7 +62,7 @@ def _return(plan: Plan, draw: Draw, whom: str, at_ns: int) -> list[Fault]:
     """What happens while the agent catches up."""
     faults = []
     if at_ns < plan.duration_ns and draw() < 0.3:
-        # Answers take longer than the agent waits, so it asks another one. Then both send it their snapshots.
+        # Answers take longer than its timeout, so it asks another peer, and both send their snapshots.
         late: dict[str, Parameter] = {"delay_ns": spread(draw, plan.timing.retransmit_ns, 0.4, 1.5), "way": "in"}
         faults.append(Fault("delay", whom, at_ns=at_ns, duration_ns=3 * plan.timing.retransmit_ns, params=late))
     if at_ns < plan.duration_ns and draw() < 0.7:

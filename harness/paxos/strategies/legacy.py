@@ -1,10 +1,8 @@
-"""Legacy: one agent knows more than all others, tells them a part of it, and goes for good.
+"""Legacy: one agent knows more than all others, passes on part of it, and fails permanently.
 
-What is chosen is first known to one agent alone. What it has cut from its log the others must get from its snapshot, or
-find among their own votes. As long as it lives they can ask again. So an agent that has just learned or cut something
-is not heard any more, while another agent is away. Then it is heard again, another one becomes leader with its promise,
-and at that very step it goes down and does not come back before the others had time to go on. Or one more agent that
-was needed goes. Snapshots are frequent, hardly any values are kept, and the run ends soon after.
+The others must get what it has compacted from its snapshot or from their own votes. So an agent is silenced just after it
+learns or compacts something, while another is away. Later its promise elects a new leader, and at that step it goes down.
+Or another needed agent fails. Snapshots are frequent, hardly any values are kept, and the run ends soon after.
 """
 
 from __future__ import annotations
@@ -46,14 +44,14 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _first(plan: Plan, draw: Draw, knows: str) -> list[Fault]:
-    """Often the agent that knows more is the first leader: its clock jumps before anybody else would become candidate."""
+    """Often make the informed agent the first leader, by a clock jump."""
     if draw() < 0.3 or plan.cluster.deployment == "classic":
         return []
     return [stands_first(plan, knows)]
 
 
 def _silence(plan: Plan, draw: Draw, knows: str, away: str) -> list[Fault]:
-    """From some step on it is not heard. Another agent hears nothing, from before that step until about then."""
+    """Silence the informed agent from some step on. Another agent is deaf until about then."""
     event = choice(draw, ("chosen", "snapshot", "cut", "applied"))
     trigger = f"{ordinal(between(draw, 1, choice(draw, (5, 20, 60))))} agent {knows} {event}"
     lasts_ns, before_ns = spread(draw, unit(plan), 1.0, 4.0), spread(draw, unit(plan), 0.5, 2.5)
@@ -68,7 +66,7 @@ def _silence(plan: Plan, draw: Draw, knows: str, away: str) -> list[Fault]:
 
 
 def _end(plan: Plan, draw: Draw, name: str) -> Fault:
-    """It goes when the next leader has heard it, or asks it."""
+    """Take the node down at the next leader's Prepare, promise or election."""
     event = choice(draw, ("leader", "leader", "leader", "prepare", "promised"))
     trigger = f"{ordinal(between(draw, 2, 3) if event != 'promised' else between(draw, 2, 9))} {event}"
     kind = choice(draw, ("kill", "kill", "pause", "partition"))

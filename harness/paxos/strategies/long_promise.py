@@ -1,9 +1,7 @@
-"""Long promise: a candidate that was away needs many pages from a bare quorum, and is interrupted between them.
+"""Long promise: a lagging candidate needs many promise pages from a bare quorum, and is interrupted between them.
 
-It stops to hear and goes on at its next ballot, or an acceptor restarts or cuts its log. Whatever the candidate misses then,
-no further acceptor tells it.
-
-The portfolio draws this for a part of its plans.
+It goes deaf and resumes at its next ballot, or an acceptor restarts or compacts its log. No other acceptor can make up for
+what it misses.
 """
 
 from __future__ import annotations
@@ -17,15 +15,14 @@ from nemesis.strategies.frame import Frame, framed, spread
 from nemesis.strategies.moves import hop, just_enough, some_in_flight, stand_up, stands_first, unit
 
 SHARE = 0.02
-"""Of the plans of the portfolio."""
+"""The share of the portfolio's plans."""
 _TIMEOUTS = 10
-"""The length of the whole story."""
+"""The length of the scenario in election timeouts."""
 _CUTS = 0.3
 """Share of the collapsed plans in which an acceptor cuts its log."""
 
 
 def draws_long_promise(seed: int) -> bool:
-    """Whether the portfolio takes this for the seed."""
     return stream(f"{seed}/has a long promise")() < SHARE
 
 
@@ -69,8 +66,8 @@ def generate(seed: int, frame: Frame) -> Plan:
 def _cut_between_pages(
     plan: Plan, draw: Draw, leader: str, candidate: str, quorum: list[str], trigger: str
 ) -> tuple[Fault, ...]:
-    """The candidate has never heard the leader. It stands while the first snapshots of its quorum are on their way to slow
-    disks, so its later questions are about slots that are cut."""
+    """A candidate that never heard the leader campaigns while its quorum writes its first snapshots to slow disks, so its
+    later requests concern compacted slots."""
     unheard: dict[str, Parameter] = {"probability": 1.0, "way": "in", "peer": leader}
     slow: dict[str, Parameter] = {"delay_ns": spread(draw, hop(plan), 2.0, 8.0)}
     others = ",".join(one for one in quorum if one != candidate)

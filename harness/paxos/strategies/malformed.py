@@ -1,7 +1,4 @@
-"""Malformed: a plan of the portfolio whose clients also send requests that must be refused.
-
-The portfolio draws this for a part of its plans.
-"""
+"""Malformed: a portfolio plan whose clients also send requests that must be refused."""
 
 from __future__ import annotations
 
@@ -13,7 +10,7 @@ from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame
 
 SHARE = 0.04
-"""Of the plans of the portfolio."""
+"""The share of the portfolio's plans."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:
@@ -27,5 +24,5 @@ def draws_malformed(plan: Plan, frame: Frame) -> bool:
 
 
 def with_malformed(plan: Plan) -> Plan:
-    """Few where size takes time: some of them are long."""
+    """Fewer in plans with costs, because some of these requests are long."""
     return replace(plan, workload=replace(plan.workload, malformed=0.5 if plan.costs is None else 0.02))

@@ -1,10 +1,8 @@
-"""Margins: the plan of another strategy with extreme sizes.
+"""Margins: another strategy's plan with extreme sizes.
 
-Some rules are never tested with ordinary sizes. Half of the acceptors is wrongly taken for a quorum only if their
-number is even; a queue must be full, a list must reach its bound, a page must be smaller than a value. So some sizes
-are drawn at their margins: even clusters, tiny pages and batches, queues for one or two commands, a snapshot after
-every slot, fast and slow retries, patient clients, keys that all functions share, full lists. The faults are those of
-the other strategy.
+Ordinary sizes never test some rules: half of the acceptors is mistaken for a quorum only if their number is even, and a
+queue must be full to overflow. So this chooses even clusters, tiny pages, batches and queues, a snapshot after every slot,
+fast and slow retries, patient clients, shared keys and full lists. The faults are the other strategy's.
 """
 
 from __future__ import annotations
@@ -18,11 +16,11 @@ from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame
 
 _NODES = (None, None, None, None, 4, 4, 4, 4, 4, 6)
-"""None: the number that the other strategy draws. (Not 2: with two acceptors none may fail.)"""
+"""None keeps the other strategy's size. Two nodes are left out, because neither may fail."""
 _FULL = 1600
 """Commands that fill a list, with some more for those that are lost."""
 _SHORT = 16
-"""Length of a queue that this many clients fill."""
+"""The length of a short queue, which as many clients fill."""
 _SMALL = 16
 """Bytes of a value. With larger ones the state, sent in tiny pages, would take longer than the run."""
 _CROWDED = 0.2
@@ -66,8 +64,7 @@ def _timing(draw: Draw) -> Timing:
 
 
 def _limits(limits: Limits, draw: Draw) -> Limits:
-    """Each limit is at its margin in about half of the plans. With a short queue, slots must be decided fast enough, or
-    some clients would be refused for ever."""
+    """Each limit is extreme in about half of the plans. A short queue needs fast decisions, or some clients would starve."""
     limits = msgspec.structs.replace(
         limits,
         window=choice(draw, (limits.window, limits.window, 2, 64)),
@@ -83,8 +80,7 @@ def _limits(limits: Limits, draw: Draw) -> Limits:
 
 
 def _crowded(limits: Limits, workload: Workload, draw: Draw) -> tuple[Limits, Workload]:
-    """Only after the heal must every operation be answered, and there the load goes on. It is low enough for one
-    command a slot, one slot after the other."""
+    """The load after the heal is low enough for one command per slot, one slot at a time."""
     limits = msgspec.structs.replace(
         limits,
         window=1,

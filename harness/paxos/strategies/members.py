@@ -1,10 +1,8 @@
-"""Members: a plan of the portfolio in which an operator adds, removes and replaces members, at bad moments.
+"""Members: a portfolio plan in which an operator adds, removes and replaces members at bad moments.
 
-A change is decided in one slot and in force ``window`` slots later. What can go wrong needs something between the two, or
-somebody who was away and has not heard of it: so leaders fail when they have just carried out a decree, members that stay
-are cut off while another one goes, and one change follows the other as soon as it may.
-
-The portfolio draws this for a part of its plans.
+A change is decided in one slot, and in force ``window`` slots later. Bugs need a fault in between, or a node that missed
+the change. So leaders fail just after applying a decree, remaining members are isolated during a removal, and changes
+follow each other as soon as allowed.
 """
 
 from __future__ import annotations
@@ -20,11 +18,11 @@ from nemesis.strategies.moves import hop, perhaps_short_logs, stands_first, unit
 from nemesis.triggers import ordinal
 
 SHARE = 0.06
-"""Of the plans of the portfolio."""
+"""The share of the portfolio's plans."""
 _PATIENCE = (6.0, 25.0)
-"""How long an operator asks, in election timeouts."""
+"""How long an operator retries, in election timeouts."""
 _KEPT = (0.0, 0.2, 0.5, 1.0)
-"""Share of the other plan's faults that stay: under all of them leaders change so often that few decrees are chosen."""
+"""The share of the base plan's faults that is kept. With all of them, leaders change too often for many decrees."""
 _WIPED = 0.2
 """Share in which an agent loses its disk."""
 
@@ -44,13 +42,13 @@ def draws_changes(plan: Plan) -> bool:
 
 
 def can_change(plan: Plan) -> bool:
-    """An agent with a damaged log stays away for good: with a member less the others could be no quorum."""
+    """An agent with a corrupted log stays down, so removing another member could cost the quorum."""
     replicas = plan.cluster.deployment == "collapsed" and plan.cluster.nodes > 1
     return replicas and not any(fault.kind == "corrupt" for fault in plan.faults)
 
 
 def with_changes(plan: Plan, frame: Frame) -> Plan:
-    """No memory is damaged: two members may be left, who cannot tell whose state is right."""
+    """No memory is damaged, because two remaining members could not decide whose state is right."""
     draw = stream(f"{plan.seed}/members")
     spares, kept = choice(draw, (1, 1, 2)), choice(draw, _KEPT)
     others = tuple(fault for fault in plan.faults[:-1] if draw() < kept and fault.kind != "rot")
@@ -65,7 +63,7 @@ def with_changes(plan: Plan, frame: Frame) -> Plan:
         faults.append(_lost_disk(plan, draw))
     for _ in range(between(draw, 2, 4)):
         faults += choice(draw, _MOMENTS)(plan, draw)
-    if wipes and plan.cluster.nodes <= 3:  # of two members none may lose its disk
+    if wipes and plan.cluster.nodes <= 3:  # neither of two members may lose its disk
         faults = [fault for fault in faults if fault.params.get("change") != "remove"]
     last_ns = plan.duration_ns - 1  # some plans are short
     faults = [
@@ -86,7 +84,7 @@ def _asked(plan: Plan, draw: Draw, at_ns: int | None, trigger: str | None) -> Fa
 
 
 def _between_decree_and_force(plan: Plan, draw: Draw) -> list[Fault]:
-    """Somebody fails who has just carried out the decree: the leader is the first."""
+    """An agent fails just after applying the decree. The leader is the first to apply it."""
     kind = choice(draw, ("kill", "pause", "partition", "power"))
     whom, params = choice(draw, ("it", "it", "leader", "others", "minority")), _params(draw, kind)
     trigger = f"{ordinal(between(draw, 1, choice(draw, (2, 12))))} members"
@@ -96,7 +94,7 @@ def _between_decree_and_force(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _away_meanwhile(plan: Plan, draw: Draw) -> list[Fault]:
-    """A member is removed while it is cut off. When it returns and knows nothing of that, the leader has just gone."""
+    """A member is removed while isolated, and returns unaware just after the leader has failed."""
     at_ns, away_ns = spread(draw, plan.duration_ns, 0.02, 0.4), spread(draw, unit(plan), 4.0, 9.0)
     name = f"agent:{choice(draw, playing(plan.cluster, 'acceptor'))}"
     change, kind = choice(draw, ("remove", "replace")), choice(draw, ("kill", "pause", "partition"))
@@ -122,7 +120,7 @@ def _added_while_away(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _needed(plan: Plan, draw: Draw) -> list[Fault]:
-    """Some members are down, and one of the others is to go, without which there is no quorum."""
+    """Some members are down, and the operator removes one that the quorum needs."""
     at_ns, away_ns = spread(draw, plan.duration_ns, 0.02, 0.5), spread(draw, unit(plan), 4.0, 9.0)
     asked_ns = min(at_ns + spread(draw, unit(plan), 2.2, 3.5), plan.duration_ns - 1)
     return [
@@ -132,7 +130,7 @@ def _needed(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _second_comes_soon(plan: Plan, draw: Draw) -> list[Fault]:
-    """Two operators ask, and with slow disks it takes long from the first decree until it is in force."""
+    """Two operators ask, and slow disks delay the first decree coming into force."""
     at_ns = spread(draw, plan.duration_ns, 0.05, 0.7)
     slow: dict[str, Parameter] = {"delay_ns": spread(draw, unit(plan), 0.2, 0.7)}
     trigger = f"{ordinal(between(draw, 1, choice(draw, (1, 6))))} members"
@@ -143,7 +141,7 @@ def _second_comes_soon(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _at_its_proposal(plan: Plan, draw: Draw) -> list[Fault]:
-    """The leader fails when it has proposed a change, so the next one finds it or does not. Two operators ask."""
+    """With two operators, the leader fails just after proposing a change, which the next leader may or may not find."""
     at_ns = spread(draw, plan.duration_ns, 0.1, 0.8)
     gone_ns = min(at_ns + spread(draw, hop(plan), 1.0, 7.0), plan.duration_ns - 1)
     kind, length_ns = choice(draw, ("kill", "pause", "partition")), spread(draw, unit(plan), 0.5, 4.0)
@@ -154,7 +152,7 @@ def _at_its_proposal(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _alone_with_spares(plan: Plan, draw: Draw) -> list[Fault]:
-    """A leader hears only agents that are no members."""
+    """A leader hears only non-members."""
     name = choice(draw, playing(plan.cluster, "acceptor"))
     at_ns, length_ns = spread(draw, unit(plan), 2.0, 5.0), spread(draw, unit(plan), 3.0, 6.0)
     return [
@@ -164,7 +162,7 @@ def _alone_with_spares(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _taken_back(plan: Plan, draw: Draw) -> list[Fault]:
-    """A leader sleeps through a change, and its clock hardly moves. When it wakes, an operator asks it to take that back."""
+    """A leader is paused through a change while its clock hardly moves. Then an operator asks it to undo that change."""
     spare, at_ns = f"agent:r{plan.cluster.nodes}", spread(draw, unit(plan), 1.0, 2.0)
     away_ns = spread(draw, unit(plan), 5.0, 8.0)
     longer_ns = away_ns + unit(plan)
@@ -179,7 +177,7 @@ def _taken_back(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _all_power_fails(plan: Plan, draw: Draw) -> list[Fault]:
-    """Who comes back must still know who is a member."""
+    """After a power cut of all nodes, each must still know the membership."""
     trigger, after_ns = f"{ordinal(between(draw, 1, 6))} members", spread(draw, unit(plan), 0.0, 2.0)
     length_ns, params = spread(draw, unit(plan), 0.0, 1.0), _params(draw, "power")
     return [Fault("power", "all", trigger=trigger, after_ns=after_ns, duration_ns=length_ns, params=params)]

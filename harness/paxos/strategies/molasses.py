@@ -1,9 +1,8 @@
-"""Molasses: everything is slow, lost or one-sided until the heal. Then the cluster must work again.
+"""Slow everything: messages are slow, lost or one-way until the heal. Then the cluster must recover.
 
-Nobody must make progress during faults, but everybody after them. Long trouble drives timers, backoffs, retries and
-queues to values where they may get stuck: elections fail again and again, requests are repeated many times, answers
-come when nobody waits for them any more. After the heal none of that may block the cluster, also if only a bare
-majority is healed. Such plans may be long, since a cluster that does nothing costs few events.
+Long faults drive timers, backoffs, retries and queues to values where they may get stuck. None of that may block the
+cluster after the heal, even if only a bare majority is healed. Such plans can be long, because a stalled cluster costs few
+events.
 """
 
 from __future__ import annotations
@@ -47,7 +46,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _lost_elections(plan: Plan, draw: Draw) -> list[Fault]:
-    """One candidate after the other does not hear its promises, or hears them after it has given up."""
+    """Each candidate's promises are lost, or arrive after it has given up."""
     first, last = choice(draw, (1, 1, 2, 4)), between(draw, 4, 16)
     faults = []
     for number in range(first, last + 1):

@@ -1,8 +1,4 @@
-"""MultiOps: a plan of the portfolio whose clients ask for several operations at once: transactions, transfers, and guards and
-lists of any shape.
-
-The portfolio draws this for a part of its plans.
-"""
+"""MultiOps: a portfolio plan with multi-key operations: transactions, transfers, and guards and lists of any shape."""
 
 from __future__ import annotations
 
@@ -15,7 +11,7 @@ from nemesis.strategies.frame import Frame
 
 MIX = {"txn": 0.25, "bank": 0.25, "guarded": 0.5}
 SHARE = 0.05
-"""Of the plans of the portfolio."""
+"""The share of the portfolio's plans."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:
@@ -29,5 +25,5 @@ def draws_multi_ops(plan: Plan, frame: Frame) -> bool:
 
 
 def with_multi_ops(plan: Plan) -> Plan:
-    """About half of the operations, beside what the clients asked for before."""
+    """Make about half of the operations multi-key."""
     return replace(plan, workload=replace(plan.workload, mix=plan.workload.mix | MIX))

@@ -1,8 +1,8 @@
-"""Palimpsest: the log of one agent is overwritten again and again by restarts that end before their first sync.
+"""Crash before first sync: repeated restarts overwrite the tail of an agent's log.
 
-Syncs are slow and there are many writes, so a power cut finds several of them unfinished and keeps some, not always the
-first ones. What the restarted agent truncates must be gone for good before it writes at that place. So the power fails
-again while it writes and its first sync is under way, several times in a row.
+Syncs are slow and writes many, so a power cut keeps a random subset of the unsynced ones. What the restarted agent
+truncates must be gone for good before it writes there. So its power fails again during its first sync, several times in a
+row.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ def _many_writes(plan: Plan, draw: Draw, frame: Frame) -> Plan:
 
 
 def _lives(plan: Plan, draw: Draw, agent: str, at_ns: int, slow_ns: int) -> list[Fault]:
-    """Several short lives of one agent, sometimes of all."""
+    """Several short incarnations of one agent, or sometimes of all."""
     whom = choice(draw, (f"agent:{agent}", f"agent:{agent}", f"agent:{agent}", "all"))
     faults: list[Fault] = []
     for _ in range(between(draw, 2, 6)):

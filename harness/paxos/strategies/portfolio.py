@@ -1,13 +1,11 @@
-"""Portfolio: one of the other strategies, drawn by its weight. The plan names the strategy that made it.
+"""Portfolio: one of the other strategies, chosen by weight. The plan names the strategy that generated it.
 
-Every plan also cuts the power of an agent whenever its disk would lack something that it has told others
-(``would_forget``), so that a wrong recovery need not wait for a crash at the right moment. Most plans begin with an
-*opening*: a fault at one of the first leader's first Accepts. Many bugs show when leaders change with something in
-flight, and this is the earliest such moment. A few plans have real sizes (``sizes.py``), an agent that loses its memory
-(``forgetful.py``), leaders that answer reads from their state (``reads.py``), members that change (``members.py``), replicas
-that compare their states (``checksums.py``), MultiOps (``multi_ops.py``), operations that are bound to an epoch
-(``epochs.py``), or several of these (``together.py``). Others have the longest values (``heavy.py``), or requests that must be
-refused (``malformed.py``).
+Every plan also cuts an agent's power whenever its disk lacks something that it has sent (``would_forget``), so a recovery
+bug need not wait for a lucky crash. Most plans begin with an *opening*, a fault at one of the first leader's first Accepts,
+because many bugs show when leaders change with values in flight.
+
+A few plans add an optional feature: ``sizes``, ``forgetful``, ``reads``, ``members``, ``checksums``, ``multi_ops``,
+``epochs``, several of these (``together``), ``heavy`` or ``malformed``.
 """
 
 from __future__ import annotations
@@ -39,8 +37,7 @@ from nemesis.triggers import ordinal
 OPENED = 0.7
 """Share of the plans that get an opening."""
 _PLAIN = ("calm", "power_sweep", "gaps", "heir", "second_try", "long_promise")
-"""Strategies without an opening: it would disturb what they do with the first leader, or they are about having few
-faults."""
+"""Strategies without an opening, which would disturb their own scenario or their low fault rate."""
 _KINDS = ("kill", "pause", "partition", "power", "clock_jump", "clock_jump", "encore", "schism", "schism")
 
 
@@ -70,7 +67,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def plain(seed: int, frame: Frame) -> Plan:
-    """The plan without any of the optional rules."""
+    """The plan without any optional feature."""
     weights = {name: strategy.weight for name, strategy in STRATEGIES.items()}
     plan = generate_by_name(weighted(stream(f"{seed}/portfolio"), weights), seed, frame)
     if draws_second_try(plan):
@@ -85,13 +82,12 @@ def plain(seed: int, frame: Frame) -> Plan:
 
 
 def exposure(plan: Plan) -> Fault:
-    """Shows an agent that would forget something. In correct code this fault never begins."""
+    """The power cut at ``would_forget``. In correct code it never begins."""
     return Fault("power", "it", trigger=EXPOSED, duration_ns=unit(plan) // 2)
 
 
 def opening(plan: Plan, draw: Draw) -> list[Fault]:
-    """The first values are at some acceptors or at none. At that moment the leader crashes, is replaced, or gives up
-    and leads again."""
+    """The first values reach only some acceptors, and the leader crashes, is replaced, or steps down and leads again."""
     kind = choice(draw, _KINDS)
     trigger = f"{ordinal(between(draw, 1, choice(draw, (4, 12, 40))))} {choice(draw, ('sent_accept', 'propose'))}"
     if kind == "encore":

@@ -1,7 +1,6 @@
 """Power sweep: one power cut in each plan, at one append or sync of one agent.
 
-``sweep`` is exhaustive: count the appends and syncs of a run of a plan, then run the plans it yields. ``generate``
-draws one of them, for the portfolio.
+``sweep`` enumerates all such plans, and ``generate`` picks a random one for the portfolio.
 """
 
 from __future__ import annotations
@@ -24,11 +23,10 @@ UNSYNCED = ("lost", "torn")
 def sweep(
     plan: Plan, boundaries: Mapping[str, Mapping[str, int]], targets: tuple[str, ...] = ("it",)
 ) -> Iterator[Plan]:
-    """One plan for each append or sync, way of losing bytes, and target (``it``: that agent; ``all``: the whole
-    cluster).
+    """One plan for each append or sync, loss mode and target (``it``: that agent; ``all``: the cluster).
 
-    ``boundaries``: agent name and event (appended, synced) -> how often it came in a run of ``plan``. The power cut
-    comes before the plan's own faults and lasts one election timeout.
+    ``boundaries``: (agent name, appended or synced) -> its count in a run of ``plan``. The power cut comes before the
+    plan's own faults, and lasts one election timeout.
     """
     for agent, counts in boundaries.items():
         for event in BOUNDARIES:

@@ -1,12 +1,8 @@
-"""Reads: leaders answer reads from their state, while others replace them or may try to.
+"""Reads: leaders answer reads from their state while other nodes try to replace them.
 
-An old value is read if a leader does not know that it leads no more. So leaders are cut off from the others but not from their
-clients, stopped for a while, or heard late; and the others restart just then, when they may have forgotten a lease.
-
-With reads by index the clocks of the others jump ahead too, so that they elect another leader while the old one works.
-With leases no clock may do that: there all clocks keep their bound, and some run as slow or as fast as it allows.
-
-The portfolio draws this for a part of its plans.
+A read is stale if its leader does not know that it was deposed. So leaders are isolated from their peers but not their
+clients, paused, or heard late, and peers restart when they may forget a lease. With read-index reads, the peers' clocks
+also jump ahead to force an election. With leases, clocks stay within the drift bound, and some run at its limit.
 """
 
 from __future__ import annotations
@@ -23,11 +19,11 @@ from nemesis.strategies.ways_of_reads import with_reads
 from nemesis.triggers import ordinal
 
 SHARE = 0.06
-"""Of the plans of the portfolio."""
+"""The share of the portfolio's plans."""
 _WAYS: tuple[Reads, ...] = ("index", "lease")
 _MIX = {"read": 0.7, "write": 0.25, "append": 0.05}
 _DISTURBED = 0.5
-"""Share of these plans that keep the faults that they had before."""
+"""The share of these plans that keep their original faults."""
 _FAST = 0.6
 """Share with a fast network. The last reads by a lease are then close to its end."""
 _DRIFTING = 0.7
@@ -35,7 +31,7 @@ _DRIFTING = 0.7
 _RESTARTED = 0.3
 """Share of the plans with leases in which acceptors restart just before a Prepare reaches them."""
 _IMPATIENT = 0.4
-"""Share of the blows at leases that are about those who granted them."""
+"""The share of lease scenarios that target the acceptors that granted the lease."""
 _HEARD_LATE = 0.4
 """Share of the others in which leases are granted during an election."""
 _HEIRS = 0.25
@@ -54,7 +50,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def way_drawn(plan: Plan) -> Reads:
-    """Which way reads go in the portfolio's plan of this seed."""
+    """The read mode of the portfolio's plan for this seed."""
     draw = stream(f"{plan.seed}/reads")
     if draw() >= SHARE or plan.cluster.deployment != "collapsed":
         return "log"
@@ -62,7 +58,7 @@ def way_drawn(plan: Plan) -> Reads:
 
 
 def with_old_leaders(plan: Plan, way: Reads, frame: Frame) -> Plan:
-    """The plan with reads that go this way, and with leaders that lose the others in the middle of them."""
+    """The plan with this read mode, and with leaders that lose their peers during reads."""
     draw = stream(f"{plan.seed}/old leaders")
     kept = plan.faults if draw() < _DISTURBED else plan.faults[-1:]  # the last one is the portfolio's ``exposure``
     faults: list[Fault] = []
@@ -71,7 +67,7 @@ def with_old_leaders(plan: Plan, way: Reads, frame: Frame) -> Plan:
         faults += _replaced(plan, draw, at_ns) if way == "index" else _parted(plan, draw, at_ns)
         at_ns += spread(draw, unit(plan), 2.0, 5.0)
     if way == "lease" and draw() < _DRIFTING:
-        faults.append(Fault("clock_drift", "all", at_ns=0, duration_ns=-1))  # ``with_reads`` draws the rates
+        faults.append(Fault("clock_drift", "all", at_ns=0, duration_ns=-1))  # ``with_reads`` chooses the rates
     if way == "lease" and draw() < _RESTARTED:
         faults += [Fault("kill", "minority", trigger=f"{ordinal(count)} prepare") for count in range(2, 8)]
     plan = perhaps_short_logs(_busy(plan, draw, frame), draw, frame)
@@ -79,9 +75,8 @@ def with_old_leaders(plan: Plan, way: Reads, frame: Frame) -> Plan:
 
 
 def _busy(plan: Plan, draw: Draw, frame: Frame) -> Plan:
-    """Clients mostly read, and few keys. There are many, so that some ask an old leader before they have heard of the new
-    one; and those that get no answer soon ask another. Heartbeats are rare in some plans: then the last one says
-    little."""
+    """Many impatient clients mostly read a few keys, so that some still ask an old leader. In some plans heartbeats are
+    rare."""
     rate, clients, keys = choice(draw, (120.0, 300.0)), choice(draw, (8, 24)), choice(draw, (1, 1, 2))
     workload = msgspec.structs.replace(
         plan.workload, clients=clients, rate=rate, settle_rate=settle_share(rate), keys=keys, mix=_MIX
@@ -95,7 +90,7 @@ def _busy(plan: Plan, draw: Draw, frame: Frame) -> Plan:
         network=fast if draw() < _FAST else plan.network,
         workload=frame.workload or workload,
         limits=frame.limits
-        or msgspec.structs.replace(plan.limits, batch_commands=64),  # else so many could not be served
+        or msgspec.structs.replace(plan.limits, batch_commands=64),  # needed to serve so many clients
         timing=timing if frame.base.timing == Timing() else plan.timing,
     )
 
@@ -113,8 +108,8 @@ def _replaced(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
 
 
 def _parted(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
-    """The leader loses the others while it has their leases. It has heard them late before; or one that has not heard it
-    for long wants to lead, just when those that could help have restarted."""
+    """The leader is isolated while it holds leases. Either their replies were delayed, or a node that has not heard it for
+    long campaigns just after the granting acceptors restart."""
     voters = playing(plan.cluster, "acceptor")
     impatient = choice(draw, voters)
     if draw() < _IMPATIENT and len(voters) > 2:

@@ -1,10 +1,8 @@
-"""Relapse: an agent crashes again while it recovers, and once more.
+"""Relapse: an agent crashes again while it recovers, and then once more.
 
-Until the first sync after a restart nothing is certain: what the agent reads may be in the page cache only, what it
-truncates may come back, a file that it renamed may have its old name again. The same holds for an agent that was given
-a snapshot, until its checkpoint is durable. So crashes come in chains, each soon after the restart from the one before,
-while syncs are slow. They begin at any append or sync, or when an agent that was away has just been given a snapshot.
-Snapshots are frequent.
+Until the first sync after a restart, what the agent read may be only in the page cache, and its truncations and renames may
+be undone. The same holds after installing a snapshot, until the checkpoint is durable. So crashes come in quick chains
+while syncs are slow, starting at any append or sync, or just after an install. Snapshots are frequent.
 """
 
 from __future__ import annotations
@@ -47,8 +45,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _behind(plan: Plan, draw: Draw, agent: str, at_ns: int, chain: list[Fault]) -> list[Fault]:
-    """The agent is away for so long that it is given a snapshot. Its log holds little of that until its checkpoint is
-    durable, and at that time it crashes."""
+    """The agent lags until it needs a snapshot, and crashes before that checkpoint is durable."""
     kind, away_ns = choice(draw, ("partition", "partition", "kill", "pause")), spread(draw, unit(plan), 1.0, 4.0)
     trigger = f"{ordinal(between(draw, 1, 3))} agent {agent} installed"
     begun_ns = spread(draw, unit(plan), 0.0, 0.2)
@@ -60,8 +57,7 @@ def _behind(plan: Plan, draw: Draw, agent: str, at_ns: int, chain: list[Fault]) 
 
 
 def _chain(plan: Plan, draw: Draw, agent: str, at_ns: int, slow_ns: int) -> list[Fault]:
-    """Two or three crashes of one agent, or of all. The later ones come within about the first two syncs after a
-    restart."""
+    """Two or three crashes of one agent or of all, each within about two syncs of the previous restart."""
     rank, event = between(draw, 1, choice(draw, (10, 60, 200))), choice(draw, _MOMENTS)
     triggered, whom = draw() < 0.7, choice(draw, (f"agent:{agent}", f"agent:{agent}", f"agent:{agent}", "all"))
     chain: list[Fault] = []

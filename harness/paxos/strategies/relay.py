@@ -1,9 +1,7 @@
 """Relay: agents are away in turn, so each must catch up from agents that missed something themselves.
 
-As long as one agent saw everything, all others can learn from it, and it does not matter what the rest pass on. Here no
-agent sees everything: when one returns the next one goes, and answers to old questions come late and twice. At the end
-the agent that was away least often stays away for good. In some plans there are few snapshots, so that values are
-passed on; in others there are many.
+No agent sees everything: when one returns the next one leaves, and old answers arrive late and twice. At the end the agent
+that was away least fails permanently. Some plans have few snapshots, so that values are passed on; others have many.
 """
 
 from __future__ import annotations
@@ -67,7 +65,7 @@ def _absence(plan: Plan, draw: Draw, name: str, at_ns: int, away_ns: int) -> lis
 
 
 def _for_good(plan: Plan, draw: Draw, name: str) -> list[Fault]:
-    """At the end one agent goes, and does not return before the others had time to go on."""
+    """At the end one agent fails, and stays down while the others continue."""
     before_ns = spread(draw, unit(plan), 0.05, between(draw, 1, 3))
     kind = choice(draw, ("kill", "pause", "partition"))
     return [Fault(kind, f"agent:{name}", at_ns=max(0, plan.duration_ns - before_ns), duration_ns=-1)]

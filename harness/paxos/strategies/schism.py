@@ -1,12 +1,11 @@
-"""Schism: two leaders leave different values in one slot, each at few voters; the third hears of both.
+"""Schism: two leaders leave different values in one slot, each at few voters, and a third leader finds both.
 
-Phase 1 must then take the vote of the highest ballot, whoever reports it first and however many report the other value.
-That is rare in random runs, since most leaders hear of the first value or of neither. So here the first leader is heard
-by less than a quorum, and all of these go away. The second is elected without them, is heard by one voter alone, and
-crashes. Then the first ones return and the others go. Sometimes few hear the third leader too.
+Phase 1 must then take the highest-ballot vote, whichever is reported first or more often. Random runs rarely get there. So
+the first leader reaches less than a quorum, and those voters leave. The second is elected without them, reaches one voter,
+and crashes. Then the first voters return and the others leave. Sometimes the third leader reaches few too.
 
-In other plans the voters that elect the second leader heard what the first one proposed *behind* that slot. The second
-leader then closes a gap with a no-op, and a vote for a no-op counts like any other.
+In other plans the second leader's voters heard only later slots, so it closes a gap with a no-op, which counts like any
+vote.
 """
 
 from __future__ import annotations
@@ -25,8 +24,7 @@ from nemesis.strategies.moves import BACK_NS, DOWN_NS, hop, just_enough, some_in
 _RUN = (3.0, 6.0)
 """Length of a run in election timeouts. The sequence needs one or two; its effects may come later."""
 _OVER_A_GAP, _WITHOUT_FIRST = 0.4, 0.2
-"""Share of plans in which the second leader finds a gap; share in which the third is elected without the first one's
-voters."""
+"""The shares of plans in which the second leader finds a gap, and in which the third is elected without the first's voters."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:
@@ -40,7 +38,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def story(plan: Plan, draw: Draw) -> list[Fault]:
-    """From the first leader to the third, in one of the first slots."""
+    """The scenario from the first leader to the third, in one of the first slots."""
     leads, voters = playing(plan.cluster, "proposer"), playing(plan.cluster, "acceptor")
     first, second, other = (sample(draw, leads, 3) * 3)[:3]
     third, slot = choice(draw, (first, second, other)), between(draw, 1, choice(draw, (2, 6)))

@@ -1,8 +1,7 @@
-"""Second try: a candidate has the pages of one promise when its phase 1 fails. Before it tries again, a leader that it does not
-hear gets new votes in the same slots. Then what it was told does not hold any more.
+"""Second try: a candidate has one promise's pages when its phase 1 fails. Before it retries, another leader gets new votes
+in the same slots, so those pages are stale.
 
-Only a classic leader proposes again what is chosen, so this needs that deployment; in the other one the same faults are just
-faults. The portfolio draws this for a part of its classic plans.
+The scenario needs the classic deployment, because only there does a leader propose chosen values again.
 """
 
 from __future__ import annotations
@@ -16,17 +15,17 @@ from nemesis.strategies.frame import Frame, framed, spread
 from nemesis.strategies.moves import some_in_flight, stands_first, unit
 
 SHARE = 0.06
-"""Of the plans of the portfolio in the classic deployment."""
+"""The share of the portfolio's classic plans."""
 _TIMEOUTS = 16
-"""The length of the whole story."""
+"""The length of the scenario in election timeouts."""
 _RESTS, _FEW = 0.25, 12
-"""In this share the load ends after so many operations: later leaders replace votes, and begin no new slot."""
+"""In this share of plans the load ends after ``_FEW`` operations, so later leaders only replace votes."""
 _SAME_ROUND = 0.3
-"""In this share that leader hears nothing of the candidate's ballot, and takes the same round."""
+"""The share of plans in which the other leader misses the candidate's ballot, and takes the same round."""
 
 
 def draws_second_try(plan: Plan) -> bool:
-    """Whether the portfolio takes this instead of the plan that it has drawn."""
+    """Whether the portfolio replaces this plan with a second try."""
     return plan.cluster.deployment == "classic" and stream(f"{plan.seed}/tries again")() < SHARE
 
 

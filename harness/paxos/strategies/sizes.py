@@ -1,10 +1,7 @@
-"""Sizes: a plan of the portfolio where size costs time, with many keys, large values, many clients or a slow machine.
+"""Sizes: a portfolio plan in which size costs time, with many keys, large values, many clients or a slow machine.
 
-With small values and messages that cost nothing no schedule shows that an agent is busy for so long that it loses its
-leadership, or that a phase 1 is too long to end. The faults are those of the other plan.
-
-The portfolio draws moderate sizes for a part of its plans; the others are as if there were no sizes. The strategy with
-this name draws large ones too.
+Without costs, no agent is ever busy enough to lose its leadership, and no phase 1 is too long to finish. The portfolio uses
+moderate sizes; this strategy on its own also uses large ones. The faults are those of the base plan.
 """
 
 from __future__ import annotations
@@ -19,22 +16,22 @@ from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame, settle_share
 
 SHARE = 0.12
-"""Of the plans of the portfolio."""
+"""The share of the portfolio's plans."""
 _VALUES = ((1000, 100), (100, 1000), (30, 4000), (5, 8000))
 """(keys, bytes of a value)"""
 _RATES = (60.0, 120.0, 120.0, 400.0)
 _LISTS_SHARE = 0.1
-"""Most of a processor's or a link's time that reading lists may take. Lists grow, and each read returns all of one: without a
-bound no cluster could serve the load, and would be called wrong for that."""
+"""The largest share of a processor's or link's time for reading lists. They grow, so without a bound no cluster could keep
+up."""
 _BUSY_SHARE = 0.5
-"""Most of a processor's or a link's time that the load may take."""
+"""The largest share of a processor's or link's time for the whole load."""
 _MESSAGES = 10
-"""That a leader of five sends and receives for one operation."""
+"""The messages that a leader of five nodes sends and receives per operation."""
 _SETTLE_TIMEOUTS = 20
-"""Election timeouts after the heal, at least. Of many clients each asks seldom, so one that gives up may never ask again.
-That says nothing while the leadership settles, which must then be over in the first half of this time."""
+"""The fewest election timeouts after the heal. Each of many clients asks rarely, so the leadership must settle in the first
+half."""
 _LARGE = 0.5
-"""Share of the plans of the strategy with this name that are large."""
+"""The share of this strategy's own plans that are large."""
 _LARGE_VALUES = ((10_000, 400), (1000, 4000), (200, 16_000))
 _LARGE_RATES = (400.0, 1000.0)
 
@@ -85,16 +82,15 @@ def _with_time_to_settle(plan: Plan, frame: Frame) -> Plan:
 
 
 def _with_patience_for(costs: Costs, plan: Plan, frame: Frame) -> Plan:
-    """Some plans have clients that give up after one election timeout. On a slow machine an operation takes longer than that
-    without any fault, if it waits between the pieces of a snapshot and of a checksum."""
+    """Lengthen short client timeouts, which a slow machine can exceed without any fault during a snapshot or a checksum."""
     least_ns = int(costs.slower * plan.timing.election_timeout_ns)
     timeout_ns = max(plan.timing.operation_timeout_ns, min(least_ns, frame.base.timing.operation_timeout_ns))
     return msgspec.structs.replace(plan, timing=msgspec.structs.replace(plan.timing, operation_timeout_ns=timeout_ns))
 
 
 def within_capacity(workload: Workload, costs: Costs, plan: Plan) -> Workload:
-    """A load that leaves processors and links the time to catch up after a fault. And no more clients than can be served before
-    they all repeat their requests: they never slow down, so their copies alone would fill a link."""
+    """Limit the load so that the cluster can catch up after a fault, and the clients so that their retries cannot fill a
+    link."""
     each_ns = operation_ns(workload, costs)
     rate = min(workload.rate, _BUSY_SHARE * SECOND / each_ns, rate_for_lists(workload, costs, plan))
     clients = max(1, min(workload.clients, int(plan.timing.client_retry_ns / each_ns)))
@@ -102,8 +98,8 @@ def within_capacity(workload: Workload, costs: Costs, plan: Plan) -> Workload:
 
 
 def operation_ns(workload: Workload, costs: Costs) -> float:
-    """What a write takes of the leader's processor, or of a link if that is more. A compare-and-set carries two values. Each
-    byte is received, sent and logged, and later is part of a snapshot."""
+    """A write's time on the leader's processor, or on a link if that is longer. Each byte is received, sent, logged and
+    snapshotted."""
     size = workload.value_bytes * (1 + workload.mix.get("cas", 0.0) / sum(workload.mix.values()))
     kb_ns = 2 * costs.coding_ns_per_kb + 2 * costs.log_ns_per_kb + costs.state_ns_per_kb
     work_ns = costs.slower * (costs.command_ns + _MESSAGES * costs.message_ns + kb_ns * size / 1000)

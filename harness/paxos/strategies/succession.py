@@ -31,8 +31,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _takeover(plan: Plan, draw: Draw, number: int) -> list[Fault]:
-    """Faults on the links of the ``number``-th candidate during its Prepare, and of the ``number``-th leader during its
-    first Accepts."""
+    """Link faults for the ``number``-th candidate's Prepare, and for the ``number``-th leader's first Accepts."""
     faults = []
     for event, shares in (("prepare", (0.0, 0.0, 0.3)), ("leader", (0.5, 0.7, 0.9))):
         trigger, share = f"{ordinal(number)} {event}", choice(draw, shares)

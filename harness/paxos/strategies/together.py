@@ -1,10 +1,8 @@
-"""Together: several of the optional rules in one plan. Members change and disks are lost while leaders answer reads from their
-state, replicas compare checksums, and operations are bound to epochs.
+"""Together: several optional features in one plan, such as membership changes and lost disks with leases, checksums and
+epochs.
 
-Each of these rules may be right alone and wrong beside another: a node that has forgotten a leader confirms a read, or a
-snapshot leaves out the members. Drawn one by one they hardly ever meet.
-
-The portfolio draws this for a part of its plans.
+Each feature may be correct alone and wrong in combination: a node that forgot a leader confirms a read, or a snapshot omits
+the members. Chosen independently, they would hardly ever meet.
 """
 
 from __future__ import annotations
@@ -24,14 +22,14 @@ from nemesis.strategies.frame import Frame
 from nemesis.strategies.ways_of_reads import with_reads
 
 SHARE = 0.1
-"""Of the plans of the portfolio in the collapsed deployment."""
+"""The share of the portfolio's collapsed plans."""
 _EACH = 0.5
-"""Share of these plans that has any one of the rules."""
+"""The probability of each feature."""
 _WAYS: tuple[Reads, ...] = ("log", "index", "lease")
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    """The portfolio builds on this module, so it is reached by name, as other strategies reach it."""
+    """Reaches the portfolio by name, because the portfolio imports this module."""
     plain = resolve_name("harness.paxos.strategies.portfolio:plain")
     frame = replace(frame, deployment=frame.deployment or "collapsed")
     return replace(with_several(plain(seed, frame), frame), strategy="together")

@@ -1,10 +1,8 @@
-"""Twins: two leaders with ballots of the same round, one after the other, each heard by other agents.
+"""Twins: two consecutive leaders with the same round, each heard by different agents.
 
-Ballots are ordered by round, and only then by the node that owns them. As long as no two leaders share a round, the
-second part is never tested: not in promises, not in votes, not where phase 1 compares what several leaders left in a
-slot. So the clocks of two proposers jump at once, and both ask for the same round; the Prepares of the one with the
-higher id are late. The value of the first one reaches one voter. The second one does not hear of it, and other agents
-hear its own value. Then a third leader hears of both.
+Ballots are ordered by round and then by node, and the second part is tested only if two leaders share a round. So the
+clocks of two proposers jump at once, and the Prepares of the higher id are delayed. The first leader's value reaches one
+voter, the second's reaches others, and a third leader finds both.
 """
 
 from __future__ import annotations
@@ -19,7 +17,7 @@ from nemesis.strategies.frame import Frame, framed, spread, stepped
 from nemesis.strategies.moves import hop, in_flight, unit
 
 _STORIES = 6
-"""Pairs of leaders in a run, about."""
+"""The approximate number of leader pairs in a run."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:

@@ -23,7 +23,7 @@ from nemesis.triggers import ordinal
 
 _MOMENTS = ("propose", "propose", "accepted", "sent_accept", "sent_accepted", "leader", "promised", "chosen")
 _AGAIN = 0.35
-"""Share of takeovers in which the leader follows itself."""
+"""The share of takeovers in which the leader succeeds itself."""
 _OTHER_KINDS = ("kill", "pause", "partition", "power", "drop", "delay")
 
 

@@ -1,6 +1,5 @@
-"""The lockstep world: the simulator's loop, with every agent in a real process that has a real log.
+"""The lockstep backend: the simulator's loop, with every agent in a real process that has a real log.
 
-The loop decides when everything happens, and when input and output end. The processes run the protocol code, write
-their logs, are really killed, and recover from their files. A plan gives the same digest as in the simulator, so what
-that found is confirmed exactly.
+The loop decides when everything happens. The processes run the protocol code, write their logs, are really killed, and
+recover from their files. A plan gives the same digest as in the simulator, which confirms the simulator's findings exactly.
 """

@@ -19,7 +19,7 @@ from paxos_impl.parts import Parts
 
 
 class ReportedFiles:
-    """The file port on a real directory; every change is an effect the loop hears of."""
+    """The file port on a real directory. It reports every change to the loop."""
 
     def __init__(self, directory: Path, report: Callable[[FileChange], None]) -> None:
         self.directory = directory
@@ -157,7 +157,7 @@ class LockstepAgent:
             self._wait_for_leave()
 
     def _wait_for_leave(self) -> None:
-        """A watched moment: the loop decides whether this agent lives on."""
+        """At a watched event, wait for the loop to continue or kill this agent."""
         self._answer(done=False, error=None)
         while (order := decode_order(self.link.get())).what == "rot":
             self._carry_out(order)
@@ -182,7 +182,7 @@ def run_in_child(
     link: SeqQueue,
     others: list[SeqQueue],
 ) -> None:
-    """The life of a forked child; never returns."""
+    """The main function of a forked child; never returns."""
     try:
         die_with_parent(parent)
         signal.signal(signal.SIGINT, signal.SIG_IGN)

@@ -1,6 +1,6 @@
-"""What the loop and an agent's process say to each other: one order, its effects in the order they happened, one end.
+"""The protocol between the loop and an agent's process: an order, then its effects in sequence.
 
-An agent that comes to a watched moment says so and waits: the loop answers, or kills it right there.
+An agent that reaches a watched event reports it and waits. The loop then answers, or kills it on the spot.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from paxos_impl.messages import AnyMessage, Ballot, Value
 
 
 class Order(msgspec.Struct, array_like=True):
-    """``what``: start, handle, wake, begin_sync, end_sync, fail_sync, stop; or go_on, at a watched moment. Then, too, it may be
-    asked to damage its memory (rot), or to look whether it still is (look)."""
+    """``what``: start, handle, wake, begin_sync, end_sync, fail_sync or stop. At a watched event: go_on, rot (damage the
+    memory) or look (check that damage)."""
 
     what: str
     now_ns: int
@@ -24,7 +24,7 @@ class Order(msgspec.Struct, array_like=True):
     """The disk is full: appends fail."""
     batch: Sequence[tuple[tuple[int, int], AnyMessage]] = ()
     rot: Any = None
-    """For rot (part, seed); for look what it did."""
+    """(part, seed) for rot; the evidence of the damage for look."""
 
 
 class Traced(msgspec.Struct, array_like=True, tag="t"):
@@ -49,7 +49,7 @@ Effect = Traced | FileChange
 
 
 class Answer(msgspec.Struct, array_like=True):
-    """Effects since the last answer. ``done``: the order is carried out; else the agent waits at the last effect."""
+    """The effects since the last answer. Unless ``done``, the agent waits at the last of them."""
 
     effects: list[Effect]
     done: bool

@@ -1,10 +1,9 @@
-"""The loop's side of lockstep: the simulated world with ``RemoteNode`` in the place of ``Node``.
+"""The loop's side of lockstep: the simulator, with ``RemoteNode`` instead of ``Node``.
 
-The disk's model (what is durable, what a power cut takes) is the simulator's, fed with the changes the process really made;
-a power cut or corruption is written through to the real files, and before each recovery model and files are compared:
-they must be the same, byte for byte.
+The simulator's disk model is fed with the changes that the process really made. Power cuts and corruption are written
+through to the real files, and before each recovery the model and the files must match byte for byte.
 
-What is not real here: time, the network, and SIGSTOP (a stopped agent simply gets no orders).
+Time, the network and SIGSTOP are not real: a paused agent simply gets no orders.
 """
 
 from __future__ import annotations
@@ -37,14 +36,14 @@ from paxos_impl.parts import CORRECT, Parts
 
 
 class LockstepDisk(SimulatedDisk):
-    """The model of the disk, and the directory it is the model of."""
+    """The disk model, and the directory that it mirrors."""
 
     def __init__(self, directory: Path) -> None:
         super().__init__()
         self.directory = directory
 
     def apply(self, change: FileChange) -> None:
-        """Do to the model what the process did to its files."""
+        """Apply a change that the process made to its files."""
         match change.what:
             case "create":
                 self.create(change.name)
@@ -91,7 +90,7 @@ class LockstepDisk(SimulatedDisk):
         return what
 
     def write_through(self) -> None:
-        """Make the real files what the model says."""
+        """Make the real files match the model."""
         if not self.directory.exists():
             return
         for path in self.directory.iterdir():
@@ -110,7 +109,7 @@ class LockstepDisk(SimulatedDisk):
 
 
 class RemoteNode:
-    """A node in a process of its own, with the interface of ``paxos_impl.node.Node`` that the simulated world uses."""
+    """A node in its own process, with the part of ``paxos_impl.node.Node``'s interface that the simulator uses."""
 
     def __init__(self, process: LockstepProcess, incarnation: int) -> None:
         self.process = process
@@ -131,7 +130,7 @@ class RemoteNode:
         self._order(Order("wake", now_ns))
 
     def finish(self) -> None:
-        """The order that was carried out has finished its batch."""
+        """Nothing to do: each order finishes its own batch."""
 
     def take_outbox(self) -> list[tuple[int, AnyMessage]]:
         outbox, self.outbox = self.outbox, []
@@ -156,7 +155,7 @@ class RemoteNode:
         return self._applied
 
     def _order(self, order: Order) -> None:
-        """Have it carried out, effect by effect; dies in the middle if a trigger strikes."""
+        """Execute an order effect by effect. A trigger may kill the agent in the middle."""
         process = self.process
         answer = process.ask(order)
         while True:
@@ -241,7 +240,7 @@ class LockstepProcess(SimulatedProcess):
         self._rot_order("look", found)
 
     def _rot_order(self, what: str, rot: Any) -> list[Effect]:
-        """Perhaps in the middle of a step. Files are not touched."""
+        """May be called in the middle of a step, and touches no files."""
         answer = self.ask(Order(what, 0, rot=rot))
         node: Any = self.node
         node.live_through(answer)
@@ -260,9 +259,9 @@ class LockstepProcess(SimulatedProcess):
             raise HarnessFault(f"the process of {self.name} exited although it was not killed") from error
 
     def _ended_by_itself(self) -> Exception:
-        """With a bug planted it is the bug that ended the process. What it last did to its files, of which nobody was told, is
+        """The process ended unexpectedly, which with a planted bug is the bug's doing. Its unreported file changes are
         undone."""
-        os.kill(self.pid, signal.SIGKILL)  # nothing, if it has ended; else it has only let go of the link
+        os.kill(self.pid, signal.SIGKILL)  # in case it has only closed the connection
         found = os.waitid(os.P_PID, self.pid, os.WEXITED | os.WNOWAIT)
         assert found is not None
         self.kill()
@@ -302,14 +301,14 @@ class LockstepWorld(SimulatedWorld):
 
 
 def run_in_lockstep(plan: Plan, **options: Any) -> SimulatedRun:
-    """Run a plan on real processes, stepped by the simulator. Options as for ``SimulatedWorld``."""
+    """Run a plan on real processes, stepped by the simulator. The options are those of ``SimulatedWorld``."""
     must_be_linux()
     with memory_directory() as directory:
         return LockstepWorld(plan, directory, **options).run()
 
 
 def _as_raised(name: str, text: str) -> Exception:
-    """The exception that ended the agent, as the simulated world knows it."""
+    """Rebuild the exception that ended the agent."""
     if name == "ProtocolViolation":
         return ProtocolViolation(text)
     if name == "LogCorrupted":

@@ -1,4 +1,4 @@
-"""An agent of the plan in a process of its own: what the launcher's child becomes."""
+"""The main function of an agent's process, which the launcher forks."""
 
 from __future__ import annotations
 
@@ -18,17 +18,15 @@ _NEVER = 2**31 - 1
 
 
 def panel_of(memory: memoryview, agent: int) -> Panel:
-    """Panels lie side by side in the run's shared memory, by agent id."""
+    """The agent's panel in the run's shared memory."""
     return Panel(memory[agent * PANEL_BYTES : (agent + 1) * PANEL_BYTES])
 
 
 def log_path(plan: Plan, directory: Path, agent: int, incarnation: int) -> Path:
-    """Where that incarnation prints."""
     return directory / "logs" / f"{agent_specs(plan)[agent].name}.{incarnation}.log"
 
 
 def client_log(directory: Path, address: int) -> Path:
-    """Where that client process prints."""
     return directory / "logs" / f"client{address}.log"
 
 
@@ -43,9 +41,9 @@ def run_agent(
     *,
     founded: bool = False,
 ) -> int:
-    """Until it is told to stop or fails; returns the exit code. ``directory``: of the run. ``founded``: whoever made the data
-    directories left a marker in each, so an empty one was lost."""
-    # The collector looks at new objects only, a few at a time. State and log have no cycles, and a look at them takes long.
+    """Run until stopped or failed, and return the exit code. ``founded``: each disk was given a marker, so an empty one was
+    lost."""
+    # Collect only young objects. State and log have no cycles, and scanning them is slow.
     gc.set_threshold(5000, _NEVER, _NEVER)
     name = agent_specs(plan)[agent].name
     host = Host(

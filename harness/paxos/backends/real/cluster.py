@@ -1,11 +1,10 @@
-"""The real world: agents as operating-system processes behind the nemesis's port.
+"""The ``processes`` backend: agents as operating-system processes behind the nemesis's port.
 
 Rules
-* Only agents that have reported in are up, and only those are faulted.
-* Waiting for one thing never loses another: what is heard meanwhile stays in ``events`` until it is taken.
-* Evidence is what was seen: exit codes from the launcher that reaped, states from /proc, counts from the switchboard, the file
-  port's own counters.
-* An agent that stopped by itself stays down until somebody restarts it, and its end is noted in the record.
+* An agent counts as up, and can be faulted, only after it has reported in.
+* Events that arrive while waiting for something else stay in ``events`` until they are taken.
+* Evidence is observed: exit codes from the launcher, states from /proc, counts from the switchboard and the file port.
+* An agent that stopped by itself stays down until it is restarted, and its exit is noted in the record.
 """
 
 from __future__ import annotations
@@ -45,7 +44,7 @@ START_S = 60.0
 """Longest wait for a process to start and report in."""
 DEATH_S = RealTimeBackend.death_s
 OPERATOR_S = 30.0
-"""Longest wait for the operator to obey."""
+"""The longest wait for the operator to acknowledge an order."""
 DISK_OPERATIONS = ("set_full", "sync_error", "slow_sync", "wipe", "corrupt")
 CLIENT_PROCESSES_MAX = 2
 CLIENTS_PER_PROCESS = 64
@@ -66,7 +65,6 @@ class _Member(Member):
 
     @property
     def up(self) -> bool:
-        """Alive, and it has reported in."""
         return self.ready and self.alive
 
 
@@ -83,7 +81,7 @@ class RealWorld(RealTimeBackend[_Member]):
         """Client address -> what it reported last."""
         self.client_addresses = tuple(FIRST_CLIENT_ADDRESS + place for place in range(client_processes))
         self._operator_said: dict[int, Evidence] = {}
-        """Fault -> what the operator reported of it last."""
+        """Fault -> the operator's last report."""
         self._founders = agents_playing(plan, "acceptor")
         self._watched = 0
         self._clocks: dict[int, dict[int, tuple[int, float]]] = {}
@@ -147,7 +145,7 @@ class RealWorld(RealTimeBackend[_Member]):
             self._memory_fd = -1
 
     def listen(self, timeout_s: float = 0.0) -> None:
-        """Take in all that is reported, waiting up to ``timeout_s`` for the first report. Raises BackendError."""
+        """Process all reports, waiting up to ``timeout_s`` for the first. Raises BackendError."""
         if self._launcher is None or self._line is None:
             return
         if timeout_s > 0:
@@ -185,7 +183,7 @@ class RealWorld(RealTimeBackend[_Member]):
             try:
                 member.victim = Victim(member.name, notice.pid)
             except psutil.NoSuchProcess:
-                return  # it died at once; the notice of that follows
+                return  # it died at once, and its exit notice follows
 
     def _on_exited(self, notice: Exited) -> None:
         if notice.role == "switchboard":
@@ -238,7 +236,7 @@ class RealWorld(RealTimeBackend[_Member]):
             self._wait(lambda: not self._clients_alive, DEATH_S)
 
     def client_totals(self) -> dict[str, int] | None:
-        """Sums over the client processes; None until each has reported since it obeyed the last order."""
+        """Sums over the client processes; None until each has reported since the last order."""
         reports = [self.progress.get(address, {}) for address in self.client_addresses]
         if any(report.get("order") != self._orders for report in reports):
             return None
@@ -251,7 +249,7 @@ class RealWorld(RealTimeBackend[_Member]):
     # -- what agents tell ---------------------------------------------------------------------------------------------
 
     def watch(self, kinds: Iterable[str]) -> None:
-        """Make agents report and wait at these moments, and no others. Nobody foresees anything here."""
+        """Hold agents at exactly these events. ``would_forget`` is not available on this backend."""
         bits = sum(WATCH_BITS[kind] for kind in frozenset(kinds) - FORESEEN)
         for panel in self._panels:
             panel.words[Word.WATCHED] = bits
@@ -260,8 +258,7 @@ class RealWorld(RealTimeBackend[_Member]):
         self._panels[event.agent].words[Word.GO] = event.number
 
     def applied(self) -> dict[str, int]:
-        """Learner -> the slot its state covers, as far as its present incarnation has told (0 if it is down). Those that
-        rightly refuse to start, since their disk was damaged, are left out."""
+        """Learner -> its applied slot; 0 if it is down. Omits those that correctly refuse to start from a damaged disk."""
         return {
             member.name: self._panels[member.id].words[Word.APPLIED] if member.up else 0
             for member in self._members
@@ -272,7 +269,7 @@ class RealWorld(RealTimeBackend[_Member]):
         return member.id in self._damaged and not member.alive and member.exit_code == EXIT_STORAGE
 
     def stop_agents(self) -> None:
-        """Ask all agents to stop in good order, and wait."""
+        """Stop all agents cleanly, and wait."""
         for member in self._members:
             if member.up:
                 member.expected_to_die = True
@@ -429,7 +426,7 @@ class RealWorld(RealTimeBackend[_Member]):
         return evidence
 
     def _set_clock(self, agent: int, jump_ns: int) -> Evidence:
-        """Jump, and run at the product of the rates that are on. What a drift gained stays when it ends."""
+        """Jump, and run at the product of the active rates. The offset that a drift built up remains after it ends."""
         rate = 1.0
         for _, one in self._clocks[agent].values():
             rate *= one
@@ -447,7 +444,7 @@ class RealWorld(RealTimeBackend[_Member]):
                 self.heal_clock(fault, "clock", [agent])
 
     def _may_restart(self, member: _Member) -> bool:
-        """Not one that saw that safety is broken."""
+        """An agent that detected a safety violation stays down."""
         return member.exit_code != EXIT_VIOLATION
 
 
@@ -456,7 +453,7 @@ def _meaning(code: int) -> str:
 
 
 def _how_it_ended(code: int, path: Path) -> str:
-    """What the exit code means and, if it said anything, its last words and where they stand."""
+    """The meaning of the exit code, with the process's last output and its log file."""
     words = _last_line(path)
     return f"{_meaning(code)}: {words} ({path})" if words else _meaning(code)
 

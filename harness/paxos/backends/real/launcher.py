@@ -1,11 +1,10 @@
-"""The launcher: the parent of all processes of a run. Started first, one thread, small; forks on request and reaps.
+"""The launcher: a small, single-threaded parent of all processes of a run, which forks on request and reaps.
 
-Why a process of its own: the kernel's parent-death signal is tied to the *thread* that forked, so the parent must be one
-that lives as long as the run; a fork of the big harness would be slow; and the harness keeps no child of its own that it
-could forget to reap. When the harness dies, also by SIGKILL, the kernel kills the launcher, and then all its children, those
-that are stopped too.
+It is a separate process because the kernel's parent-death signal is tied to the forking *thread*, and because forking the
+large harness would be slow. If the harness dies, even by SIGKILL, the kernel kills the launcher and then all its children.
 
-Run as ``python -m harness.paxos.backends.real.launcher CONTROL_FD MEMORY_FD PARENT_PID``. The harness's side is ``Launcher``.
+Run as ``python -m harness.paxos.backends.real.launcher CONTROL_FD MEMORY_FD PARENT_PID``. The harness's side is
+``Launcher``.
 """
 
 from __future__ import annotations
@@ -46,7 +45,7 @@ class _Server:
         self.attach, self.attach_far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
 
     def run(self) -> None:
-        """Until the harness closes its end."""
+        """Serve until the harness closes its end."""
         poll = select.poll()
         poll.register(self.control, select.POLLIN)
         poll.register(self.children.wake, select.POLLIN)
@@ -63,7 +62,7 @@ class _Server:
                 self._obey(orders.decode_order(data))
 
     def _next_order(self) -> bytes:
-        """Empty when the harness is gone. (Notices that it did not read make the socket say so by an error first.)"""
+        """Empty when the harness is gone. If it left notices unread, the socket raises an error first."""
         try:
             return self.control.recv(MESSAGE_BYTES_MAX)
         except ConnectionResetError:
@@ -103,7 +102,7 @@ class _Server:
         near.close()
 
     def _child(self, order: Spawn, queue: SeqQueue) -> int:
-        """In the child: become what was ordered; returns the exit code."""
+        """The child's main function; returns the exit code."""
         self.control.close()
         self.attach.close()
         if order.role != "switchboard":
@@ -157,7 +156,7 @@ class Launcher:
         far.close()
 
     def spawn(self, role: orders.Role, address: int, incarnation: int) -> None:
-        """Order a process. Raises LauncherError if nobody is there to start it."""
+        """Raises LauncherError if the launcher is gone."""
         try:
             self.control.send(orders.encode(Spawn(role, address, incarnation)))
         except (BrokenPipeError, ConnectionResetError):
@@ -175,7 +174,7 @@ class Launcher:
         return notice, SeqQueue.from_fd(fds[0])
 
     def listen(self) -> None:
-        """Move all notices that are at hand to ``heard``. Raises EOFError if the launcher is gone."""
+        """Move all available notices to ``heard``. Raises EOFError if the launcher is gone."""
         while self._readable(0):
             data, _ = self._receive()
             if not data:
@@ -188,12 +187,12 @@ class Launcher:
         wait_or_kill(self.process, DEATH_S)
 
     def _receive(self) -> tuple[bytes, list[int]]:
-        """What it said next, with descriptors; nothing if it is gone."""
+        """The next message and its descriptors; empty if the launcher is gone."""
         while True:
             try:
                 data, fds, _, _ = socket.recv_fds(self.control, MESSAGE_BYTES_MAX, 1)
                 return data, fds
-            except ConnectionResetError:  # it has ended and left orders unread; what it had said still comes
+            except ConnectionResetError:  # it ended with orders unread; its earlier messages still arrive
                 continue
 
     def _readable(self, timeout_s: float) -> bool:

@@ -1,6 +1,6 @@
-"""What the harness and its launcher say to each other, over one SOCK_SEQPACKET pair; and where the processes meet.
+"""The messages between the harness and its launcher, over one SOCK_SEQPACKET pair.
 
-The switchboard's end of the harness comes as a descriptor with its ``Started``. Orders to agents and clients, and their
+The harness gets its connection to the switchboard as a descriptor with ``Started``. Orders to agents and clients, and their
 reports, pass through the switchboard as frames from and to ``CONTROL_ADDRESS``: lists that begin with a word.
 """
 
@@ -14,8 +14,8 @@ Role = Literal["switchboard", "agent", "client"]
 
 
 class Setup(msgspec.Struct, frozen=True):
-    """What all children of this run have in common. ``plan``: JSON, in real time. The launcher finds it on its standard input:
-    a plan may be longer than any message."""
+    """Shared by all children of a run. ``plan``: JSON, in real time. It is passed on standard input, since it may exceed a
+    message."""
 
     plan: bytes
     directory: str

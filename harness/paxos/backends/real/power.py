@@ -1,9 +1,10 @@
-"""Power loss and damage on the files of an agent that does not run.
+"""Power loss and damage, applied to the files of a dead agent.
 
-SIGKILL alone loses nothing that was written: the page cache lives on. So the bytes and names that were not synced, as the
-agent's file port published them in its panel, are taken away by hand.
-Emulated: loss of unsynced bytes, at the end or sector by sector, and of unsynced changes of names (the later ones first).
-Not emulated: a truncation that is undone, and the loss of bytes behind a sync that the port never asked for but believes in.
+SIGKILL alone loses no data, because the page cache survives. So the unsynced bytes and names that the agent's file port
+published in its panel are removed here.
+
+Emulated: loss of unsynced bytes, at the end or by sector, and of unsynced name changes (the latest first). Not emulated: an
+undone truncation, and the loss of bytes that the port wrongly believes to be synced.
 """
 
 from __future__ import annotations
@@ -21,11 +22,11 @@ from paxos_impl.process.panel import Panel
 GARBAGE_BYTES_MAX = 64
 
 SECTOR_BYTES = 512
-"""What a disk writes whole or not at all."""
+"""The unit that a disk writes atomically."""
 
 
 def cut_power(directory: Path, panel: Panel, unsynced: str, draw: Draw) -> Evidence:
-    """Take away what was not synced, as ``unsynced`` says (lost, torn, garbled, scattered, kept). The agent must be dead."""
+    """Remove unsynced data as ``unsynced`` says (lost, torn, garbled, scattered, kept). The agent must be dead."""
     drop_padding(directory, panel)
     record = read_disk_record(panel)
     keep = _kept(unsynced, len(record.pending), draw)
@@ -73,8 +74,7 @@ def wipe(directory: Path, panel: Panel) -> Evidence:
 
 
 def flip_byte(directory: Path, panel: Panel, draw: Draw, newest: bool = False) -> Evidence:
-    """Flip one bit of a synced byte (``newest``: of the record that was synced last); ``nothing_to_damage`` if there is
-    none. The agent must be dead."""
+    """Flip one bit of a synced byte, or with ``newest`` of the last synced record. The agent must be dead."""
     durable = read_disk_record(panel).durable
     files = [(path, durable.get(path.stat().st_ino, 0)) for path in _files(directory)]
     files = [(path, size) for path, size in files if 0 < size <= path.stat().st_size and not is_marker(path.name)]
@@ -86,7 +86,7 @@ def flip_byte(directory: Path, panel: Panel, draw: Draw, newest: bool = False) -
             return {"nothing_to_damage": True}
         record = read_disk_record(panel)
         for marker in filter(lambda path: is_marker(path.name), _files(directory)):
-            # Data goes bad at rest, when the operating system has long written back what nobody synced.
+            # Data rots at rest, long after the operating system has written back the unsynced marker.
             record.durable[marker.stat().st_ino] = marker.stat().st_size
         publish(panel, record)
         name, start, end = found
@@ -110,7 +110,7 @@ def _kept(unsynced: str, of: int, draw: Draw) -> int:
 
 
 def _scatter(file: BinaryIO, durable: int, size: int, draw: Draw) -> int:
-    """Of the unsynced sectors any may be lost: they read as zeros, or the file ends before them. Returns the bytes kept."""
+    """Lose random unsynced sectors: they read as zeros, or the file ends before them. Returns the bytes kept."""
     share, start, end, kept = draw(), durable, durable, 0
     while start < size:
         behind = min(size, start - start % SECTOR_BYTES + SECTOR_BYTES)
@@ -125,7 +125,7 @@ def _scatter(file: BinaryIO, durable: int, size: int, draw: Draw) -> int:
 
 
 def _undo(directory: Path, change: NameChange) -> None:
-    """Take back one change of names. It may not have been made at all, if the agent died before it."""
+    """Undo one name change. The agent may have died before making it."""
     aside = directory / LIMBO / change.aside if change.aside else None
     if change.what == "rename":
         if (directory / change.new).exists() and not (directory / change.name).exists():

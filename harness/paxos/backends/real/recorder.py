@@ -1,7 +1,4 @@
-"""Where an agent's process records what it does: its decided log, complete, and its trace, bounded.
-
-Rows gather until ``flush`` hands them to the kernel in one write a file; the host flushes before messages leave.
-"""
+"""Records an agent's complete decided log and its bounded trace. Rows are buffered until the host calls ``flush``."""
 
 from __future__ import annotations
 
@@ -29,7 +26,7 @@ class AgentRecorder:
     def trace(
         self, time_ns: int, kind: str, ballot: Ballot | None, slot: int, value: Value | None, extra: Any, /
     ) -> None:
-        # A value's commands are written as the protocol holds them: the record's Command has the same fields.
+        # The protocol's commands are written as they are, because the record's Command has the same fields.
         row = AgentEvent(time_ns, kind, ballot, slot, value, extra)  # type: ignore[arg-type]
         if kind in DECIDED_KINDS:
             self._decided_rows.append(row)

@@ -1,15 +1,15 @@
-"""The switchboard: the network of the real world. A process of its own, never killed, one thread, never blocked.
+"""The switchboard: the network of the ``processes`` backend. It is a single-threaded, non-blocking process that no fault
+kills.
 
 Rules
-* Every frame crosses it. It reads the head of a frame and nothing else, unless a link fault is on that link.
-* Link faults: ``nemesis.links`` decides the fate of each frame; a delayed one waits in a heap.
-* A frame goes to whatever incarnation has the target's address when it is forwarded; nobody there: it is lost, and counted.
-  What a dead sender had sent still arrives.
-* A receiver that does not read (a stopped agent) has a bounded queue; what does not fit is lost, and counted. Orders
-  always fit.
+* Every frame crosses it. It reads only a frame's header, unless the link has a fault.
+* ``nemesis.links`` decides the fate of each frame under a link fault. Delayed frames wait in a heap.
+* A frame goes to the target's current incarnation, or is counted as lost if there is none. A dead sender's frames still
+  arrive.
+* A receiver that does not read, such as a paused agent, has a bounded queue. Overflow is counted as lost; orders always
+  fit.
 
-What the harness sends to ``SWITCHBOARD_ADDRESS`` is an order to the switchboard: ``[word, number, …]``, answered by
-``["answer", number, result]``.
+The harness sends orders to ``SWITCHBOARD_ADDRESS`` as ``[word, number, …]``, and gets ``["answer", number, result]``.
 """
 
 from __future__ import annotations
@@ -29,9 +29,9 @@ from paxos_impl.messages import FIRST_CLIENT_ADDRESS
 FRAMES_AT_ONCE = 64
 EVENTS_AT_ONCE = 16
 QUEUE_FRAMES_MAX = 4096
-"""Frames that wait for one receiver beyond what its socket holds."""
+"""The most frames queued for one receiver, beyond what its socket holds."""
 QUEUE_BYTES_MAX = 256 << 20
-"""Their bytes, but for the last of them."""
+"""The most bytes in that queue, not counting the last frame."""
 ADDRESS_BYTES = 8
 
 
@@ -49,16 +49,16 @@ class Endpoint:
         self.address = address
         self.incarnation = incarnation
         self.waiting: deque[bytes] = deque()
-        """Frames for it that its socket has not taken, or not all of the first."""
+        """Frames that the socket has not fully taken yet."""
         self.waiting_bytes = 0
         self.packets: deque[bytes] = deque()
-        """What is still to be sent of the first of them."""
+        """The unsent packets of the first waiting frame."""
         self.read_in = -1
-        """The round of the loop in which it was read last."""
+        """The loop iteration in which it was last read."""
 
 
 class Switchboard:
-    """``control``: the queue to the harness; ``attach``: where the launcher hands over the ends of new processes."""
+    """``control``: the queue to the harness; ``attach``: where the launcher passes the sockets of new processes."""
 
     def __init__(self, control: SeqQueue, attach: socket.socket, seed: int) -> None:
         self.attach = attach
@@ -75,7 +75,6 @@ class Switchboard:
         self.overflowed = 0
 
     def run(self) -> None:
-        """Until the harness is gone."""
         poll, find, read, readable = self._epoll.poll, self._by_fd.get, self._read, select.EPOLLIN
         proxy = self._proxy
         try:
@@ -100,7 +99,6 @@ class Switchboard:
             self.close()
 
     def close(self) -> None:
-        """Hang up on everybody."""
         for endpoint in self._by_fd.values():
             endpoint.queue.close()
         self.attach.close()
@@ -109,8 +107,7 @@ class Switchboard:
     # -- forwarding ---------------------------------------------------------------------------------------------------
 
     def _read(self, endpoint: Endpoint) -> None:
-        """What the endpoint has sent: one frame, and more only if it had more to read the last time too. Asking for a frame
-        that is not there takes longer than being told of the next one."""
+        """Read one frame, or more if the endpoint was also readable last time. A failed read costs more than another poll."""
         receive, unpack, by_link, endpoints = (
             endpoint.queue.receive,
             HEAD.unpack_from,
@@ -143,7 +140,7 @@ class Switchboard:
         self.forwarded += forwarded
 
     def _forward_slowly(self, target: int, frame: bytes) -> None:
-        """Orders, long frames, receivers that are gone, and receivers that do not keep up."""
+        """The slow path: orders, long frames, and receivers that are gone or slow."""
         receiver = self.endpoints.get(target)
         if receiver is None:
             if target == SWITCHBOARD_ADDRESS:
@@ -161,12 +158,11 @@ class Switchboard:
             self._epoll.modify(receiver.queue, select.EPOLLIN | select.EPOLLOUT)
 
     def _drain(self, endpoint: Endpoint) -> None:
-        """Its socket has room again."""
         if self._send_waiting(endpoint):
             self._epoll.modify(endpoint.queue, select.EPOLLIN)
 
     def _send_waiting(self, endpoint: Endpoint) -> bool:
-        """As much as the socket takes of what waits; whether that was all. A frame that was begun is always ended."""
+        """Send as much as the socket takes, and return whether that was everything. A partly sent frame is never dropped."""
         waiting, packets = endpoint.waiting, endpoint.packets
         try:
             while waiting:
@@ -187,7 +183,7 @@ class Switchboard:
         return True
 
     def _passes(self, source: int, target: int, frame: bytes) -> bool:
-        """Whether the frame goes on at once. Else its copies wait for their time, or it is lost."""
+        """Whether the frame is forwarded now. Otherwise it is delayed or lost."""
         if source == CONTROL_ADDRESS or target >= SWITCHBOARD_ADDRESS:
             return True
         now_ns = time.monotonic_ns()
@@ -216,7 +212,7 @@ class Switchboard:
         self._epoll.register(fds[0], select.EPOLLIN)
 
     def _detach(self, endpoint: Endpoint) -> None:
-        """Its process is gone and all it had sent was read."""
+        """Called when its process is gone and all its frames have been read."""
         if endpoint.address == CONTROL_ADDRESS:
             raise EOFError("the harness is gone")
         fd = endpoint.queue.fileno()

@@ -1,8 +1,7 @@
-"""Agents and clients in virtual time: their steps, messages and syncs, and the record of all that.
+"""Agents and clients in virtual time: their steps, messages and syncs, and the record of them.
 
-Faults are in ``faults.py``, the end of a run is in ``world.py``. Agents, clients and checks are the same as on real
-processes; nothing here knows what a ballot is. A digest over every delivery and every step shows whether two runs were
-the same.
+Faults are in ``faults.py``, and the end of a run is in ``world.py``. Agents, clients and checks are the same as on real
+processes; nothing here knows what a ballot is. A digest of every delivery and step shows whether two runs were identical.
 """
 
 from __future__ import annotations
@@ -58,11 +57,11 @@ from paxos_impl.node import Node
 from paxos_impl.parts import Parts
 
 DIGEST_BLOCK = 64
-"""Entries that are hashed together, at least."""
+"""The fewest entries hashed in one call."""
 UNRECORDED = frozenset({"sync_begun", "sync_ended", "power_lost", "disk_damaged"})
 """Kinds of events that real processes do not record, besides messages that leave and arrive (``seen_messages.py``)."""
 NETWORK = ("network", 0)
-"""The network's place in the trace of a recorded run, beside the agents and their incarnations."""
+"""The network's key in a recorded trace, like an agent's (name, incarnation)."""
 SENT_KINDS: dict[type, str] = {
     Prepare: "sent_prepare",
     Promise: "sent_promise",
@@ -82,7 +81,7 @@ class Recording(msgspec.Struct):
 
 
 Event = Callable[[Any, int], None]
-"""What happens to an agent: (what it is given, the time on its clock)."""
+"""An agent's event handler: (argument, the time on its clock)."""
 
 
 class Stopped(BaseException):
@@ -97,8 +96,7 @@ class Options(TypedDict, total=False):
     oracles: bool
     """Check every step. This is the default."""
     as_recorded: bool
-    """Check only what the record of a run on real processes would show. As there, the trigger ``would_forget`` never
-    comes."""
+    """Check only what a record of real processes would show. The trigger ``would_forget`` then never fires."""
     parts: Parts | None
     """Classes of agents and clients; None: those that the plan names."""
     stop_at_first: bool
@@ -192,7 +190,7 @@ class SimulatedCluster:
         self._judges = oracles
         self.rehearsals = Rehearsals(plan.seed, self.oracles.recall)
         self.members: tuple[int, frozenset[int]] = (0, frozenset(agents_playing(plan, "acceptor")))
-        """The first slot of the latest members, and who they are."""
+        """(first slot, members) of the latest membership."""
         listeners: dict[str, Handler] = {
             "leader": self._on_leader,
             "step_down": self._on_step_down,
@@ -244,7 +242,7 @@ class SimulatedCluster:
                 process.disk.on_append = self._append_hook(process)
 
     def make_process(self, spec: AgentSpec, config: Config, parts: Parts) -> SimulatedProcess:
-        """The process of one agent. Another world overrides this."""
+        """Create one agent's process. Lockstep overrides this."""
         return SimulatedProcess(spec, config, parts, self.plan.seed, self.make_trace)
 
     # -- processes ------------------------------------------------------------------------------------------------------
@@ -258,8 +256,7 @@ class SimulatedCluster:
         self._step(process, lambda _, now_ns: node.start(now_ns), None)
 
     def _step(self, process: SimulatedProcess, event: Event, what: Any) -> None:
-        """Run one event of an agent and carry out its effects. The agent may be killed in the middle, or stop by
-        itself."""
+        """Run one event of an agent and apply its effects. The agent may be killed in the middle, or stop by itself."""
         if process.in_a_step:
             self.loop.at(self.loop.now_ns, self._step_after, process, process.node, (event, what))
             return
@@ -347,8 +344,8 @@ class SimulatedCluster:
         assert processor is not None
         if process.incarnation != incarnation or process.node is None or not process.blocked or processor.sync_waits:
             return
-        if processor.free_ns != at_ns:  # it got more work, for example since its clock jumped
-            if not process.node.log.syncing:  # else it goes on when that ends
+        if processor.free_ns != at_ns:  # it got more work, for example after a clock jump
+            if not process.node.log.syncing:  # otherwise it continues when the sync ends
                 self._work_on(process, processor, incarnation)
             return
         if process.paused:
@@ -357,14 +354,13 @@ class SimulatedCluster:
         self._step(process, self._unblock, process)
 
     def _work_on(self, process: SimulatedProcess, processor: Processor, incarnation: int) -> None:
-        """The agent was stopped, or had more to do, when its work would have ended."""
+        """Continue an agent that was paused or still busy when its work would have ended."""
         if process.incarnation == incarnation and process.blocked:
             at_ns = processor.free_ns
             self.loop.at(max(at_ns, self.loop.now_ns), self._end_work, process, incarnation, at_ns)
 
     def _observer(self, kind: str) -> Handler:
-        """Called when an agent does something of this kind, for the checks and the record. The digest does not depend
-        on it."""
+        """The handler that passes this kind of event to the checks and the record. The digest does not depend on it."""
         judge: Handler = self._handlers.get(kind, ignore)
         recording = self.recording
         if recording is None:
@@ -435,12 +431,11 @@ class SimulatedCluster:
         if process.blocked:
             self._unblock(process, now_ns)
         if "would_forget" in self._watched and self.rehearsals.is_due(process):
-            # After the messages that this sync releases, since what they say must not be forgotten.
+            # After the messages that this sync releases, because their content must survive too.
             self.loop.at(self.loop.now_ns, self._rehearse, process, process.incarnation)
 
     def _rehearse(self, process: SimulatedProcess, incarnation: int, _c: Any) -> None:
-        """Try out whether the agent would forget something if its power failed now. If so, trigger the faults that wait
-        for that."""
+        """Try a restart on a copy of the disk. If the agent would forget something, fire the ``would_forget`` triggers."""
         if "would_forget" not in self._watched or not process.up or process.incarnation != incarnation:
             return
         now_ns = self.loop.now_ns
@@ -449,7 +444,7 @@ class SimulatedCluster:
                 self._trigger(process, "would_forget", 0)
 
     def _unblock(self, process: SimulatedProcess, now_ns: int) -> None:
-        """Handle what came while the process waited for its sync, before another sync begins."""
+        """Handle what arrived while the process waited for its sync, before another sync begins."""
         node = process.node
         assert node is not None
         process.blocked = False
@@ -458,7 +453,7 @@ class SimulatedCluster:
         if overslept or batch:
             self._send(process, node.gate)
         self.steps += overslept + len(batch)
-        # An agent whose work takes time hears the others before its timers call them silent, as a real process does.
+        # Like a real process, a busy agent handles messages before its timers.
         hears_first = process.processor is not None
         if overslept and not hears_first:
             self._fire_timers(node, now_ns)
@@ -513,8 +508,8 @@ class SimulatedCluster:
             self._step(process, node.handle, ((sender, message),))
 
     def _ended_by(self, process: SimulatedProcess, error: BaseException) -> None:
-        """An agent's code raised an exception: its disk failed, it saw that safety is broken, or it has a bug.
-        Exceptions of the harness are raised again."""
+        """Handle an exception from an agent's code: a disk failure, a safety violation or a bug. Harness errors are
+        re-raised."""
         if isinstance(error, NOT_THE_TESTED_CODE):
             raise error
         if isinstance(error, StorageFault):
@@ -527,7 +522,7 @@ class SimulatedCluster:
             self._crash(process, f"crash/{type(error).__name__}", f"{type(error).__name__}: {error}")
 
     def _stopped_by_disk(self, process: SimulatedProcess, fault: StorageFault) -> None:
-        """An agent stops when its disk fails. That is right if a fault made the disk fail, and a violation if not."""
+        """An agent stops when its disk fails. That is a violation unless a fault caused the failure."""
         self._record_end(process, fault)
         if self._disk_faults.get(process.id) or process.disk_was_damaged:
             process.die()
@@ -609,7 +604,7 @@ class SimulatedCluster:
     # -- observing ------------------------------------------------------------------------------------------------------
 
     def make_trace(self, process: SimulatedProcess, incarnation: int) -> Trace:
-        """Records what one incarnation does, for checks, digest, record and triggers, in this order."""
+        """The trace of one incarnation. It feeds the checks, the digest, the record and the triggers, in that order."""
         loop, agent, name = self.loop, process.id, process.name
         handlers_of, note = self._all_handlers.get, self._block.append
         stop_at = self.oracles.violations if self.stop_at_first else []
@@ -679,9 +674,8 @@ class SimulatedCluster:
             rows.append(AgentEvent(at_ns, "message", None if ballot == NO_BALLOT else ballot, slot, None, extra))
 
     def _answer_operator(self, source: int, reply: MembersReply) -> None:
-        """An agent answers somebody who asked for other members."""
         raise NotImplementedError
 
     def _trigger(self, process: SimulatedProcess, kind: str, slot: int) -> None:
-        """An event happens that a trigger waits for. The fault may kill the agent: then this raises ``Died``."""
+        """Fire the triggers that wait for this event. Raises ``Died`` if a fault kills the agent."""
         raise NotImplementedError

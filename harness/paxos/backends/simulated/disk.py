@@ -1,12 +1,13 @@
-"""The simulated disk of one agent: files that forget what was not synced when the power goes.
+"""The simulated disk of one agent: files that lose their unsynced data in a power cut.
 
-Injects: loss of unsynced bytes (all, a suffix, a suffix replaced by garbage), loss of unsynced directory changes (a
-suffix of them, in order), a flipped bit in synced data, the loss of everything, a full disk (an append leaves half of
-its bytes), an error at sync (its bytes are lost), a truncation undone because it was not synced, also behind bytes
-appended since; unsynced writes that reach the disk in any order, of which the power cut leaves some (whole writes, or
-sectors of 512 bytes; what is missing between them reads as what stood there before, or as zeros). Syncs take time (the
-world schedules their end); what is appended meanwhile is not covered.
-Does not inject: changes of names out of order, lost synced data, wrong data returned by a read.
+Injects:
+* loss of unsynced bytes: all, a suffix, or a suffix replaced by garbage;
+* loss of random unsynced writes or 512-byte sectors, which then read as their old content or as zeros;
+* loss of a suffix of the unsynced directory changes, and an unsynced truncation undone, even under later appends;
+* a flipped bit in synced data, the loss of everything, a full disk (an append writes half), and a failed sync (data lost).
+
+Syncs take time, and do not cover what is appended meanwhile. Does not inject: reordered name changes, lost synced data, or
+wrong data from a read.
 """
 
 from __future__ import annotations
@@ -21,10 +22,10 @@ from paxos_impl.marker import FIRST_MARKER, is_marker
 UNSYNCED_MODES = ("lost", "torn", "garbled", "scattered", "kept")
 
 SECTOR_BYTES = 512
-"""A disk writes this many bytes completely or not at all."""
+"""The unit that a disk writes atomically."""
 
 SYNCS_TO_SETTLE = 3
-"""Bytes count as old after so many later syncs of their file: what follows them proves that they were durable."""
+"""Bytes count as old after this many later syncs of their file, whose records prove that they were durable."""
 
 
 class _File:
@@ -37,15 +38,15 @@ class _File:
         self.cut: bytes | None = None
         """The bytes that were truncated here, until the truncation is durable."""
         self.cut_at = 0
-        """The shortest length to which it was truncated since then."""
+        """The shortest length to which it was truncated since the last sync."""
         self.writes: list[int] = []
         """Where each write that is not durable ends."""
         self.earlier: deque[int] = deque([0] * SYNCS_TO_SETTLE, SYNCS_TO_SETTLE)
-        """``durable`` as it was before each of the last syncs."""
+        """``durable`` before each of the last syncs."""
 
     @property
     def settled(self) -> int:
-        """Bytes that are old enough to be damaged. No log can tell damage in the newest ones from a torn tail."""
+        """The bytes that are old enough to be damaged. Damage in newer ones would look like a torn tail."""
         return min(self.earlier[0], self.durable)
 
 
@@ -59,17 +60,17 @@ class SimulatedDisk:
         self.on_append: Callable[[], None] | None = None
         """Called after bytes were appended, before anything else happens, so that a trigger can fire there."""
         self.appended_bytes = 0
-        """To all files, ever."""
+        """The total over all files."""
         self.syncs = 0
         self.name_syncs = 0
-        """Syncs that made a change of names durable. After each, a power cut would leave other files."""
+        """Syncs that made a name change durable, and so changed which files a power cut would leave."""
         self._durable_names: dict[str, _File] = {}
         self._directory_changes: list[tuple[str, str, _File | None]] = []
         self._syncing: list[tuple[_File, int]] = []
         self._syncing_changes = 0
 
     def found(self) -> None:
-        """Make it the disk of a new cluster, as whoever creates that leaves it."""
+        """Initialise the disk for a new cluster, with a marker."""
         self.files[FIRST_MARKER] = self._durable_names[FIRST_MARKER] = _File()
 
     # -- the port -----------------------------------------------------------------------------------------------------
@@ -92,7 +93,7 @@ class SimulatedDisk:
             self._check_space()
         file.data += data
         file.writes.append(len(file.data))
-        if name[0] == "m":  # a marker has no records: nobody waits for it, and no message relies on it
+        if name[0] == "m":  # the marker: no message relies on it
             return
         self.appended_bytes += len(data)
         if self.on_append is not None:
@@ -126,7 +127,7 @@ class SimulatedDisk:
     # -- the world ----------------------------------------------------------------------------------------------------
 
     def end_sync(self) -> None:
-        """The flush that was begun has finished. Raises OSError, and its bytes are lost, if a fault made it fail."""
+        """Finish the running sync. If a fault makes it fail, its bytes are lost and OSError is raised."""
         syncing, self._syncing = self._syncing, []
         changes, self._syncing_changes = self._syncing_changes, 0
         self.syncs += 1
@@ -174,7 +175,9 @@ class SimulatedDisk:
             _apply(self._durable_names, change)
         lost = garbled = 0
         names = {id(file): name for name, file in self._durable_names.items()}
-        for name in sorted(names.values(), key=is_marker):  # the log's draws are the same with and without a marker
+        for name in sorted(
+            names.values(), key=is_marker
+        ):  # the marker last, so it does not change the log's random numbers
             file = self._durable_names[name]
             tail = len(file.data) - file.durable
             if mode == "scattered":
@@ -199,7 +202,7 @@ class SimulatedDisk:
         }  # fmt: skip
 
     def process_died(self) -> None:
-        """The operating system keeps what it was given. A flush that was going on is never reported as finished."""
+        """Written data stays with the operating system. A running sync is never reported as finished."""
         self._syncing = []
         self._syncing_changes = 0
 
@@ -213,8 +216,8 @@ class SimulatedDisk:
         return lost
 
     def corrupt(self, draw: Callable[[], float], newest: bool = False) -> dict[str, int | str]:
-        """Flip one bit of old synced data, or of the newest synced record; {} if there is none. Not in a marker: that would
-        do nothing."""
+        """Flip one bit of old synced data, or of the newest synced record, but never of the marker. Returns {} if there is
+        none."""
         if newest:
             return self._corrupt_newest(draw)
         names = [name for name, file in sorted(self.files.items()) if file.settled > 0 and not is_marker(name)]
@@ -231,7 +234,7 @@ class SimulatedDisk:
         if found is None:
             return {}
         for marker in filter(is_marker, self.files):
-            # Data goes bad at rest, when the operating system has long written back what nobody synced.
+            # Data rots at rest, long after the operating system has written back the unsynced marker.
             self.files[marker].durable = len(self.files[marker].data)
         name, start, end = found
         at = start + int(draw() * (end - start))
@@ -255,8 +258,7 @@ def _garble(file: _File, start: int, kept: int, tail: int, draw: Callable[[], fl
 
 
 def _scatter(file: _File, draw: Callable[[], float]) -> int:
-    """Of the unsynced writes, and of a truncation before them, any may have reached the disk: whole writes or single sectors.
-    Returns how many unsynced bytes are kept."""
+    """Keep random unsynced writes or sectors, and perhaps undo an earlier truncation. Returns the unsynced bytes kept."""
     by_sectors, cut_lost, share = draw() < 0.35, draw() < 0.5, draw()
     start, size = file.durable, len(file.data)
     disk = bytearray(file.data[:start] if file.cut is None else file.cut if cut_lost else file.cut[: file.cut_at])

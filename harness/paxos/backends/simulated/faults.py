@@ -1,7 +1,4 @@
-"""The simulated world's side of the port: what the nemesis can do to a simulated cluster.
-
-Processes are killed, stopped and slowed here. Faults of links, disks and clocks are in their own files.
-"""
+"""The simulator's side of the nemesis port. It kills, pauses and slows processes; other faults are in their own files."""
 
 from __future__ import annotations
 
@@ -25,7 +22,7 @@ from paxos_impl.messages import (
 from paxos_impl.node import Node
 
 RESTART_NS = 5_000_000
-"""From the order to start an agent again until it runs."""
+"""The delay from a restart order until the agent runs."""
 
 
 class FaultyCluster(OperatedCluster):
@@ -229,10 +226,10 @@ class FaultyCluster(OperatedCluster):
             self._start(process)
 
     def _look_again(self, node: Node, now_ns: int) -> None:
-        """Not an event of the agent: carry out what it wanted to do while it was stopped or its clock was different."""
+        """An empty event, after which the agent does what it missed while paused or while its clock differed."""
 
     def _clock_moved(self, process: SimulatedProcess) -> None:
-        """The agent's clock has changed, so its deadlines come at other times now."""
+        """Reschedule the agent's deadlines after its clock has changed."""
         process.hold(self.loop.now_ns)
         node = process.node
         if not process.up or process.paused or node is None:

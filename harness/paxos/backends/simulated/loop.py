@@ -1,4 +1,4 @@
-"""The event loop of the simulated world: events happen in the order of (time, sequence number)."""
+"""The simulator's event loop. Events run in order of (time, sequence number)."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ class EventLoop:
         self.sequence = itertools.count(1)
 
     def at(self, time_ns: int, act: Act, a: Any = None, b: Any = None, c: Any = None) -> None:
-        """Call ``act(a, b, c)`` at ``time_ns``, after everything that is planned for that time already."""
+        """Call ``act(a, b, c)`` at ``time_ns``, after everything already scheduled for that time."""
         heappush(self.queue, (time_ns, next(self.sequence), act, a, b, c))
 
     def run_until(self, end_ns: int) -> None:
-        """Run everything due up to ``end_ns`` included; afterwards it is ``end_ns``."""
+        """Run everything due up to and including ``end_ns``, and advance the time to it."""
         queue = self.queue
         while queue and queue[0][0] <= end_ns:
             self.now_ns, _, act, a, b, c = heappop(queue)

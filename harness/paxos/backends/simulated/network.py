@@ -24,7 +24,7 @@ from paxos_impl.messages import FIRST_CLIENT_ADDRESS, AnyMessage
 Sender = tuple[int, int]
 """An address and the incarnation there."""
 Route = tuple[Callable[[], float], Link]
-"""The random stream of a link, and the name by which faults know it."""
+"""A link's random stream, and its key for faults."""
 
 
 class SimulatedNetwork:
@@ -36,10 +36,9 @@ class SimulatedNetwork:
         self.links = Links(plan.seed)
         self._rules_of = self.links.by_link
         self.decisions = 0
-        """Messages for which it was decided whether and when they arrive."""
+        """The number of messages whose fate has been decided."""
         self.on_message: Callable[[int, int, AnyMessage, Sequence[int]], None] | None = None
-        """Called for every message with (source, target, message, arrival times), if messages are recorded. No time:
-        lost."""
+        """If messages are recorded: called with (source, target, message, arrival times). A lost message has no times."""
         self._latency_ns = plan.network.latency_ns
         self._jitter_ns = float(plan.network.jitter_ns)  # it is only multiplied by floats
         self._seed = plan.seed
@@ -47,8 +46,7 @@ class SimulatedNetwork:
         """By source and target."""
 
     def quiet_at_ns(self) -> int:
-        """When the last message that is on its way now arrives. A heal is complete only then, since messages that a
-        fault held back still arrive."""
+        """When the last message in flight arrives. A heal is complete only then."""
         return max((entry[0] for entry in self.loop.queue if entry[2] == self.deliver), default=self.loop.now_ns)
 
     def send(self, sender: Sender, target: int, message: AnyMessage) -> None:
@@ -73,7 +71,7 @@ class SimulatedNetwork:
             self.on_message(sender[0], target, message, arrivals(arrives_ns, fate))
 
     def travel_ns(self, source: int, target: int) -> list[int]:
-        """How long each copy of a message that is sent now is on its way; none: it is lost."""
+        """The travel time of each copy of a message sent now; empty if it is lost."""
         try:
             draw, link = self._routes[source][target]
         except KeyError:
@@ -95,5 +93,4 @@ class SimulatedNetwork:
 
 
 def arrivals(first_ns: int, delays_ns: Sequence[int]) -> list[int]:
-    """When the copies of a message arrive that have these delays."""
     return [first_ns + delay_ns for delay_ns in delays_ns]

@@ -1,4 +1,4 @@
-"""Operators in virtual time: clients that ask the cluster for other members."""
+"""Operators in virtual time: clients that request membership changes."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from paxos_impl.messages import FIRST_CLIENT_ADDRESS, MembersReply
 
 
 class OperatedCluster(SimulatedCluster):
-    """A part of the port (``nemesis.port.World``): what operators can do to the members."""
+    """The membership part of ``nemesis.port.World``."""
 
     def __init__(self, plan: Plan, **options: Unpack[Options]) -> None:
         super().__init__(plan, **options)

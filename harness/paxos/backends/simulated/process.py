@@ -1,9 +1,9 @@
 """The simulated process of one agent: it runs, stops, is slow, is killed, and restarts as another incarnation.
 
-Injects: death between two effects of a step (a trigger fires in the middle), death between steps, stops during which
-messages and timers wait and then come all at once, slowness (each step takes time), a restart that takes time. If the
-plan says that syncs block, what comes during a sync is handled after it as one batch. Does not inject: partial
-execution of Python code inside one effect, loss of the page cache without a power cut.
+Injects: death between steps or between two effects of one, pauses after which messages and timers come all at once,
+slowness (each step takes time), a restart that takes time. If the plan says that syncs block, what arrives during a sync is
+handled after it as one batch. Does not inject: partial execution of Python code inside one effect, loss of the page cache
+without a power cut.
 """
 
 from __future__ import annotations
@@ -32,11 +32,11 @@ class Died(BaseException):
 
 
 MakeTrace = Callable[["SimulatedProcess", int], Trace]
-"""(process, incarnation) -> where that incarnation records what it does"""
+"""(process, incarnation) -> that incarnation's trace"""
 
 
 class SimulatedProcess:
-    """One agent over all its incarnations. Disk and clock stay; the node is new after each restart."""
+    """One agent over all its incarnations. Disk and clock persist; each restart creates a new node."""
 
     # Only for speed, as in ``paxos_impl.agent.Agent``.
     __slots__ = (
@@ -66,17 +66,17 @@ class SimulatedProcess:
         """Why the agent stopped by itself; empty if it did not."""
         self.paused = False
         self.waiting: deque[Callable[[], None]] = deque()
-        """Events that came while it was stopped."""
+        """Events that arrived while it was paused."""
         self.in_a_step = False
         """A trigger fired in the middle of its step. Faults take effect when the step has ended."""
         self.blocked = False
-        """It waits for its sync, or works."""
+        """It is waiting for its sync, or busy."""
         self.heard_ns: dict[int, int] = {}
         """Address -> when a message from there was handled last."""
         self.led_by: tuple[Ballot, int] = (NO_BALLOT, LONG_AGO_NS)
-        """The ballot whose leader it heard last, and when. Not of a leader that has restarted since."""
+        """(ballot, time) of the leader that it heard last, unless that leader has restarted since."""
         self.led_ns = LONG_AGO_NS
-        """When it last heard anything of any leader."""
+        """When it last heard from any leader."""
         self.teller = -1
         """The agent that last reported to it what is chosen."""
         self.tellers = 0
@@ -84,9 +84,9 @@ class SimulatedProcess:
         self.said: AnyMessage | None = None
         """The last heartbeat, or vote for learners, that it sent."""
         self.held_until_ns = 0
-        """Messages that it sent before this time may be old: it was stopped, its disk was slow, or its clock was set."""
+        """Messages sent before this time may be stale, because of a pause, a slow disk or a clock change."""
         self.inbox: list[tuple[Sender, AnyMessage]] = []
-        """Messages that came while it was blocked."""
+        """Messages that arrived while it was blocked."""
         self.overslept = False
         """A timer became due while it was blocked."""
         self.wake_ns: int | None = None
@@ -101,7 +101,7 @@ class SimulatedProcess:
         """No clock fault has touched it, so it shows the run's time."""
         self.disk_was_damaged = False
         self.rotted: tuple[int, Evidence] | None = None
-        """The incarnation whose memory was damaged last, and how."""
+        """(incarnation, evidence) of the last memory damage."""
         self.disk_draw = Random(f"{seed}/disk/{spec.id}").random
 
     def begin_incarnation(self) -> Node:
@@ -158,5 +158,5 @@ class SimulatedProcess:
         self.waiting.append(event)
 
     def hold(self, until_ns: int) -> None:
-        """Something delays the agent or its messages until then."""
+        """Note that the agent or its messages are delayed until then."""
         self.held_until_ns = max(self.held_until_ns, until_ns)

@@ -1,10 +1,10 @@
-"""The processor of one simulated agent: what the agent does takes time, by its size.
+"""The processor of one simulated agent, for plans with ``costs``: work takes time in proportion to its size.
 
-Only if the plan says what that costs (``plan.costs``). An agent has one core, as a real process has. The steps of the
-protocol happen when the core begins with them; messages leave one after the other when it has come so far; and what
-arrives meanwhile waits until it is done, and then comes all at once.
-Injects: time for messages received, sent and encoded, commands executed, bytes logged, state encoded for snapshots
-and checksums; a slow machine; other programs on the core. Does not inject: work of the clients, a core shared by agents.
+An agent has one core. A step's effects happen when the core starts it, and its messages leave one by one as the core gets
+to them. Whatever arrives meanwhile waits, and is then handled as one batch.
+
+Injects: time for messages, commands, logged bytes, snapshots and checksums; a slow machine; other programs on the core.
+Does not inject: the clients' work, or a core shared by agents.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ if TYPE_CHECKING:
     from paxos_impl.node import Node
 
 KB = 1000
-"""Bytes for which the plan names a price."""
+"""The unit of the plan's prices."""
 USUAL_STEP_NS = 1_000_000
-"""``step_costs_ns`` of a slowed agent count for work of this length."""
+"""A slowed agent's ``step_costs_ns`` apply per this much work."""
 
 
 class _Process(Protocol):
@@ -34,16 +34,16 @@ class _Process(Protocol):
 
 
 class Processor:
-    """``free_ns``: when the core will be done with what it has begun."""
+    """``free_ns``: when the core will finish its current work."""
 
     def __init__(self, costs: Costs, process: _Process) -> None:
         self.costs = costs
         self.process = process
         self.free_ns = 0
         self.sync_waits = False
-        """A sync has ended meanwhile. It comes before further work, or a busy agent would never hear of it."""
+        """A sync has ended. It is handled before further work, or a busy agent would never see it."""
         self._owed_ns = 0.0
-        """Price of what was done since the core's time was last reckoned."""
+        """The cost of the work done since the last accounting."""
         self._node: Node | None = None
         self._machine: StateMachine | None = None
         self._coded_bytes = 0
@@ -51,7 +51,7 @@ class Processor:
         self._synced_bytes = 0
 
     def receive(self, size: int) -> None:
-        """A message of ``size`` bytes has come and will be decoded."""
+        """Charge for decoding a message."""
         self._owed_ns += self.costs.message_ns + self.costs.coding_ns_per_kb * size / KB
 
     def counting(self, trace: Trace) -> Trace:
@@ -65,11 +65,11 @@ class Processor:
         return counted
 
     def send(self, size: int, now_ns: int) -> int:
-        """A message leaves; ``size``: 0 if it was encoded already, for somebody else. Returns when."""
+        """Charge for a message, and return when it leaves. ``size`` is 0 if it was already encoded for another target."""
         return self._take(self.costs.message_ns + self.costs.coding_ns_per_kb * size / KB, now_ns)
 
     def work(self, node: Node, now_ns: int) -> None:
-        """A step has ended: the core begins with everything that the step did, except for sending."""
+        """Charge for everything that the last step did, except sending."""
         costs, disk = self.costs, self.process.disk
         if node is not self._node:
             self._begin(node, now_ns)
@@ -82,13 +82,13 @@ class Processor:
             self._take(owed_ns, now_ns)
 
     def sync(self, now_ns: int) -> int:
-        """A sync begins as soon as the core gets to it. Returns what that and its bytes add to its time."""
+        """The extra time of a sync: the wait for the core, plus the cost of its bytes."""
         appended = self.process.disk.appended_bytes
         size, self._synced_bytes = appended - self._synced_bytes, appended
         return max(0, self.free_ns - now_ns) + int(self.costs.sync_ns_per_kb * size / KB)
 
     def _begin(self, node: Node, now_ns: int) -> None:
-        """The agent has just started: it has read its files."""
+        """Charge for reading the files at start-up."""
         self._node, self.free_ns, self.sync_waits = node, now_ns, False
         agent = node.agent
         learner = agent.learner if isinstance(agent, Replica) else agent

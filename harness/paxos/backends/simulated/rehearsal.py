@@ -1,10 +1,9 @@
 """Trial restarts: what would an agent know if its power failed now?
 
-A bug in what is logged, kept in a checkpoint or read back shows only if the power fails at the right moment. So
-recovery is tried on a copy of the disk, after syncs that changed which files there are and sometimes after others. The
-run itself is not touched: nothing is sent or recorded, and no random number is drawn from its streams. If the agent
-would lack something that it has told others, a fault with the trigger ``would_forget`` begins at once, and the checks
-judge a real restart.
+A bug in logging, checkpoints or recovery shows only if the power fails at the right moment. So recovery is tried on a copy
+of the disk, after syncs that changed the set of files and sometimes after others. This does not affect the run: nothing is
+sent or recorded, and none of its random numbers are used. If the agent would lack something that it has sent, the trigger
+``would_forget`` fires, and the checks see a real restart.
 """
 
 from __future__ import annotations
@@ -20,18 +19,18 @@ from harness.paxos.oracles.recall import HEARD, Recall, Step
 from paxos_impl.node import Node
 
 BEHIND = {"installed": 3, "restored": 1}
-"""Steps after which an agent may know more than its files -> after how many syncs a restart is tried."""
+"""Steps after which an agent may be ahead of its files -> after how many of the next syncs a restart is tried."""
 ALL_UP_TO = 6
-"""After each of the first syncs that changed which files an agent has, a restart is tried; later after fewer and fewer."""
+"""A restart is tried after each of this many first syncs that change the set of files, and then ever more rarely."""
 ONE_SYNC_IN = 64
-"""Share of the other syncs after which a restart is tried: one in so many."""
+"""Of the other syncs, one in this many is followed by a trial restart."""
 
 
 class Rehearsals:
     """The trial restarts of one run. Each costs the reading of a log."""
 
     under_way = False
-    """Whether one is going on, in any run. What the agents' code does meanwhile is not part of the run."""
+    """Whether a trial restart is running in this process. The agents' code is then not part of any run."""
 
     def __init__(self, seed: int, recall: Recall) -> None:
         self.seed = seed
@@ -62,7 +61,7 @@ class Rehearsals:
         return self._draw() * (changes / ALL_UP_TO if changed else ONE_SYNC_IN) < 1.0
 
     def would_forget(self, process: SimulatedProcess, now_ns: int) -> bool:
-        """Whether the agent would lack something that it has told others if its power failed now, or could not start."""
+        """Whether a power cut now would leave the agent unable to start, or without something that it has sent."""
         self.made += 1
         steps: list[Step] = []
 

@@ -1,10 +1,9 @@
-"""Reports to the online checks which messages leave and reach an agent.
+"""Reports to the oracles which messages leave and reach an agent. The digest does not depend on this.
 
-Most of it is reported only while a run goes on. What an agent must not forget (promises, votes, durable snapshots) goes
-through ``observed``, which may record it too. The digest does not depend on any of this.
+What an agent must not forget (promises, votes, durable snapshots) goes through ``observed``, which may also record it.
 
-A message may have been decided on earlier: it waits for syncs, and while its agent is stopped. Checks that depend on
-time get None if that may be long ago, or if the agent's clock is wrong (``SimulatedProcess.hold``).
+A message may leave long after it was created, because of a sync or a pause. Timing checks then get None, as they do when
+the agent's clock is wrong (``SimulatedProcess.hold``).
 """
 
 from __future__ import annotations
@@ -47,24 +46,22 @@ from paxos_impl.messages import (
 )
 
 _UNASKED = frozenset({Applied, CatchUp})
-"""A learner sends these also if it hears nobody, so they do not show that it follows."""
+"""A learner sends these unprompted, so they do not show that it hears a leader."""
 LONG_SYNC = 8
-"""A sync that takes more than this part of ``recent_ns`` delays what an agent sends."""
+"""A sync counts as a delay if it takes more than ``recent_ns`` divided by this."""
 
 
 def recent_ns(plan: Plan) -> int:
-    """For so long it matters what a leader has heard. A stop, a slow disk or a change of the clock excuses an agent for
-    the same time afterwards."""
+    """How long a leader's contacts count as recent. A pause, slow disk or clock change excuses an agent for the same time."""
     return DEAF_TIMEOUTS * plan.timing.election_timeout_ns
 
 
 def long_sync_ns(plan: Plan) -> int:
-    """A sync that takes no longer than this delays nothing."""
     return recent_ns(plan) // LONG_SYNC
 
 
 Said = Callable[[SimulatedProcess, int, Any], None]
-"""(who sends it, to whom, what)"""
+"""(sender, target, message)"""
 Heard = Callable[[SimulatedProcess, Sender, Any], None]
 Found = Callable[[str, str, tuple[str, ...]], None]
 """(rule, sentence, names of agents)"""
@@ -86,9 +83,9 @@ class SeenMessages:
         judges: bool,
         records: bool,
     ) -> None:
-        """``handlers``: those of the checks, by kind of event; ``observed``: the same for what is recorded too;
-        ``found``: called for a page that is too long; ``wanted``: some kinds are reported only while they are in it. If
-        ``judges`` is false, only what is recorded is reported."""
+        """``handlers``: the oracles' handlers by kind; ``observed``: the same for kinds that are also recorded; ``found``:
+        called for an overlong page; ``wanted``: enables the frequent kinds. Without ``judges``, only recorded kinds are
+        reported."""
         self.loop = loop
         self.processes = processes
         self.page_bytes = plan.limits.page_bytes
@@ -157,14 +154,13 @@ class SeenMessages:
         handler(process.id, process.incarnation, self.loop.now_ns, ballot, slot, value, extra)
 
     def _means_it_now(self, process: SimulatedProcess) -> bool:
-        """Whether the agent decided on its message just now, by a clock that has been right for long enough."""
+        """Whether the message was created just now, by a clock that has been right for long enough."""
         runs_true = process.clock_is_true or process.clock.rate == 1.0
         return runs_true and self.loop.now_ns > process.held_until_ns + self.recent_ns
 
     # -- what leaves ----------------------------------------------------------------------------------------------------
 
     def _report_promise(self, process: SimulatedProcess, target: int, message: Promise) -> None:
-        """From now on the agent must not forget this promise."""
         if self._judges:
             self._must_fit(process, target, message)
             self._tell("told_floor", process, message.ballot, message.floor)
@@ -178,7 +174,7 @@ class SeenMessages:
         self._on_vote(process.id, process.incarnation, now_ns, message.ballot, message.slot, None, None)
 
     def _report_vote_once(self, process: SimulatedProcess, target: int, message: Vote) -> None:
-        """The checks learn nothing from the same vote to one more learner."""
+        """The same vote sent to another learner adds nothing."""
         if message is not process.said:
             process.said = message
             self._report_vote(process, target, message)
@@ -191,7 +187,7 @@ class SeenMessages:
 
     def _report_heartbeat(self, process: SimulatedProcess, target: int, message: Heartbeat) -> None:
         if message is process.said:
-            return  # the same, to somebody else
+            return  # the same heartbeat, to another agent
         process.said = message
         heard = self._heard_lately(process) if self._means_it_now(process) else None
         self._tell("told_heartbeat", process, message.ballot, message.commit, message.beat, [message.stable, heard])
@@ -219,7 +215,7 @@ class SeenMessages:
             self._tell("told_grant", process, message.ballot, extra=led_by)
 
     def _report_accept(self, process: SimulatedProcess, target: int, message: Accept) -> None:
-        kept_back = self.loop.now_ns <= process.held_until_ns  # by a stop, in the middle of a step
+        kept_back = self.loop.now_ns <= process.held_until_ns  # paused in the middle of a step
         extra = (target, None if kept_back else message.commit)
         self._tell("told_accept", process, message.ballot, message.slot, extra=extra)
 
@@ -265,7 +261,7 @@ class SeenMessages:
             hear(process, sender, message)
 
     def _is_of_this_life(self, sender: Sender) -> bool:
-        """An agent that has heard from a node since its restart ignores what the node sent before."""
+        """An agent ignores a node's messages from before its restart, once it has heard the new incarnation."""
         return sender[1] == self.processes[sender[0]].incarnation
 
     def _hear_leader(self, process: SimulatedProcess, sender: Sender, message: Accept | Heartbeat) -> None:
@@ -276,7 +272,7 @@ class SeenMessages:
             process.led_by = (message.ballot, process.led_ns)
 
     def _note_teller(self, process: SimulatedProcess, sender: Sender, message: Accept | Heartbeat | Learn) -> None:
-        """The peer that the agent asks first for what it misses may change now."""
+        """Track the peer that the agent would ask first for missing values."""
         if sender[0] != process.teller:
             process.teller = sender[0]
             process.tellers += 1

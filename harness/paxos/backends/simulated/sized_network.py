@@ -1,7 +1,6 @@
-"""The simulated network where size counts: a message occupies its link for its size divided by the link's rate.
+"""The simulated network for plans with ``costs``: a message occupies its link for its size divided by the link's rate.
 
-Only if the plan says what size costs (``plan.costs``). Everything else is as in ``network.py``. Each direction of a link
-is its own, and all clients share one.
+Each direction is a separate link, and all clients share one. Everything else is as in ``network.py``.
 """
 
 from __future__ import annotations
@@ -34,12 +33,12 @@ class SizedNetwork(SimulatedNetwork):
         super().__init__(plan, loop, deliver)
         self._ns_per_byte = SECOND_NS / costs.link_bytes_per_second if costs.link_bytes_per_second else 0.0
         self._processors = processors
-        """Of the agents, by address. Clients encode in no time."""
+        """By agent address. Clients encode in no time."""
         self._free_ns: dict[tuple[int, int], int] = {}
         """(source, target) -> when everything sent so far has left that link."""
         self._encode: Callable[[Any], bytes] = msgspec.msgpack.Encoder(enc_hook=lambda _: None).encode
         self._encoded: AnyMessage | None = None
-        """The message sent last: to several targets in a row it is encoded once."""
+        """The last message sent. Consecutive sends of it are encoded once."""
         self._size = 0
 
     def send(self, sender: Sender, target: int, message: AnyMessage) -> None:

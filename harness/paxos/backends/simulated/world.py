@@ -1,11 +1,8 @@
-"""The simulated world: a whole cluster, its clients and its nemesis in one process and virtual time.
+"""The simulator: a whole cluster, its clients and its nemesis in one process and virtual time. Equal plans give identical
+runs.
 
-Agents, plans, clients, faults and checks are the same as on real processes; nothing here knows what a ballot is. Equal
-plans give equal runs, bit for bit: a digest over every delivery and every step proves it.
-
-A run: load and faults for ``duration_ns``; everything is healed, and messages that were held back arrive; load goes on
-for ``settle_ns`` (liveness); load stops and operations in flight end; the power of all agents is cut (if the plan says
-so) and they restart; the learners converge.
+A run has these phases: load and faults for ``duration_ns``; the heal, until delayed messages have arrived; load for
+``settle_ns`` (liveness); operations in flight end; a power cut of all agents, if the plan has one; the learners converge.
 """
 
 from __future__ import annotations
@@ -26,9 +23,9 @@ from harness.record.rows import FaultEvent
 from nemesis.plan import SECOND, Plan
 
 COLLECT_AFTER = 500_000
-"""Objects made before the garbage collector looks for cycles."""
+"""Allocations between two garbage collections."""
 FINAL = -1
-"""Fault index of what the run itself does at its end."""
+"""The fault index of the run's own final power cut and heal."""
 
 
 class SimulatedRun(msgspec.Struct):
@@ -48,24 +45,20 @@ class SimulatedRun(msgspec.Struct):
     notes: list[Any] | None
     """What went into the digest, if it was kept."""
     situations: tuple[str, ...]
-    """Those of ``harness.paxos.oracles.situations`` that came up before the final power cut; none without checks."""
+    """The coverage points reached before the final power cut; empty without oracles."""
     remark: str = ""
-    """Why less could be expected of the cluster than usual; empty: nothing was wrong."""
+    """Why less was expected of the cluster than usual; empty otherwise."""
 
 
 class SimulatedWorld(FaultyCluster):
-    """One cluster and its nemesis from the first start to the last check."""
-
     def __init__(self, plan: Plan, **options: Unpack[Options]) -> None:
         self.endings: list[Violation] = []
         """Violations that only the end of the run shows."""
         self.situations: tuple[str, ...] | None = None
-        """Those that came up before the final power cut."""
         self.healed_ns = 0
         super().__init__(plan, **options)
 
     def run(self) -> SimulatedRun:
-        """Everything from the first start to the last check. It depends only on the plan."""
         with contextlib.suppress(Stopped), _rare_collections():
             self._run()
         with contextlib.suppress(Stopped):
@@ -74,7 +67,7 @@ class SimulatedWorld(FaultyCluster):
             self.recording.clients = self.clients.places
         return SimulatedRun(
             self.plan,
-            # By time, so that the first one is also the first for a run that stops at it.
+            # Sorted by time, so that a run that stops at its first violation reports the same one.
             sorted(self.oracles.violations + self.crashes, key=lambda one: one.time_ns) + self.endings,
             self._digest.hexdigest(),
             self.steps + self.network.decisions,
@@ -152,8 +145,8 @@ class SimulatedWorld(FaultyCluster):
             self.loop.run_until(min(self.loop.now_ns + self.plan.timing.client_retry_ns, bound_ns))
 
     def _await_convergence(self, furthest: int, bound_ns: int) -> None:
-        """There is no load any more. Wait until, for an election timeout, all agents are up and all learners have
-        applied the same slots, at least up to ``furthest``."""
+        """With the load stopped, wait until all agents are up and all learners have been at one slot, at least
+        ``furthest``, for an election timeout."""
         timeout_ns = self.plan.timing.election_timeout_ns
         stood: set[int] = set()
         while self.loop.now_ns < bound_ns:
@@ -173,9 +166,8 @@ class SimulatedWorld(FaultyCluster):
         }
 
     def _await_stragglers(self) -> None:
-        """A learner fetches one page in a round trip, and the smallest page holds one slot. So it is given the time to
-        fetch what it misses, and for the syncs between its pages. Of a slot that has just been chosen it hears only with the
-        next heartbeat."""
+        """Give lagging learners time to catch up: one round trip and one sync per page, which may hold a single slot, plus
+        a heartbeat to hear of the last slot."""
         network, disk = self.plan.network, self.plan.disk
         round_trip_ns = 2 * (network.latency_ns + network.jitter_ns) + 2 * (disk.sync_ns + disk.jitter_ns)
         if lacking := self._slots_apart():
@@ -184,13 +176,13 @@ class SimulatedWorld(FaultyCluster):
             self.loop.run_until(self.loop.now_ns + self.plan.timing.heartbeat_ns + round_trip_ns)
 
     def _slots_apart(self) -> int:
-        """Between the furthest learner and the last one that no fault holds up."""
+        """The distance between the furthest learner and the slowest one that no fault holds up."""
         broken = {self.processes[agent].name for agent in self.conductor.broken()}
         reached = [slot for name, slot in self._reached().items() if name not in broken]
         return max(reached, default=0) - min(reached, default=0)
 
     def _transfer_ns(self) -> int:
-        """If size takes time: how long all that an agent has on its disk takes to be sent, decoded and written."""
+        """With ``costs``: the time to send, decode and write an agent's whole disk."""
         costs = self.plan.costs
         if costs is None:
             return 0
@@ -223,8 +215,8 @@ class SimulatedWorld(FaultyCluster):
             )
 
     def _must_have_rejoined(self) -> None:
-        """Liveness: long after the heal every agent that lost its memory is a new member, if that is possible at all.
-        It needs a link to the leader, so nothing is expected under a leader with a link that stays cut."""
+        """Liveness: long after the heal, every agent that lost its memory is readmitted, unless the leader has a link that
+        stays cut."""
         broken = self.conductor.broken()
         if self.last_leader in broken:
             return
@@ -239,19 +231,18 @@ class SimulatedWorld(FaultyCluster):
                 )
 
     def _look_for_rot(self) -> None:
-        """Long after the heal no damage is left in anybody's memory, if all are there to compare (``online/checksums.py``)."""
+        """Long after the heal no memory damage may remain, if all learners are up to compare (``oracles/checksums.py``)."""
         if self._judges and not self.conductor.broken() and all(process.up for process in self.processes):
             for process in self.processes:
                 process.look_for_rot()
 
     def _majority_is_lost(self) -> bool:
-        """So many voters have lost their disks that the others are no quorum. Then nobody can be expected to make progress."""
+        """Too many voters have lost their disks for a quorum, so no progress can be expected."""
         lost = [one for one in self.ledger.forgetful if self.processes[one].disk_was_damaged]
         known = max((slot for one, (_, slot) in self.oracles.positions().items() if one not in lost), default=0)
         return bool(self.oracles.electorate.left_without_quorum(known + 1, lost))
 
     def _check_end(self) -> None:
-        """Violations that only the whole run shows."""
         self.ledger.position = self.oracles.positions()
         case = endgame.case_of(self.plan, self.ledger, self.history, self.faults, self.clients.places)
         self.endings = endgame.judge(case)
@@ -264,8 +255,7 @@ class SimulatedWorld(FaultyCluster):
 
 @contextlib.contextmanager
 def _rare_collections() -> Iterator[None]:
-    """A run makes many small objects that live to its end. With the default settings Python would look through them too
-    often."""
+    """Collect garbage rarely: a run creates many small objects that live until its end."""
     before = gc.get_threshold()
     gc.set_threshold(COLLECT_AFTER, *before[1:])
     try:
@@ -275,6 +265,5 @@ def _rare_collections() -> Iterator[None]:
 
 
 def simulate(plan: Plan, **options: Unpack[Options]) -> SimulatedRun:
-    """Run a plan in the simulated world."""
     with _rare_collections():  # until the world is garbage, so that one collection frees it
         return SimulatedWorld(plan, **options).run()

@@ -36,12 +36,6 @@ def test_trials_tell_which_code_ran_them(tmp_path: Path) -> None:
     assert done.code == short_code() and len(done.code) == 12
     write_recorded(summarise([done, replace(done, base=1)]), path)
     assert read_recorded(path).codes == (done.code,)
-    assert f"were run with the code of hash `{done.code}`" in document(read_recorded(path))
-    write_recorded(summarise([done, trial("A02")]), path)
-    other = next(code for code in read_recorded(path).codes if code != done.code)
-    text = document(read_recorded(path))
-    assert f"except for A02 (`{other}`)" in text or f"except for P28 (`{done.code}`)" in text
-    assert "The trials were run" not in document(Recorded(1, ()))
 
 
 def test_readers_are_told_the_system_a_bug_is_known_from_and_no_number() -> None:

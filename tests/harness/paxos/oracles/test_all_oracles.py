@@ -43,15 +43,13 @@ def test_kinds_that_no_oracle_wants_are_ignored(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_the_table_of_rules_names_the_files_that_judge_them() -> None:
+def test_each_oracle_documents_the_rules_it_reports() -> None:
     a_rule = r"(?:ballot|decision|promise|proposal|snapshot|vote)/[a-z0-9-]+"
-    entries = re.findall(r"^\* ``(\w+\.py)``(.*(?:\n  .*)*)", online.__doc__ or "", re.MULTILINE)
-    table = {name: set(re.findall(a_rule, entry)) for name, entry in entries}
     judged: dict[str, set[str]] = {}
     explained: dict[str, set[str]] = {}
     for path in Path(online.__file__).parent.glob("*.py"):
         docstring, _, source = path.read_text().partition("from __future__")
-        if "self.sink.add(" in source:
+        if "self.sink." in source:
             judged[path.name] = set(re.findall(f'"({a_rule})"', source))
             explained[path.name] = set(re.findall(a_rule, docstring))
-    assert table == judged == explained
+    assert len(judged) > 20 and judged == explained
