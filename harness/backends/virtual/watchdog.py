@@ -22,6 +22,8 @@ SPIN_S = 5.0
 """Processor time that a thread may use between two system calls."""
 SPINS_MAX, SPINS_WITHIN_NS = 60, 10**9
 """Recognizing a spin takes tens of milliseconds. A thread that spins this often makes a run hopelessly slow."""
+GROWTH_PAGES = 65_536
+"""A thread gets ``SPIN_S`` again whenever its process has grown by so much."""
 STUCK_S = 3.0
 """How long a thread may sleep in the kernel. No call that the tracer lets through should sleep."""
 
@@ -36,8 +38,8 @@ class Watchdog:
         self.child_changed = False
         self._ticks = self._checked_at = 0
         self._suspect: tuple[Thread, int] | None = None
-        self._asleep_ticks = 0
-        self._used_before_s = self._examine_at_s = 0.0
+        self._asleep_ticks = self._resident_pages = 0
+        self._used_before_s = self._examine_at_s = self._grew_at_s = 0.0
         self._spins: defaultdict[Thread, deque[int]] = defaultdict(lambda: deque(maxlen=SPINS_MAX))
 
     def start(self, heartbeats: int, now_ns: Callable[[], int]) -> None:
@@ -69,9 +71,11 @@ class Watchdog:
         used_s = (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
         if self._suspect != (thread, thread.calls):
             self._suspect, self._asleep_ticks, self._used_before_s = (thread, thread.calls), 0, used_s
-            self._examine_at_s = TICK_S / 2
+            self._examine_at_s, self._resident_pages, self._grew_at_s = TICK_S / 2, int(fields[21]), used_s
         self._asleep_ticks = self._asleep_ticks + 1 if fields[0] == b"S" else 0
-        if used_s - self._used_before_s > SPIN_S:
+        if int(fields[21]) > self._resident_pages + GROWTH_PAGES:  # it is filling memory, which has its own limit
+            self._resident_pages, self._grew_at_s = int(fields[21]), used_s
+        if used_s - self._grew_at_s > SPIN_S:
             self.give_up(thread, f"computed for {SPIN_S:g} s without a system call, and only one thread runs at a time")
         if self._asleep_ticks * TICK_S > STUCK_S:
             number = thread.proc_file("syscall").split()[0]

@@ -14,6 +14,9 @@ from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND
 
 STORE = Path(__file__).with_name("slot_store.py")
+each_backend = pytest.mark.parametrize(
+    "backend", [pytest.param("virtual", marks=pytest.mark.slow), pytest.param("boxes", marks=pytest.mark.nightly)]
+)
 
 
 def run(habit, faults, directory, backend="virtual"):
@@ -27,18 +30,16 @@ def fault(kind, at_ms, duration_ms, **params):
     return Fault(kind, "all", at_ns=at_ms * MILLISECOND, duration_ns=duration_ms * MILLISECOND, params=params)
 
 
-@pytest.mark.slow
+@each_backend
 @pytest.mark.parametrize(("habit", "verdict"), [("eager", "FAIL"), ("careful", "PASS")])
-def test_a_group_commit_may_acknowledge_only_what_came_before_its_sync(habit, verdict, tmp_path):
+def test_a_group_commit_may_acknowledge_only_what_came_before_its_sync(habit, verdict, backend, tmp_path):
     faults = (fault("slow_sync", 0, 1300, delay_ns=100 * MILLISECOND), fault("power", 1000, 10))
-    results = run(habit, faults, tmp_path)
+    results = run(habit, faults, tmp_path, backend)
     assert results.verdict == verdict, results.sentence
     assert verdict == "PASS" or "write" in results.sentence
 
 
-@pytest.mark.parametrize(
-    "backend", [pytest.param("virtual", marks=pytest.mark.slow), pytest.param("boxes", marks=pytest.mark.nightly)]
-)
+@each_backend
 def test_a_disk_fault_takes_effect_only_if_the_program_meets_it(backend, tmp_path):
     results = run("careful", (fault("disk_full", 100, 300), fault("io_error", 500, 800)), tmp_path, backend)
     assert [(one.kind, one.landed) for one in results.faults[:2]] == [("disk_full", False), ("io_error", True)]
