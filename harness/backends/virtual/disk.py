@@ -11,13 +11,13 @@ import os
 import resource
 import shutil
 import stat
-from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import reduce
 from operator import or_
 from pathlib import Path
-from typing import NamedTuple
+
+import msgspec
 
 from harness.backends.boxes.disk.unsynced import END_OF_FILE, SECTOR_BYTES
 from harness.backends.boxes.disk.volume import Coverage, Inode, Volume, written_ranges
@@ -36,7 +36,7 @@ COUNTS = ("writes", "written_bytes", "syncs", "syncs_failed", "syncs_slowed")
 _SYNC_FLAGS = {os.RWF_DSYNC: os.O_DSYNC, os.RWF_SYNC: os.O_SYNC, os.RWF_APPEND: os.O_APPEND}
 
 
-class Sync(NamedTuple):
+class Sync(msgspec.Struct):
     """A sync in progress."""
 
     file: DiskFile | None
@@ -56,7 +56,7 @@ class Disk:
         (home / "store").mkdir()
         self.volume = Volume(home / "store", 0, 0, now_ns=lambda: machine.scheduler.now)
         self.volume.observer = self._report_sites
-        self.counts = Counter(dict.fromkeys(COUNTS, 0))
+        self.counts = dict.fromkeys(COUNTS, 0)
         self.slow_sync_ns = 0
         self.fail_next_sync = False
         self.failed: list[Inode] = []
@@ -163,7 +163,7 @@ class Disk:
         return Sync(file, coverage, self.machine.scheduler.now, duration_ns)
 
     def end_sync(self, sync: Sync) -> int:
-        machine, (file, coverage, began_ns, _) = self.machine, sync
+        machine, file, coverage = self.machine, sync.file, sync.coverage
         failed = self.volume.take_failure() or self.fail_next_sync
         if failed:
             self._fail(coverage.files)
@@ -175,7 +175,7 @@ class Disk:
             return -errno.EIO
         self.counts["syncs"] += 1
         name = coverage.files[0].name if file is not None and coverage.files else b""
-        machine.network.record_sync(began_ns, machine, name.decode(errors="replace"))
+        machine.network.record_sync(sync.began_ns, machine, name.decode(errors="replace"))
         machine.scheduler.report(machine.number, "synced")
         return 0
 

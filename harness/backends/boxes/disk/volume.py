@@ -26,7 +26,8 @@ import time
 from collections import deque
 from collections.abc import Callable
 from pathlib import Path
-from typing import NamedTuple
+
+import msgspec
 
 from harness.backends.boxes.disk import unsynced
 from harness.backends.boxes.disk.unsynced import END_OF_FILE, Change
@@ -148,7 +149,7 @@ class NameChange:
         self.removed_bytes = removed_bytes
 
 
-class Coverage(NamedTuple):
+class Coverage(msgspec.Struct):
     """What a sync makes durable when it ends. It is fixed when the sync begins."""
 
     files: list[Inode]
@@ -422,8 +423,8 @@ class Volume:
         changes = inode.unsynced
         if not changes:
             return
-        gone = changes[:count]
-        self._old_bytes -= sum(len(change.old) + CHANGE_BYTES for change in gone)
+        for change in changes[:count]:
+            self._old_bytes -= len(change.old) + CHANGE_BYTES
         del changes[:count]
         if not changes:
             del self._unsynced[inode]
@@ -446,7 +447,7 @@ class Volume:
         return Coverage([inode], self._last_change, last_name, start - start % PAGE, end + -end % PAGE)
 
     def end_sync(self, coverage: Coverage) -> None:
-        files, last_change, last_name, start, end = coverage
+        files, last_change, start, end = coverage.files, coverage.last_change, coverage.start, coverage.end
         for inode in files:
             changes = inode.unsynced
             count = len(changes)
@@ -463,7 +464,7 @@ class Volume:
                 self._old_bytes += sum(len(change.old) + CHANGE_BYTES for change in left)
             self._forget_changes(inode, count)
         if self._names:
-            self._sync_names(last_name)
+            self._sync_names(coverage.last_name)
         if files:
             self._observe("sync", files[0] if len(files) == 1 else self.top)
 
