@@ -20,7 +20,7 @@ _DEPENDENCY = re.compile(r"^.*/(pkg/mod|vendor|registry/src/[^/]+)/|@v[^/]+")
 
 @dataclass
 class Part:
-    """A package, a function or a whole program."""
+    """A package, a file, a function or a whole program."""
 
     name: str
     place: str = ""
@@ -28,8 +28,8 @@ class Part:
     size: int = 0
     lines: int = 0
     reached: int = 0
-    fault_only: list[int] = field(default_factory=list)
-    """The numbers of the lines that ran only under faults."""
+    fault_only: list[tuple[int, int]] = field(default_factory=list)
+    """The lines that ran only under faults: the index of each in the outline, and its number."""
 
     @property
     def share(self) -> float:
@@ -37,8 +37,9 @@ class Part:
 
     @property
     def fault_only_ranges(self) -> str:
-        runs = groupby(enumerate(self.fault_only), lambda item: item[1] - item[0])
-        spans = ([number for _, number in run] for _, run in runs)
+        """A range continues over lines without code."""
+        runs = groupby(enumerate(self.fault_only), lambda item: item[1][0] - item[0])
+        spans = ([number for _, (_, number) in run] for _, run in runs)
         return ", ".join(f"{span[0]}–{span[-1]}" if len(span) > 1 else str(span[0]) for span in spans)
 
 
@@ -48,6 +49,7 @@ class Program:
     unit: str
     """What is counted: "line", or without line information "function"."""
     packages: list[Part]
+    files: list[Part]
     never_ran: list[Part]
     fault_only: list[Part]
     """Functions, the largest first."""
@@ -64,6 +66,9 @@ def programs(coverage: Coverage) -> list[Program]:
 def _program(outline: Outline, reached: set[int], without_faults: set[int]) -> Program:
     total, package_of = Part(outline.program), _packages(outline)
     packages = {name: Part(name) for name in package_of}
+    files = [
+        Part(f"{package}/{posixpath.basename(path)}") for package, path in zip(package_of, outline.files, strict=True)
+    ]
     functions: dict[tuple[int, int], Part] = {}
     ran = {outline.lines[index].function for index in reached}
     for index, (file, number, function) in enumerate(outline.lines):
@@ -71,16 +76,17 @@ def _program(outline: Outline, reached: set[int], without_faults: set[int]) -> P
             name, size = outline.functions[function]
             place = f"{posixpath.basename(outline.files[file])}:{number}" if number else ""
             functions[function, file] = Part(name.rpartition("/")[2], place, size)
-        for part in (total, packages[package_of[file]], functions[function, file]):
+        for part in (total, packages[package_of[file]], files[file], functions[function, file]):
             part.lines += 1
             part.reached += index in reached
             if index in reached and index not in without_faults:
-                part.fault_only.append(number)
+                part.fault_only.append((index, number))
     never_ran = (part for (function, _), part in functions.items() if function not in ran and part.size)
     return Program(
         total,
         "line" if outline.lines[0].number else "function",
         sorted(packages.values(), key=lambda one: -one.lines),
+        sorted(files, key=lambda one: -one.lines),
         sorted(never_ran, key=lambda one: (-one.lines, -one.size)),
         sorted(
             (one for one in functions.values() if one.fault_only), key=lambda one: (-len(one.fault_only), -one.size)

@@ -33,9 +33,9 @@ def test_a_campaign_shows_packages_unreached_functions_and_lines_under_faults(ca
     (program,) = line_coverage.section(campaign)["programs"]
     assert [(one.name, one.reached, one.lines) for one in program.packages] == [("db/wal", 5, 5), ("db/snap", 0, 2)]
     assert [one.place for one in program.never_ran] == ["cut.c:1"]
-    assert [(one.name, one.fault_only_ranges) for one in program.fault_only] == [("repair", "4–5, 7")]
+    assert [(one.name, one.fault_only_ranges) for one in program.fault_only] == [("repair", "4–7")]
     html = write_campaign_page(campaign).read_text()
-    assert "4–5, 7" in html and "&lt;script&gt;cut" in html
+    assert "4–7" in html and "&lt;script&gt;cut" in html
 
 
 @pytest.mark.skipif(not shutil.which("lcov"), reason="needs lcov")
