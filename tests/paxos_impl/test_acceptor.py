@@ -62,7 +62,7 @@ def test_an_accept_below_the_promise_is_refused(cluster: Any) -> None:
     assert cluster.agent(2).acceptor.votes == {}
 
 
-def test_a_promise_tells_the_last_vote_of_every_slot_asked_for(cluster: Any) -> None:
+def test_a_promise_reports_the_last_vote_of_every_slot_asked_for(cluster: Any) -> None:
     answer(cluster, Accept((1, 0), 1, X, 0))
     answer(cluster, Accept((1, 0), 3, X, 0))
     answer(cluster, Accept((2, 1), 3, Y, 0), 1)
@@ -70,7 +70,7 @@ def test_a_promise_tells_the_last_vote_of_every_slot_asked_for(cluster: Any) -> 
     assert promise == Promise((5, 0), 2, True, 0, (PastVote(3, (2, 1), Y, False),))
 
 
-def test_a_chosen_value_is_told_as_chosen_also_without_a_vote(cluster: Any) -> None:
+def test_a_chosen_value_is_reported_as_chosen_also_without_a_vote(cluster: Any) -> None:
     cluster.inject((1, 1, 2, Learn(1, (X,), 1)))
     assert answer(cluster, Prepare((5, 0), 1)).votes == (PastVote(1, NO_BALLOT, X, True),)
 
@@ -108,7 +108,7 @@ def test_votes_alone_bring_the_promise_back(cluster: Any) -> None:
     assert cluster.agent(2).acceptor.promised == (4, 1)
 
 
-def test_votes_and_promise_outlive_the_cut_of_the_log(hand_cluster: Any, client: int) -> None:
+def test_votes_and_promise_survive_compaction(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster(snapshot_every=2, keep_slots=0)
     cluster.start()
     cluster.inject((0, 1, 2, Accept((1, 0), 9, X, 0)))
@@ -171,7 +171,7 @@ events = st.one_of(
     max_examples=150, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow]
 )
 @given(steps=st.lists(events, max_size=25))
-def test_over_all_lives_promises_never_sink_and_votes_are_kept(hand_cluster: Any, steps: list[Any]) -> None:
+def test_promises_and_votes_survive_all_restarts(hand_cluster: Any, steps: list[Any]) -> None:
     """What was *said* binds: a model of the promises and votes that left the acceptor is compared after every step."""
     cluster = hand_cluster()
     cluster.start(2)

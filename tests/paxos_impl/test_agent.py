@@ -35,7 +35,7 @@ def make_agent(with_config: Config) -> Any:
 
 
 @pytest.mark.parametrize(("members", "smallest"), [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3), (7, 4)])
-def test_two_quorums_always_meet(members: int, smallest: int) -> None:
+def test_two_quorums_always_intersect(members: int, smallest: int) -> None:
     agent = make_agent(config(members))
     assert agent.is_quorum(range(smallest)) and not agent.is_quorum(range(smallest - 1))
     assert 2 * smallest > members
@@ -46,7 +46,7 @@ def test_an_unknown_role_is_named() -> None:
         make_agent(config(3, "king"))
 
 
-def test_messages_of_an_earlier_life_are_dead(hand_cluster: Any) -> None:
+def test_messages_from_old_incarnation_are_dropped(hand_cluster: Any) -> None:
     """Also if the network delivers them last. The network does not compare lives: the agent does."""
     cluster = hand_cluster()
     cluster.start()
@@ -60,7 +60,7 @@ def test_messages_of_an_earlier_life_are_dead(hand_cluster: Any) -> None:
     assert cluster.lose(source=2)[-1].message == Nack((2, 1), (3, 0))
 
 
-def test_votes_of_an_earlier_life_of_an_acceptor_do_not_count(hand_cluster: Any, client: int) -> None:
+def test_votes_from_old_incarnation_do_not_count(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster()
     cluster.start()
     cluster.elect(0)
@@ -121,7 +121,7 @@ def test_votes_of_different_ballots_are_never_added_up_not_even_for_one_value() 
     assert tally.add(3, (2, 1), 5, X) == X  # type: ignore[arg-type]
 
 
-def test_what_is_known_chosen_is_forgotten() -> None:
+def test_tally_forgets_chosen_slots() -> None:
     tally = Tally(majority)
     for slot in range(1, 6):
         tally.add(1, (1, 0), slot, Y)  # type: ignore[arg-type]

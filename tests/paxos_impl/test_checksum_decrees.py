@@ -37,7 +37,7 @@ def test_a_replica_compares_its_state_though_another_is_many_decrees_ahead(hand_
     assert cluster.agent(2).learner.confirmed == cluster.agent(0).learner.confirmed != []
 
 
-def test_a_replica_that_comes_back_empty_ends_the_doubt_of_two_with_large_states(hand_cluster, client):
+def test_empty_replica_resolves_the_doubt_of_two_with_large_states(hand_cluster, client):
     cluster, session = led_by_0(hand_cluster, client, checksum_every=5, founded=True, by_decree=True)
     cluster.kill(2)
     for seq in range(1, 70):
@@ -81,7 +81,7 @@ def test_reads_ask_for_no_decree_while_slower_replicas_may_compute(hand_cluster,
 
 
 @pytest.mark.parametrize("leader_is_ahead", [False, True])
-def test_replicas_that_all_doubt_at_other_slots_find_one_to_compare(hand_cluster, client, leader_is_ahead):
+def test_replicas_in_doubt_at_different_slots_find_a_common_one(hand_cluster, client, leader_is_ahead):
     cluster, session = led_by_0(hand_cluster, client, checksum_every=1000)
     cluster.pass_time(30 * MILLISECOND)
     learners = [cluster.agent(one).learner for one in range(3)]

@@ -58,7 +58,7 @@ def test_all_compute_the_checksum_of_the_same_slots_and_agree(writers: Any) -> N
     assert one.traced("state_damaged") == one.traced("state_doubted") == []
 
 
-def test_a_damaged_follower_learns_its_state_anew(writers: Any) -> None:
+def test_damaged_follower_rebuilds_its_state(writers: Any) -> None:
     one = writers()
     one.write(4)
     one.state(1)["key1"] = "damaged"
@@ -89,7 +89,7 @@ def test_a_damaged_replica_answers_nobody(writers: Any, client: int) -> None:
     assert [answer.status for answer in answers + one.cluster.replies if isinstance(answer, Reply)] == ["busy"]
 
 
-def test_of_two_states_nobody_guesses_which_one_is_right(writers: Any) -> None:
+def test_two_differing_states_leave_both_in_doubt(writers: Any) -> None:
     one = writers()
     one.write(4)
     one.cluster.kill(2)
@@ -115,13 +115,13 @@ def test_a_snapshot_counts_when_a_majority_has_confirmed_it(writers: Any) -> Non
     assert learner.snapshot_slot < 100
 
 
-def test_those_that_are_no_members_need_not_confirm_anything(writers: Any) -> None:
+def test_non_members_need_not_confirm_snapshots(writers: Any) -> None:
     one = writers(Cluster(nodes=3, spares=2), up=(0, 1, 2), snapshot_every=2)
     one.write(8)
     assert one.cluster.agent(0).learner.snapshot_slot > 0
 
 
-def test_damage_is_not_in_a_snapshot_that_is_on_the_disk_or_sent(writers: Any) -> None:
+def test_damage_never_reaches_a_stored_or_sent_snapshot(writers: Any) -> None:
     one = writers(snapshot_every=1)
     one.write(4)
     one.state(1)["key1"] = "damaged"
@@ -154,7 +154,7 @@ def sum_of(machine: StateMachine) -> int:
     return summing.total
 
 
-def test_the_sum_sees_every_entry_and_not_their_order() -> None:
+def test_checksum_covers_every_entry_and_ignores_order() -> None:
     machine = machine_with(3000)
     total = sum_of(machine)
     machine.store.data = dict(reversed(list(machine.store.data.items())))
@@ -163,7 +163,7 @@ def test_the_sum_sees_every_entry_and_not_their_order() -> None:
     assert sum_of(machine) != total
 
 
-def test_the_sum_is_that_of_its_slot_whatever_is_written_meanwhile() -> None:
+def test_checksum_ignores_later_writes() -> None:
     machine = machine_with(12_000)
     total = sum_of(machine)
     summing = StateSum(machine, 7, 3)

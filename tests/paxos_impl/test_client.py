@@ -65,7 +65,7 @@ def test_a_hint_is_followed_at_once_and_without_a_hint_it_waits() -> None:
     assert (client.server, client.deadline_ns) == (1, 20 + PAUSE_NS)
 
 
-def test_two_servers_that_point_at_each_other_do_not_keep_a_client() -> None:
+def test_two_servers_redirecting_to_each_other_do_not_trap_a_client() -> None:
     """Once clients went back and forth for ever between two replicas that were cut off and named each other as the
     leader."""
     hints = {0: 1, 2: 1, 3: -1, 4: 3}
@@ -80,7 +80,7 @@ def test_two_servers_that_point_at_each_other_do_not_keep_a_client() -> None:
             assert len(asked) < 10, asked
 
 
-def test_a_hint_at_a_dead_server_does_not_keep_a_client() -> None:
+def test_redirect_to_a_dead_server_does_not_trap_a_client() -> None:
     """0 is dead, 1 believes that it leads, 2 leads."""
     client = session()
     client.invoke(0, "read", "k")
@@ -127,7 +127,7 @@ def test_failure_is_definite_if_every_attempt_was_refused(status: str) -> None:
     assert now_ns >= TIMEOUT_NS
 
 
-def test_a_malformed_operation_surely_did_not_happen_whatever_became_of_earlier_attempts() -> None:
+def test_malformed_operation_is_a_definite_failure() -> None:
     client = session()
     client.invoke(0, "sum", "k", "v")
     client.on_time(client.deadline_ns or 0)
@@ -170,7 +170,7 @@ def test_without_a_session_the_operation_was_never_sent() -> None:
     assert {type(request.command) and request.command.f for _, request in client.outbox} == {"open"}
 
 
-def test_the_clock_starts_anew_for_the_operation_when_the_session_is_open() -> None:
+def test_timeout_restarts_when_the_session_opens() -> None:
     """Refusals of the opening do not excuse the operation itself."""
     client = session(opened=False)
     client.invoke(0, "write", "k", "v")
@@ -209,7 +209,7 @@ def test_an_expired_session_is_uncertain_and_the_next_operation_opens_another() 
     assert client.outbox[-1][1] == Request(Command(CLIENT, 3, 99, "write", "k", "w"))
 
 
-def test_numbers_are_never_used_twice() -> None:
+def test_sequence_numbers_are_never_reused() -> None:
     client = session()
     seqs = []
     for _ in range(3):
@@ -218,7 +218,7 @@ def test_numbers_are_never_used_twice() -> None:
     assert seqs == [2, 3, 4]
 
 
-def test_a_server_that_was_pointed_to_is_asked_also_after_another_kept_silent() -> None:
+def test_redirect_is_followed_after_a_timeout() -> None:
     """Once a single attempt without an answer made a client ignore every hint: with one server down for good it
     never reached the leader."""
     client = session()

@@ -13,7 +13,7 @@ MILLISECOND = 1_000_000
 ELECTION_NS = 100 * MILLISECOND
 
 
-def test_a_restarted_node_wins_its_first_poll(hand_cluster: Any) -> None:
+def test_restarted_node_wins_its_first_pre_vote(hand_cluster: Any) -> None:
     """Its own log holds no round, but the granted pre-votes name one. They count all the same, and phase 1 takes a
     higher round. Once such grants were ignored, and a failover after a restart of all nodes took an election
     timeout longer."""
@@ -106,7 +106,7 @@ def test_a_node_that_only_one_other_hears_does_not_disturb_the_leader(hand_clust
     assert cluster.agent(0).proposer.ballot == (1, 0)
 
 
-def test_polls_ask_nobody_to_promise(hand_cluster: Any) -> None:
+def test_pre_votes_cause_no_promises(hand_cluster: Any) -> None:
     cluster = hand_cluster()
     cluster.start()
     cluster.now_ns = 3 * ELECTION_NS
@@ -190,7 +190,7 @@ def test_backoff_grows_with_lost_tries_and_is_bounded(hand_cluster: Any, failure
     assert proposer.election_wait_ns() < 16 * ELECTION_NS
 
 
-def test_polls_in_vain_do_not_make_a_node_wait_longer(hand_cluster: Any) -> None:
+def test_failed_pre_votes_cause_no_backoff(hand_cluster: Any) -> None:
     """Once pre-votes that nobody answered counted as lost elections: nodes that had been cut off slept up to 1.6 s
     after the heal."""
     cluster = hand_cluster()
@@ -202,7 +202,7 @@ def test_polls_in_vain_do_not_make_a_node_wait_longer(hand_cluster: Any) -> None
     assert [cluster.agent(node).proposer.state for node in (0, 1)].count("leading") == 1
 
 
-def test_timeouts_are_drawn_anew_between_one_and_two(hand_cluster: Any) -> None:
+def test_election_timeouts_are_random_between_one_and_two(hand_cluster: Any) -> None:
     cluster = hand_cluster()
     cluster.start()
     proposer = cluster.agent(0).proposer

@@ -43,7 +43,7 @@ def test_each_leader_begins_an_epoch_and_what_is_bound_to_another_is_refused(han
     assert cluster.violations == []
 
 
-def test_only_a_leader_tells_the_epoch_and_nobody_else_changes_it(hand_cluster: Any, client: int) -> None:
+def test_only_a_leader_reports_or_changes_the_epoch(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster(epochs=True)
     cluster.start()
     cluster.elect(0)
@@ -86,7 +86,7 @@ def test_a_client_asks_for_the_epoch_once_and_all_attempts_name_it() -> None:
     assert sent(session).expected == [["epoch", "", 9]], "it was told the new one"
 
 
-def test_an_operation_whose_epoch_was_never_told_has_surely_failed() -> None:
+def test_operation_without_a_known_epoch_is_a_definite_failure() -> None:
     session = session_of(0)
     ended = None
     while ended is None:

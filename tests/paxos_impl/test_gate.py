@@ -50,7 +50,7 @@ def test_every_message_waits_for_records_appended_before_it(gate: Gate, kind: ty
     assert len(gate.outbox) + len(gate.loopback) == 1
 
 
-def test_the_gate_holds_records_of_earlier_steps_against_a_message_too(gate: Gate) -> None:
+def test_message_waits_for_records_of_earlier_steps(gate: Gate) -> None:
     gate.log.append(RoundRecord(1))
     gate.log.flush()
     gate.log.begin_sync()
@@ -78,7 +78,7 @@ def test_an_accept_is_exempt(gate: Gate) -> None:
     assert (list(gate.loopback), gate.outbox) == ([accept], [(1, accept)])
 
 
-def test_one_sync_lets_go_all_that_waits_in_order(gate: Gate) -> None:
+def test_one_sync_releases_all_waiting_messages_in_order(gate: Gate) -> None:
     gate.log.append(RoundRecord(1))
     messages = [Nack((number, 0), (9, 9)) for number in range(5)]
     for message in messages:
@@ -129,6 +129,6 @@ def test_after_recovery_nothing_leaves_before_a_sync(hand_cluster: Any) -> None:
     assert cluster.under_way(kind=Promise)
 
 
-def test_requests_are_messages_too() -> None:
+def test_requests_wait_at_the_barrier_too() -> None:
     """The examples above name every kind there is."""
     assert Request in KINDS and all(isinstance(example(kind), kind) for kind in KINDS)

@@ -29,7 +29,7 @@ def machine(keys: int) -> StateMachine:
 
 
 @pytest.mark.parametrize("keys", [0, 14, 15, 70_000])
-def test_the_pieces_hold_the_state_of_one_slot_whatever_happens_meanwhile(keys: int) -> None:
+def test_pieces_hold_one_slots_state_despite_later_writes(keys: int) -> None:
     state, other = machine(keys), machine(0)
     digest = state.digest()
     image = ImageInPieces(state, 7, 99)
@@ -144,7 +144,7 @@ def test_a_checkpoint_that_cannot_be_written_is_traced(hand_cluster: Any, client
     assert "no space left" in failed[5]
 
 
-def test_the_content_is_what_a_small_snapshot_has() -> None:
+def test_pieces_equal_a_small_snapshot() -> None:
     state = machine(3)
     image = ImageInPieces(state, 7, 99)
     while not image.go_on():

@@ -55,12 +55,12 @@ def test_no_clock_no_randomness_no_input_no_output(path: Path) -> None:
         assert not called & {"open", "print", "input", "exec", "eval", "id", "hash", "__import__"}
 
 
-def test_the_walk_sees_the_protocol() -> None:
+def test_import_check_covers_the_protocol_modules() -> None:
     names = {path.name for path in MODULES}
     assert {"acceptor.py", "proposer.py", "learner.py", "log.py", "gate.py", "client.py", "node.py"} <= names
 
 
-def test_the_walk_would_see_a_clock() -> None:
+def test_import_check_detects_a_clock() -> None:
     assert imported(ast.parse("def f():\n    from time import monotonic_ns\n    import os.path\n")) == {"time", "os"}
 
 

@@ -16,7 +16,7 @@ def run(store: KeyValueStore, f: str, key: str = "k", value: Any = None, expecte
     return store.execute(Command(1, 1, 1, f, key, value, expected))
 
 
-def test_reading_nothing_is_as_plain_as_reading_something() -> None:
+def test_unwritten_key_reads_as_none() -> None:
     store = KeyValueStore()
     assert run(store, "read") is None
     run(store, "write", value="a")
@@ -27,7 +27,7 @@ def test_reading_nothing_is_as_plain_as_reading_something() -> None:
     assert run(store, "read", "l") == ["x"]
 
 
-def test_compare_and_set_tells_what_it_found() -> None:
+def test_compare_and_set_reports_what_it_found() -> None:
     store = KeyValueStore()
     assert run(store, "cas", value="a", expected=None) == [True, None]
     assert run(store, "cas", value="b", expected="z") == [False, "a"]
@@ -60,7 +60,7 @@ def test_a_result_does_not_change_with_the_store(f: str) -> None:
     assert told in (["x"], [False, ["x"]])
 
 
-def test_a_list_is_bounded_the_oldest_leave() -> None:
+def test_full_list_drops_its_oldest_items() -> None:
     store = KeyValueStore()
     lengths = [run(store, "append", "l", number) for number in range(MAX_LIST + 3)]
     assert lengths[-1] == MAX_LIST
@@ -83,7 +83,7 @@ def test_an_unknown_function_is_named() -> None:
         ("write", "é" * LONGEST_TEXT_BYTES, "the value of this write has 131072 bytes; at most 65536"),
     ],
 )
-def test_what_is_wrong_with_a_command_is_known_before_it_is_executed(f: str, value: Any, problem: str | None) -> None:
+def test_invalid_command_is_detected_before_execution(f: str, value: Any, problem: str | None) -> None:
     assert problem_with(Command(1, 1, 1, f, "k", value)) == problem
 
 
@@ -96,7 +96,7 @@ operations = st.tuples(
 
 
 @given(before=st.lists(operations), after=st.lists(operations))
-def test_a_restored_store_goes_on_as_the_original(before: list[Any], after: list[Any]) -> None:
+def test_a_restored_store_continues_as_the_original(before: list[Any], after: list[Any]) -> None:
     original, restored = KeyValueStore(), KeyValueStore()
     run(restored, "write", "left over", "x")
     for operation in before:

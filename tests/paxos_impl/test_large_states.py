@@ -41,7 +41,7 @@ def serve(hand_cluster, client):
     return lambda *shape, **settings: Served(hand_cluster(*shape, **settings), client)
 
 
-def test_frozen_entries_are_no_copy_and_do_not_change():
+def test_frozen_entries_are_shared_and_unchanged():
     store = KeyValueStore()
     store.write("a", "1")
     live = store.data
@@ -74,7 +74,7 @@ def test_the_first_election_timeout_counts_from_the_end_of_recovery(hand_cluster
     assert cluster.node(1).deadline_ns() == before_ns + 2000 * MILLISECOND
 
 
-def test_a_long_promise_goes_on_after_its_acceptor_restarted(serve):
+def test_a_long_promise_continues_after_its_acceptor_restarted(serve):
     served = serve()
     cluster = served.cluster
     cluster.cut = {(0, 1)}
@@ -111,7 +111,7 @@ def test_a_state_stays_large_while_its_first_snapshot_waits_for_the_others(serve
     assert learner.is_large()
 
 
-def test_classic_learners_that_left_out_different_decrees_compare_again(serve):
+def test_classic_learners_that_skipped_different_decrees_compare_again(serve):
     served = serve(Cluster(deployment="classic"), checksum_every=5, snapshot_every=20)
     cluster = served.cluster
     first, second = cluster.configs[0].learners
@@ -144,7 +144,7 @@ def test_a_restart_takes_no_snapshot_for_what_was_cut_long_ago(serve, monkeypatc
     assert served.cluster.agent(1).learner.snapshot_slot == 500
 
 
-def test_a_learner_that_got_a_slot_and_misses_it_again_has_not_asked_in_vain(serve):
+def test_learner_missing_a_slot_again_restarts_its_wait(serve):
     cluster = serve(Cluster(deployment="classic")).cluster
     leader, learner = cluster.agent(0), cluster.configs[0].learners[0]
     leader.first_slot = 10
@@ -168,7 +168,7 @@ def test_a_request_of_many_empty_texts_is_refused(serve):
     assert serve().ask("cas", "k", "v", [""] * 300_000).status == "malformed"
 
 
-def test_without_epochs_a_text_under_their_key_harms_nobody(serve):
+def test_epoch_key_is_ordinary_without_epochs(serve):
     served = serve()
     served.ask("write", EPOCH_KEY, "x")
     assert served.ask("multi", "", [[], []], [["epoch", "", 0]]).status == "ok"
@@ -223,7 +223,7 @@ def test_values_behind_a_large_snapshot_are_kept_until_its_peer_is_silent(serve)
     assert served.cluster.agent(0).acceptor.floor == learner.floor == learner.durable_slot
 
 
-def test_the_search_for_missing_pages_does_not_begin_anew_with_each_page(hand_cluster):
+def test_search_for_missing_pages_is_incremental(hand_cluster):
     class CountedPages(dict):
         looks = 0
 

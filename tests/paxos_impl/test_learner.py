@@ -70,7 +70,7 @@ def test_a_snapshot_is_not_called_durable_before_its_name_is(hand_cluster: Any, 
 # -- what may be taken as chosen --------------------------------------------------------------------------------------
 
 
-def test_a_commit_index_confirms_only_votes_of_the_ballot_whose_leader_says_so(hand_cluster: Any, client: int) -> None:
+def test_commit_index_confirms_only_votes_of_its_leaders_ballot(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster()
     cluster.start()
     x, y = write(client, 1), write(client, 2)
@@ -91,7 +91,7 @@ def test_a_commit_index_in_an_accept_confirms_too(hand_cluster: Any, client: int
     assert cluster.agent(2).learner.decided == {1: NO_OP}
 
 
-def test_slots_are_applied_in_order_and_all_that_waited_at_once(hand_cluster: Any) -> None:
+def test_waiting_slots_are_applied_in_order(hand_cluster: Any) -> None:
     cluster = hand_cluster()
     cluster.start()
     for slot in (3, 2):
@@ -127,7 +127,7 @@ def test_only_chosen_values_are_served_never_votes(hand_cluster: Any, client: in
 # -- the classic deployment -------------------------------------------------------------------------------------------
 
 
-def test_learners_that_lost_everything_above_their_snapshots_get_it_back(hand_cluster: Any, client: int) -> None:
+def test_learners_recover_slots_above_their_snapshots(hand_cluster: Any, client: int) -> None:
     """Power cut of both classic learners: they keep snapshots only. What lies above comes from the leader, which keeps all
     values that are not in durable snapshots of a majority; or from a new leader, which proposes them again."""
     for leader_dies in (False, True):
@@ -150,7 +150,7 @@ def test_learners_that_lost_everything_above_their_snapshots_get_it_back(hand_cl
         assert not cluster.violations
 
 
-def test_a_learner_behind_the_leaders_memory_gets_the_others_snapshot(hand_cluster: Any, client: int) -> None:
+def test_learner_below_the_leaders_kept_slots_gets_a_peers_snapshot(hand_cluster: Any, client: int) -> None:
     shape = Cluster("classic", proposers=2, acceptors=3, learners=3)
     cluster = hand_cluster(shape, snapshot_every=4, keep_slots=0)
     cluster.start(0, 1, 2, 3, 4, 5, 6)
@@ -186,7 +186,7 @@ def test_large_pages_come_several_at_once_and_only_the_last_asks_for_more(hand_c
     assert questions == 3, "eight pages of two values each time"
 
 
-def test_a_checkpoint_has_each_value_once_and_tells_what_is_chosen(hand_cluster: Any, client: int) -> None:
+def test_checkpoint_stores_each_value_once_and_marks_chosen_ones(hand_cluster: Any, client: int) -> None:
     value = (Command(client, 1, 1, "write", "k", "x" * 60_000),)
     cluster = hand_cluster()
     cluster.start()

@@ -68,7 +68,7 @@ def test_an_acceptor_that_restarts_may_have_granted_a_lease(cluster: Any) -> Non
     assert promises(cluster, 2, 1)
 
 
-def test_an_old_leader_frees_nobody_from_the_lease_of_a_new_one(cluster: Any) -> None:
+def test_old_leaders_lease_does_not_cancel_a_new_one(cluster: Any) -> None:
     """Replica 1 hears replica 0 once more, after replica 2 has been elected without it."""
     cluster.now_ns += ELECTION_NS
     for ballot in ((50, 2), (40, 0)):
@@ -106,7 +106,7 @@ def drifting(rate: float) -> Plan:
     )
 
 
-def test_old_values_are_read_if_a_clock_drifts_more_than_leases_allow() -> None:
+def test_excessive_clock_drift_causes_stale_reads() -> None:
     """So their bound matters, and the checks see it when it is broken."""
     assert simulate(drifting(0.9)).violations == []
     rules = {violation.rule.partition("/")[0] for violation in simulate(drifting(0.2)).violations}

@@ -48,7 +48,7 @@ def sync(log: Log, disk: SimulatedDisk) -> int | None:
     return sync(log, disk) if log.pending else slot
 
 
-def test_what_was_cut_never_follows_what_is_written_over_it() -> None:
+def test_truncated_tail_never_follows_new_records() -> None:
     """A power cut may undo a truncation that was not synced, although bytes appended after it are kept. Then an old
     record stands behind the new one: it is intact, but the votes that its commit index relies on are gone."""
     disk = SimulatedDisk()
@@ -69,7 +69,7 @@ def test_what_was_cut_never_follows_what_is_written_over_it() -> None:
     assert RoundRecord(3) not in records
 
 
-def test_nor_does_what_a_life_cut_that_was_killed_before_its_first_sync() -> None:
+def test_truncation_before_a_kill_and_first_sync_stays_safe() -> None:
     """As above, if the process that truncated the log was killed before its first sync: the next one finds nothing
     to cut, and must sync all the same."""
     disk = SimulatedDisk()
@@ -92,7 +92,7 @@ def test_nor_does_what_a_life_cut_that_was_killed_before_its_first_sync() -> Non
     assert RoundRecord(3) not in records
 
 
-def test_a_log_goes_on_once_its_cut_is_synced() -> None:
+def test_log_resumes_once_its_truncation_is_synced() -> None:
     disk = SimulatedDisk()
     log = opened(disk)
     log.append(RoundRecord(1))
@@ -123,7 +123,7 @@ def rounds(recovered: tuple[Checkpoint, list[Any]]) -> tuple[int, int]:
 # -- round trips ------------------------------------------------------------------------------------------------------
 
 
-def test_what_was_appended_comes_back() -> None:
+def test_appended_records_are_recovered() -> None:
     disk = SimulatedDisk()
     log = opened(disk)
     for record in RECORDS:
@@ -133,7 +133,7 @@ def test_what_was_appended_comes_back() -> None:
     assert Log(disk).recover() == (EMPTY_CHECKPOINT, RECORDS)
 
 
-def test_only_what_was_synced_survives_a_power_cut_and_all_that_was_flushed_a_kill() -> None:
+def test_synced_records_survive_power_cuts_and_flushed_ones_kills() -> None:
     for power_lost, survivors in ((True, 1), (False, 2)):
         disk = SimulatedDisk()
         log = opened(disk)
@@ -181,7 +181,7 @@ def test_what_recovery_reads_is_not_durable_before_a_sync() -> None:
     assert rounds(Log(disk).recover()) == (0, 1)
 
 
-def test_offsets_go_on_over_restarts_and_segments() -> None:
+def test_offsets_continue_over_restarts_and_segments() -> None:
     disk = SimulatedDisk()
     log = opened(disk)
     for number in range(1, 4):
@@ -392,7 +392,7 @@ def crash_points() -> Iterator[int]:
 STEPS = list(crash_points())
 
 
-def test_there_are_enough_steps() -> None:
+def test_crash_test_has_enough_steps() -> None:
     assert len(STEPS) > 40
 
 
@@ -445,7 +445,7 @@ class SyncCoversAll(Log):
 
 
 @pytest.mark.parametrize("wrong", [NameBeforeContent, CutFirst, ReadIsDurable, SyncCoversAll])
-def test_the_crashes_above_see_a_wrong_order(wrong: type[Log]) -> None:
+def test_crash_test_detects_a_wrong_checkpoint_order(wrong: type[Log]) -> None:
     with pytest.raises((AssertionError, LogCorrupted, OSError, KeyError)):
         crash_everywhere("killed", "lost", wrong)
 
@@ -457,7 +457,7 @@ def test_old_segments_go_when_a_checkpoint_is_durable() -> None:
     assert len([name for name in disk.names() if name.startswith("checkpoint")]) == 1
 
 
-def test_the_end_of_a_checkpoint_is_told_with_its_slot() -> None:
+def test_finished_checkpoint_reports_its_slot() -> None:
     disk, _, _ = written([2])
     log = opened(disk)
     sync(log, disk)

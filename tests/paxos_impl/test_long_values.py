@@ -24,7 +24,7 @@ def slots_sent(cluster: Any, target: int) -> list[int]:
     return [packet.message.slot for packet in cluster.lose(kind=Accept, target=target)]
 
 
-def test_few_are_in_flight_and_only_the_first_is_repeated(hand_cluster: Any, client: int) -> None:
+def test_few_large_values_are_in_flight_and_only_the_first_is_resent(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster()
     cluster.start()
     cluster.elect(0)
@@ -69,7 +69,7 @@ def test_phase_1_leaves_out_what_learners_have_until_they_lose_it(classic: Any) 
     assert classic.violations == []
 
 
-def test_slots_that_were_taken_over_are_proposed_by_bytes(classic: Any) -> None:
+def test_inherited_slots_are_limited_by_bytes(classic: Any) -> None:
     classic.kill(0, *LEARNERS)
     classic.now_ns += 2 * ELECTION_NS
     classic.fire(1, "election")

@@ -20,13 +20,13 @@ def opened(disk: SimulatedDisk, incarnation: int, end: int = 0) -> Marker:
     return marker
 
 
-def test_the_disk_of_a_new_cluster_has_forgotten_nothing() -> None:
+def test_new_disk_has_no_lost_memory() -> None:
     disk = SimulatedDisk()
     disk.found()
     assert opened(disk, 1).forgot == ""
 
 
-def test_an_empty_disk_was_lost_and_that_is_not_forgotten_again() -> None:
+def test_empty_disk_is_detected_as_lost_across_restarts() -> None:
     disk = SimulatedDisk()
     assert opened(disk, 4).forgot == "its disk is empty"
     assert disk.names() == ["marker-4"]
@@ -41,7 +41,7 @@ def test_the_log_of_an_earlier_release_gets_a_marker() -> None:
 
 
 @pytest.mark.parametrize(("end", "forgot"), [(299, True), (300, False), (301, False)])
-def test_a_log_that_ends_before_what_was_durable_lacks_something(end: int, forgot: bool) -> None:
+def test_log_shorter_than_the_marker_is_lost_memory(end: int, forgot: bool) -> None:
     disk = SimulatedDisk()
     disk.found()
     marker = opened(disk, 1)
@@ -51,7 +51,7 @@ def test_a_log_that_ends_before_what_was_durable_lacks_something(end: int, forgo
 
 
 @pytest.mark.parametrize("tail", [b"400 40", b"400 4000\n", b"\x00" * 20, b"\n\n", b"\xff\xfe 1"])
-def test_a_damaged_line_says_nothing(tail: bytes) -> None:
+def test_damaged_marker_line_is_ignored(tail: bytes) -> None:
     disk = SimulatedDisk()
     disk.found()
     opened(disk, 1).note(300)
@@ -59,7 +59,7 @@ def test_a_damaged_line_says_nothing(tail: bytes) -> None:
     assert opened(disk, 2, 300).durable == 300
 
 
-def test_the_file_does_not_grow_for_ever() -> None:
+def test_the_file_does_not_grow_forever() -> None:
     disk = SimulatedDisk()
     disk.found()
     marker = opened(disk, 1)
@@ -69,7 +69,7 @@ def test_the_file_does_not_grow_for_ever() -> None:
     assert opened(disk, 2, 9999).durable == 9999
 
 
-def test_a_full_disk_only_makes_the_marker_say_less() -> None:
+def test_full_disk_only_makes_the_marker_lag() -> None:
     disk = SimulatedDisk()
     disk.found()
     marker = opened(disk, 1)
@@ -82,7 +82,7 @@ def test_a_full_disk_only_makes_the_marker_say_less() -> None:
     assert opened(disk, 2, 600).durable == 600
 
 
-def test_a_replica_that_lost_its_disk_takes_no_part_and_the_others_go_on(hand_cluster: Any, client: int) -> None:
+def test_a_replica_that_lost_its_disk_abstains_and_the_others_continue(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster(founded=True)
     cluster.start()
     cluster.elect(0)
@@ -99,7 +99,7 @@ def test_a_replica_that_lost_its_disk_takes_no_part_and_the_others_go_on(hand_cl
     assert cluster.violations == []
 
 
-def test_nothing_that_needs_its_memory_is_answered(hand_cluster: Any, client: int) -> None:
+def test_replica_without_memory_answers_no_protocol_messages(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster(founded=True)
     cluster.start()
     cluster.elect(0)

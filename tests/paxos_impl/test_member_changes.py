@@ -41,7 +41,7 @@ CHANGES = st.tuples(st.integers(1, 6), NODES, NODES, st.booleans(), st.integers(
 
 @settings(max_examples=200, deadline=None, derandomize=True)
 @given(st.integers(1, 6), st.lists(st.one_of(CHANGES, st.tuples(st.integers(1, 6), st.integers(0, 5))), max_size=12))
-def test_agents_and_checks_come_to_the_same_members(window: int, decrees: list[tuple[Any, ...]]) -> None:
+def test_agents_and_oracles_derive_the_same_members(window: int, decrees: list[tuple[Any, ...]]) -> None:
     """Two pieces of code for the same rules; and what is kept of the past stays small."""
     members, electorate = Members((0, 1, 2), window), Electorate(frozenset((0, 1, 2)), 2, window)
     slot = 0
@@ -109,7 +109,7 @@ def test_a_dead_member_is_replaced_by_an_empty_one(grown: Any, client: int) -> N
     assert grown.violations == []
 
 
-def test_who_is_away_is_not_added(grown: Any, client: int) -> None:
+def test_unreachable_node_is_not_added(grown: Any, client: int) -> None:
     grown.kill(3)
     grown.pass_time(2 * ELECTION_NS)
     answer = ask(grown, 0, client, add=3)
@@ -117,7 +117,7 @@ def test_who_is_away_is_not_added(grown: Any, client: int) -> None:
     assert members_of(grown, 0) == {0, 1, 2}
 
 
-def test_nobody_is_removed_without_whom_there_is_no_quorum(grown: Any, client: int) -> None:
+def test_removal_that_costs_the_quorum_is_refused(grown: Any, client: int) -> None:
     grown.kill(2)
     grown.pass_time(2 * ELECTION_NS)
     assert ask(grown, 0, client, remove=1).why == "too few of the new members are there"
@@ -125,7 +125,7 @@ def test_nobody_is_removed_without_whom_there_is_no_quorum(grown: Any, client: i
 
 
 @pytest.mark.parametrize(("add", "remove"), [(-1, -1), (3, 3), (9, -1), (-1, -2)])
-def test_what_can_never_be_done_is_refused(grown: Any, client: int, add: int, remove: int) -> None:
+def test_invalid_change_is_refused(grown: Any, client: int, add: int, remove: int) -> None:
     assert ask(grown, 0, client, add, remove).status == "malformed"
 
 
@@ -139,7 +139,7 @@ def test_a_leader_that_is_removed_steps_down_and_leaves_the_others_alone(grown: 
     assert grown.violations == []
 
 
-def test_who_does_not_know_that_it_was_removed_gets_no_pre_vote(grown: Any, client: int) -> None:
+def test_unaware_removed_node_gets_no_pre_vote(grown: Any, client: int) -> None:
     grown.cut = {(one, 2) for one in (0, 1, 3, 4)} | {(2, one) for one in (0, 1, 3, 4)}
     assert ask(grown, 0, client, remove=2).status == "ok"
     grown.kill(0)
@@ -171,7 +171,7 @@ def test_a_late_copy_of_a_request_changes_nothing(grown: Any, client: int) -> No
     assert members_of(grown, 0) == {0, 1, 2}
 
 
-def test_an_operator_asks_the_next_one_if_nobody_answers_and_whom_it_is_told() -> None:
+def test_operator_retries_the_next_server_and_follows_redirects() -> None:
     operator = Operator(7, [0, 1, 2], retry_ns=10, pause_ns=2)
     operator.want(Wish(add=3), now_ns=0)
     operator.on_time(10)
@@ -190,9 +190,7 @@ def apart(some: tuple[int, ...], others: tuple[int, ...]) -> set[tuple[int, int]
 
 
 @pytest.mark.parametrize("rejoins", [False, True])
-def test_who_has_forgotten_a_later_leader_confirms_no_read_of_an_earlier_one(
-    hand_cluster: Any, client: int, rejoins: bool
-) -> None:
+def test_node_that_forgot_a_later_leader_confirms_no_read(hand_cluster: Any, client: int, rejoins: bool) -> None:
     """With an empty disk it knows the founders only, and takes itself for no member. As a new member it has no promise."""
     cluster = hand_cluster(Cluster(nodes=3, spares=1), founded=True, by_decree=True, window=4, reads="index")
     cluster.start()
@@ -292,7 +290,7 @@ def test_a_leader_that_has_just_dropped_its_state_says_nothing_about_members(gro
     assert grown.agent(0).proposer.change_members(ChangeMembers(client, 2, remove=3))[0] == "not_leader"
 
 
-def test_two_operators_with_opposite_wishes_are_served_one_after_the_other(grown: Any, client: int) -> None:
+def test_opposite_requests_of_two_operators_are_served_in_turn(grown: Any, client: int) -> None:
     grown.inject((client >> 32, 0, 0, ChangeMembers(client, 1, remove=2, of=0)))
     waiting = {client: {"remove": 2}, client + 1: {"add": 2}}
     for _ in range(12):

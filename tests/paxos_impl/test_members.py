@@ -57,7 +57,7 @@ def test_a_replica_that_lost_its_disk_votes_again_after_a_decree(hand_cluster: A
     assert cluster.violations == []
 
 
-def test_a_new_member_calls_no_slot_of_its_old_self_free(hand_cluster: Any, client: int) -> None:
+def test_readmitted_node_reports_no_earlier_slot_as_free(hand_cluster: Any, client: int) -> None:
     """It has no votes there, and a snapshot from a peer takes the chosen values away before the log is cut."""
     cluster = hand_cluster(founded=True, by_decree=True, window=4)
     cluster.start()
@@ -124,7 +124,7 @@ def paused_candidate(hand_cluster: Any, client: int, **settings: Any) -> Any:
     return cluster
 
 
-def test_a_paused_candidate_cannot_use_the_promise_of_a_lost_self(hand_cluster: Any, client: int) -> None:
+def test_paused_candidate_cannot_use_a_promise_from_before_a_disk_loss(hand_cluster: Any, client: int) -> None:
     cluster = paused_candidate(hand_cluster, client, by_decree=True)
     voted = [slot for agent, kind, _, slot, _, _ in cluster.trace if (agent, kind) == (1, "accepted")]
     (rejoined,) = [slot for _, kind, _, slot, _, _ in cluster.trace if kind == "rejoined"]

@@ -59,11 +59,11 @@ def test_an_answer_does_not_change_when_the_list_grows() -> None:
         ([], [[["write", "x", "a" * 40_000], ["write", "y", "a" * 40_000]], []], "at most 65536"),
     ],
 )
-def test_what_not_every_replica_could_execute_is_refused(guard: Any, lists: Any, why: str) -> None:
+def test_invalid_multi_op_is_refused(guard: Any, lists: Any, why: str) -> None:
     assert why in (problem_with(Command(1, 1, 1, "multi", "", lists, guard)) or "")
 
 
-def test_the_store_and_the_model_of_the_checkers_answer_alike() -> None:
+def test_store_matches_the_checkers_model() -> None:
     draw = random.Random(5)
     store, model = KeyValueStore(), KeyValueModel()
     keys, texts = ("a", "b", "c"), (None, "1", "2")

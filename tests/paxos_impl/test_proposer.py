@@ -37,7 +37,7 @@ def page(start: int, slots: list[int], *, last: bool, floor: int = 0) -> Promise
 # -- promises in pages ------------------------------------------------------------------------------------------------
 
 
-def test_a_promise_counts_when_its_pages_tell_of_every_slot_asked_for() -> None:
+def test_promise_counts_when_its_pages_cover_every_slot() -> None:
     book = PromiseBook()
     book.first_slot = 5
     book.add(0, page(8, [8, 9], last=True))
@@ -73,7 +73,7 @@ def test_repeated_pages_add_nothing() -> None:
     cuts=st.lists(st.lists(st.integers(1, 30), max_size=6), min_size=1, max_size=4),
     arrivals=st.lists(st.integers(0, 1000), max_size=30),
 )
-def test_a_complete_promise_tells_every_vote(cuts: list[list[int]], arrivals: list[int]) -> None:
+def test_a_complete_promise_reports_every_vote(cuts: list[list[int]], arrivals: list[int]) -> None:
     """Several answers, each cut into pages elsewhere, arrive in any order, some not at all."""
     voted = list(range(1, 31, 2))
     pages = []
@@ -122,9 +122,7 @@ def test_a_new_leader_waits_for_all_pages(hand_cluster: Any) -> None:
 # -- slots that an acceptor has cut -----------------------------------------------------------------------------------
 
 
-def test_no_more_slots_than_the_window_are_open_and_what_waits_shares_the_next_one(
-    hand_cluster: Any, client: int
-) -> None:
+def test_window_limits_open_slots_and_waiting_commands_share_the_next(hand_cluster: Any, client: int) -> None:
     """Pipelining and batching: slots are opened without waiting for the one before, until the window is full."""
     cluster = hand_cluster(window=2, batch_commands=3)
     cluster.start()
@@ -159,7 +157,7 @@ def test_a_late_accept_of_a_cut_slot_does_not_depose_the_leader(hand_cluster: An
     assert cluster.agent(0).proposer.state == "leading"
 
 
-def test_a_leader_that_proposes_in_a_slot_cut_elsewhere_starts_phase_1_anew(hand_cluster: Any) -> None:
+def test_a_leader_that_proposes_in_a_slot_cut_elsewhere_starts_phase_1_again(hand_cluster: Any) -> None:
     """That an acceptor has cut a slot says that some value was chosen there, not that it was this leader's. Once a
     deposed leader took its own value for the chosen one and spread it."""
     cluster = hand_cluster()
@@ -172,9 +170,7 @@ def test_a_leader_that_proposes_in_a_slot_cut_elsewhere_starts_phase_1_anew(hand
 
 
 @pytest.mark.parametrize("told_by", ["acceptor", "learners"])
-def test_a_proposer_that_lives_alone_leaves_slots_that_are_cut_to_the_learners(
-    hand_cluster: Any, client: int, told_by: str
-) -> None:
+def test_classic_proposer_leaves_compacted_slots_to_the_learners(hand_cluster: Any, client: int, told_by: str) -> None:
     cluster = hand_cluster(Cluster(deployment="classic", proposers=1, acceptors=3, learners=1))
     cluster.start()
     cluster.elect(0)
@@ -198,7 +194,7 @@ def test_a_proposer_that_lives_alone_leaves_slots_that_are_cut_to_the_learners(
     assert proposer.next_slot == first + 10 and not proposer.proposals
 
 
-def test_copies_of_two_commands_of_a_client_that_come_in_turns_add_nothing(hand_cluster: Any, client: int) -> None:
+def test_alternating_retries_of_two_commands_add_nothing(hand_cluster: Any, client: int) -> None:
     """The later one is the one that its client waits for; a new leader learns of them by their next retries."""
     cluster = hand_cluster(Cluster(deployment="classic", proposers=1, acceptors=3, learners=1))
     cluster.start()
@@ -214,9 +210,7 @@ def test_copies_of_two_commands_of_a_client_that_come_in_turns_add_nothing(hand_
 
 
 @pytest.mark.parametrize(("f", "value"), [("sum", "1"), ("write", {"a": "b"})])
-def test_a_command_that_no_replica_could_execute_is_refused_at_the_door(
-    hand_cluster: Any, client: int, f: str, value: Any
-) -> None:
+def test_invalid_command_is_refused_before_it_is_proposed(hand_cluster: Any, client: int, f: str, value: Any) -> None:
     cluster = hand_cluster()
     cluster.start()
     cluster.elect(0)
@@ -231,7 +225,7 @@ def test_a_command_that_no_replica_could_execute_is_refused_at_the_door(
     assert cluster.agent(0).learner.applied == slots
 
 
-def test_the_log_of_a_proposer_alone_is_bounded_and_keeps_its_round(hand_cluster: Any) -> None:
+def test_classic_proposers_log_is_bounded_and_keeps_its_round(hand_cluster: Any) -> None:
     cluster = hand_cluster(Cluster(deployment="classic"))
     cluster.start()
     proposer = cluster.nodes[0].agent
@@ -289,7 +283,7 @@ def slow_phase_1(hand_cluster: Any, slots: int = 30) -> Any:
     return cluster
 
 
-def test_a_promise_comes_a_few_pages_at_a_time_until_all_is_told(hand_cluster: Any) -> None:
+def test_promise_is_sent_a_few_pages_at_a_time(hand_cluster: Any) -> None:
     cluster = slow_phase_1(hand_cluster)
     cluster.deliver(kind=Prepare)
     assert len(cluster.under_way(kind=Promise)) == PAGES_AT_ONCE
@@ -302,7 +296,7 @@ def test_a_promise_comes_a_few_pages_at_a_time_until_all_is_told(hand_cluster: A
     assert cluster.violations == []
 
 
-def test_the_next_ballot_goes_on_with_what_the_last_one_was_told(hand_cluster: Any) -> None:
+def test_next_ballot_reuses_the_last_ballots_pages(hand_cluster: Any) -> None:
     """Once each ballot began with nothing, and none came to its end within an election timeout."""
     cluster = slow_phase_1(hand_cluster)
     for _ in range(3):
@@ -325,7 +319,7 @@ def test_the_next_ballot_goes_on_with_what_the_last_one_was_told(hand_cluster: A
     assert cluster.violations == []
 
 
-def test_an_acceptor_that_has_voted_since_tells_everything_again(hand_cluster: Any) -> None:
+def test_an_acceptor_that_has_voted_since_reports_everything_again(hand_cluster: Any) -> None:
     cluster = slow_phase_1(hand_cluster)
     cluster.deliver(kind=Prepare)
     cluster.deliver(kind=Promise)

@@ -114,7 +114,7 @@ def test_a_new_leader_first_applies_what_others_may_have_answered(cluster: Any, 
     assert answers(cluster)[-1] == (3, "ok", "new")
 
 
-def test_a_read_stands_behind_the_writes_of_its_client(cluster: Any, client: int) -> None:
+def test_read_waits_for_its_clients_writes(cluster: Any, client: int) -> None:
     """The client has given up its write and reads."""
     cluster.request(0, Command(client, 2, cluster.session, "write", "k", "new"))
     read(cluster, client, 3)
@@ -133,7 +133,7 @@ def test_a_repeated_read_adds_nothing_and_a_new_one_replaces_it(cluster: Any, cl
     assert answers(cluster) == [(3, "ok", "old")] * 2, "its answer was lost, and it is read again"
 
 
-def test_only_so_many_reads_may_wait(hand_cluster: Any, client: int) -> None:
+def test_waiting_reads_are_bounded(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster(reads="index", queue_commands=1, window=1, batch_commands=1)
     cluster.start()
     cluster.elect(0)

@@ -37,7 +37,7 @@ def test_a_late_older_command_is_not_executed() -> None:
     assert state.store.data["l"] == [2]
 
 
-def test_a_session_id_is_its_place_in_the_log_and_is_told_again() -> None:
+def test_session_id_is_its_log_position_and_stable_on_retry() -> None:
     state = machine()
     first = state.execute(3, 2, Command(7, 0, 0, "open", ""))
     again = state.execute(9, 0, Command(7, 0, 0, "open", ""))
@@ -45,7 +45,7 @@ def test_a_session_id_is_its_place_in_the_log_and_is_told_again() -> None:
     assert first.result == again.result == 3 * 65536 + 2
 
 
-def test_the_session_unused_for_longest_goes_and_its_commands_are_not_executed() -> None:
+def test_least_recently_used_session_is_evicted() -> None:
     state = machine(2)
     one, two = open_(state, 1, 1), open_(state, 2, 2)
     append(state, 1, one, 1)
@@ -132,13 +132,13 @@ def in_epochs(session: int, *epochs: int) -> Command:
     return Command(7, 1, session, "multi", "", [[["write", "k", "v"]], []], [["epoch", "", one] for one in epochs])
 
 
-def test_every_test_for_an_epoch_counts() -> None:
+def test_every_epoch_test_in_a_guard_counts() -> None:
     state = machine()
     state.begin_epoch(5)
     assert state.execute(9, 0, in_epochs(open_(state, 7, 6), 5, 3)).status == "new_epoch"
 
 
-def test_what_was_refused_is_not_executed_when_its_epoch_comes() -> None:
+def test_refused_command_is_not_executed_when_its_epoch_begins() -> None:
     state = machine()
     early = in_epochs(open_(state, 7, 1), 5)
     assert state.execute(2, 0, early).status == "new_epoch"

@@ -79,7 +79,7 @@ def test_an_installed_snapshot_survives_a_power_cut(lagging: Any) -> None:
     assert lagging.agent(2).applied_slot() >= 20
 
 
-def test_a_crash_between_install_and_checkpoint_loses_nothing_that_was_told(lagging: Any) -> None:
+def test_crash_between_install_and_checkpoint_loses_nothing_reported(lagging: Any) -> None:
     """Until its checkpoint is durable the log does not vouch for the slots the snapshot covers."""
     tell_commit(lagging)
     while lagging.agent(2).learner.installed_slot == 0:
@@ -93,7 +93,7 @@ def test_a_crash_between_install_and_checkpoint_loses_nothing_that_was_told(lagg
     assert len(states(lagging)) == 1
 
 
-def test_duplicated_pages_do_not_breed_requests(lagging: Any) -> None:
+def test_duplicated_pages_do_not_multiply_requests(lagging: Any) -> None:
     """Once each duplicate of a page caused more requests, and a replica that lagged behind never caught up."""
     tell_commit(lagging)
     asked = 0
@@ -124,7 +124,7 @@ def test_a_lost_page_is_asked_for_again_from_the_same_peer(lagging: Any) -> None
     assert lagging.agent(2).applied_slot() == 25
 
 
-def test_a_peer_that_falls_silent_is_left_for_the_next(lagging: Any) -> None:
+def test_silent_peer_is_replaced_by_the_next(lagging: Any) -> None:
     tell_commit(lagging)
     lagging.deliver(kind=CatchUp)
     lagging.cut = {(2, 0)}
@@ -184,7 +184,7 @@ def test_an_older_snapshot_is_never_installed_over_newer_state(lagging: Any) -> 
     assert learner.applied == 25 and lagging.agent(2).state_digest() == before
 
 
-def test_a_restarted_sender_begins_the_transfer_anew(lagging: Any) -> None:
+def test_a_restarted_sender_begins_the_transfer_again(lagging: Any) -> None:
     tell_commit(lagging)
     lagging.deliver(kind=CatchUp)
     lagging.deliver(kind=SnapshotPage)

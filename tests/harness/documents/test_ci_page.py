@@ -18,7 +18,7 @@ TEXT = (ROOT / "docs" / "ci.md").read_text(encoding="utf-8")
 USED = re.findall(r"torture ([a-z]+)((?: --[a-z-]+)*)", TEXT)
 
 
-def test_enough_is_told_to_be_worth_checking() -> None:
+def test_ci_page_has_enough_commands_to_check() -> None:
     assert {name for name, _ in USED} >= {"run", "simulate", "report", "shrink", "matrix"}
 
 
@@ -31,7 +31,7 @@ def test_commands_and_options_exist(name: str, options: str) -> None:
     assert set(options.split()) <= known
 
 
-def test_files_that_it_links_to_are_there() -> None:
+def test_linked_files_exist() -> None:
     links = re.findall(
         r"\]\(([^)#:]+)\)", TEXT + (ROOT / "README.md").read_text(encoding="utf-8").replace("](docs/", "](")
     )
@@ -39,7 +39,7 @@ def test_files_that_it_links_to_are_there() -> None:
     assert [link for link in links if not (ROOT / "docs" / link).exists()] == []
 
 
-def test_the_steps_that_show_what_was_found_do_so(tmp_path: Path) -> None:
+def test_workflow_summary_steps_print_the_findings(tmp_path: Path) -> None:
     """Of the run all, and of each of the simulator's failures one annotation, in a step of its own: ten of a step are shown."""
     steps = re.findall(r"- name: (Show .*)\n *if: always\(\)\n *run: \|\n((?: {10}.*\n)+)", TEXT)
     of_ones_own_system, *steps = steps

@@ -6,6 +6,6 @@ from harness.cli import COMMANDS
 from harness.documents.commands import reference
 
 
-def test_it_tells_every_command() -> None:
+def test_reference_lists_every_command() -> None:
     text = reference()
     assert all(f"## torture {command}\n" in text for command in COMMANDS)

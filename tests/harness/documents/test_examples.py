@@ -26,7 +26,7 @@ def test_examples_print_what_is_shown(page: Path, tmp_path: Path) -> None:
     check_examples(page.read_text(encoding="utf-8"), tmp_path, code=DOCS.parent)
 
 
-def test_a_pattern_forgives_numbers_and_nothing_else() -> None:
+def test_output_pattern_ignores_only_numbers() -> None:
     shown = "killed 12 of 40  [0af3]\n  …\nend\n"
     assert re.fullmatch(pattern(shown), "killed 7 of 1,000  [99]\nmore\nand more\nend\n")
     assert not re.fullmatch(pattern(shown), "killed 7 of 1,000  [99]\nmore\n")

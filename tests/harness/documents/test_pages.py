@@ -35,7 +35,7 @@ def test_a_generated_page_is_not_stale(name: str) -> None:
 
 
 @pytest.mark.parametrize("page", EVERY_PAGE, ids=[path.name for path in EVERY_PAGE])
-def test_links_lead_somewhere(page: Path) -> None:
+def test_links_resolve(page: Path) -> None:
     for target, heading in LINK.findall(page.read_text(encoding="utf-8")):
         there = page.parent / target if target else page
         assert there.exists(), target
@@ -69,7 +69,7 @@ def test_commands_and_options_exist(page: Path) -> None:
 
 
 @pytest.mark.parametrize("page", HAND_WRITTEN, ids=[path.name for path in HAND_WRITTEN])
-def test_files_that_it_names_exist(page: Path) -> None:
+def test_files_named_in_pages_exist(page: Path) -> None:
     """But for those that a reader makes."""
     text = page.read_text(encoding="utf-8")
     made = re.findall(r"<!-- file: (\S+) -->", text)
@@ -92,7 +92,7 @@ def test_the_architecture_has_every_folder_of_the_harness() -> None:
     assert {name for name in folders if f"`harness/{name}/`" not in text} == set()
 
 
-def test_a_table_is_written_anew_in_its_place() -> None:
+def test_fill_regenerates_a_table_in_place() -> None:
     text = "before\n<!-- table: targets -->\nold\n<!-- end of table -->\nbehind\n"
     made = fill(text)
     assert "| `leader` |" in made and "old" not in made and made.startswith("before\n") and made.endswith("behind\n")
@@ -101,5 +101,5 @@ def test_a_table_is_written_anew_in_its_place() -> None:
         fill(text.replace("targets", "nothing"))
 
 
-def test_what_would_end_a_cell_is_escaped() -> None:
+def test_pipe_in_a_table_cell_is_escaped() -> None:
     assert markdown(("a",), [("x | ``y``\nz",)]) == "| a |\n| --- |\n| x \\| `y` z |\n"

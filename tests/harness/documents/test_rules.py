@@ -10,7 +10,7 @@ from harness.documents.rules import Rule, judges, rules_of
 ROOT = Path(__file__).parents[3]
 
 
-def test_every_rule_that_is_named_in_the_code_is_told_of() -> None:
+def test_every_rule_in_the_code_is_documented() -> None:
     told = {name for _, _, rules in judges() for rule in rules for name in rule.names}
     folders = (
         "checkers",
@@ -26,7 +26,7 @@ def test_every_rule_that_is_named_in_the_code_is_told_of() -> None:
     assert named - told == set()
 
 
-def test_bullets_may_be_long_and_of_several_rules() -> None:
+def test_rule_bullets_may_span_lines_and_name_several_rules() -> None:
     text = """Something.
 
 Rules (their source)

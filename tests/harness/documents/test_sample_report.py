@@ -13,7 +13,7 @@ from harness.documents.sample_report import KEPT, TARGET, write_sample
 
 
 @pytest.mark.slow
-def test_the_sample_is_the_same_each_time_and_tells_of_no_machine(tmp_path: Path) -> None:
+def test_sample_report_is_deterministic_and_machine_independent(tmp_path: Path) -> None:
     for name in ("one", "other"):
         assert write_sample(tmp_path / name) == []
     for name in KEPT:
@@ -24,7 +24,7 @@ def test_the_sample_is_the_same_each_time_and_tells_of_no_machine(tmp_path: Path
         assert made == (TARGET / name).read_bytes(), f"{name} is stale: python -m harness.documents.sample_report"
 
 
-def test_the_committed_sample_is_whole_and_small() -> None:
+def test_committed_sample_is_complete_and_small() -> None:
     assert sorted(path.name for path in TARGET.iterdir()) == sorted(KEPT)
     assert (TARGET / "report.html").stat().st_size < 400_000
     page = (TARGET / "report.html").read_text(encoding="utf-8")

@@ -19,14 +19,14 @@ def unsaid(text: str) -> None:
     raise AssertionError(text)
 
 
-def test_maelstroms_own_first_word_is_left_out() -> None:
+def test_leading_test_word_is_dropped() -> None:
     assert maelstrom_words(["test", "-w", "echo"], OPTIONS, unsaid) == ["-w", "echo"]
 
 
 @pytest.mark.parametrize(
     ("word", "meant"), [("–-nemesis", "--nemesis"), ("—nemesis=pause", "--nemesis=pause"), ("–w", "-w")]
 )
-def test_a_long_dash_is_read_as_hyphens_and_told(word: str, meant: str) -> None:
+def test_long_dash_is_read_as_hyphens_with_a_note(word: str, meant: str) -> None:
     told: list[str] = []
     assert maelstrom_words(["--bin", "n", word, "partition"], OPTIONS, told.append)[2] == meant
     assert "long dash" in told[0]
@@ -42,19 +42,19 @@ def test_a_long_dash_is_read_as_hyphens_and_told(word: str, meant: str) -> None:
         (["serve"], "store/index.html"),
     ],
 )
-def test_a_flag_that_would_be_ignored(words: list[str], told: str) -> None:
+def test_flag_that_would_be_ignored_is_refused(words: list[str], told: str) -> None:
     with pytest.raises(UserError, match=told):
         maelstrom_words(words, OPTIONS, unsaid)
 
 
-def test_maelstroms_first_word_in_another_place() -> None:
+def test_misplaced_test_word_is_explained() -> None:
     told: list[str] = []
     words = ["--bin", "n", "test", "-w", "echo"]
     assert maelstrom_words(words, OPTIONS, told.append) == words
     assert "your program" in told[0]
 
 
-def test_words_for_the_program_are_its_own() -> None:
+def test_program_arguments_are_passed_through() -> None:
     for words in (["--bin", "n", "--", "–x", "node-count"], ["--bin", "n", ""]):
         assert maelstrom_words(words, OPTIONS, unsaid) == words
 
@@ -70,7 +70,7 @@ def test_words_for_the_program_are_its_own() -> None:
         (b"PK\x03\x04", 0o644, "-- -jar"),
     ],
 )
-def test_a_program_that_cannot_start(tmp_path: Path, text: bytes, mode: int, told: str) -> None:
+def test_program_that_cannot_start_is_explained(tmp_path: Path, text: bytes, mode: int, told: str) -> None:
     program = tmp_path / "node.py"
     program.write_bytes(text)
     program.chmod(mode)
@@ -86,7 +86,7 @@ def test_a_program_that_cannot_start(tmp_path: Path, text: bytes, mode: int, tol
         ("node", "for line in sys.stdin:\n    print(line)", "#!"),
     ],
 )
-def test_a_text_that_no_shell_reads(name: str, text: str, told: str, tmp_path: Path) -> None:
+def test_file_that_no_shell_can_run_is_refused(name: str, text: str, told: str, tmp_path: Path) -> None:
     program = tmp_path / name
     program.write_text(text)
     program.chmod(0o755)
@@ -94,7 +94,7 @@ def test_a_text_that_no_shell_reads(name: str, text: str, told: str, tmp_path: P
         command_at(str(program))
 
 
-def test_a_shell_runs_what_does_not_say_who_runs_it(tmp_path: Path) -> None:
+def test_script_without_shebang_runs_in_a_shell(tmp_path: Path) -> None:
     """Also an archive of Java behind a few lines of shell, as build tools write it."""
     script, archive = tmp_path / "node", tmp_path / "node.jar"
     script.write_text('exec python3 "$(dirname "$0")/node.py"\n')
@@ -106,17 +106,17 @@ def test_a_shell_runs_what_does_not_say_who_runs_it(tmp_path: Path) -> None:
         assert command_at(str(program)) == ("/bin/sh", str(program))
 
 
-def test_a_program_and_its_arguments_in_one_word() -> None:
+def test_program_and_arguments_in_one_word_are_explained() -> None:
     with pytest.raises(UserError, match=r"--bin python3 … -- -u node\.py"):
         program_at("python3 -u node.py")
 
 
-def test_a_program_that_is_not_there(tmp_path: Path) -> None:
+def test_missing_program_is_explained(tmp_path: Path) -> None:
     with pytest.raises(UserError, match="no such program"):
         program_at(str(tmp_path / "node.py"))
 
 
-def test_the_reason_stands_before_the_places_in_the_code(tmp_path: Path) -> None:
+def test_crash_reason_comes_before_the_stack_trace(tmp_path: Path) -> None:
     log = tmp_path / "n0.1.log"
     places = [f"    0.204 \tat Node.step{number}(Node.java:{number})" for number in range(50)]
     log.write_text("\n".join(["    0.203 Exception in thread main: no such host", *places, "    0.204 \t... 3 more"]))
@@ -133,7 +133,7 @@ def test_the_reason_stands_before_the_places_in_the_code(tmp_path: Path) -> None
         (b'{"src":"n0","dest":"c1","body":{},"type":"echo_ok"}', "envelope", "into the body"),
     ],
 )
-def test_a_line_that_is_no_message(line: bytes, kind: str, told: str) -> None:
+def test_line_that_is_not_a_message_is_explained(line: bytes, kind: str, told: str) -> None:
     found = why_wrong(line)
     assert found[0] == kind
     assert told in found[1]

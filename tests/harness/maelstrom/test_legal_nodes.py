@@ -40,7 +40,7 @@ def run(tmp_path: Path, workload: str, handler: str, *words: str) -> dict[str, A
     return maelstrom(tmp_path, workload, *words, "--", str(tmp_path / "node.py"), program=sys.executable)
 
 
-def test_any_body_between_nodes_and_stray_messages_to_clients(tmp_path: Path) -> None:
+def test_arbitrary_peer_bodies_and_stray_client_messages_are_legal(tmp_path: Path) -> None:
     handler = """
     if "news" in body:
         state[body["news"]] = True
@@ -55,7 +55,7 @@ def test_any_body_between_nodes_and_stray_messages_to_clients(tmp_path: Path) ->
     assert (said["verdict"], said["mistakes"]) == ("PASS", []), said
 
 
-def test_a_request_forwarded_to_a_service(tmp_path: Path) -> None:
+def test_request_forwarded_to_a_service_is_legal(tmp_path: Path) -> None:
     said = run(tmp_path, "lin-kv", '\n    send("lin-kv", body, message["src"])\n')
     assert (said["verdict"], said["maelstrom"]["verdict"]) == ("PASS", "valid"), said
 

@@ -44,7 +44,7 @@ def arguments(workload: str) -> tuple[str, ...]:
     return ("--", "--counts") if workload.endswith("counter") else ("--",)
 
 
-def test_an_echo(tmp_path: Path) -> None:
+def test_echo_node_passes(tmp_path: Path) -> None:
     said = maelstrom(tmp_path, "echo")
     assert (said["verdict"], said["mistakes"]) == ("PASS", []), said
     assert said["counts"]["by_f"]["echo"] > 5
@@ -55,7 +55,7 @@ def test_an_echo(tmp_path: Path) -> None:
     assert asked == answered == said["counts"]["by_type"]["ok"]
 
 
-def test_a_partition_takes_nothing_from_nodes_that_never_talk(tmp_path: Path) -> None:
+def test_partition_has_no_effect_on_nodes_that_never_talk(tmp_path: Path) -> None:
     said = maelstrom(tmp_path, "unique-ids", "--nemesis", "partition", "--time-limit", "1.5")
     assert (said["verdict"], said["available"], said["maelstrom"]["verdict"]) == ("PASS", True, "valid"), said
 
@@ -70,7 +70,7 @@ def test_a_partition_takes_nothing_from_nodes_that_never_talk(tmp_path: Path) ->
         (["-w", "echo", "--bin", "no-such-program"], 255),
     ],
 )
-def test_maelstroms_exit_codes(words: list[str], code: int, tmp_path: Path) -> None:
+def test_like_maelstrom_uses_its_exit_codes(words: list[str], code: int, tmp_path: Path) -> None:
     given = ["maelstrom", "test", "--like-maelstrom", "--store", str(tmp_path)]
     done = CliRunner().invoke(torture, [*given, *words], standalone_mode=False)
     assert (done.return_value if done.exit_code == 0 else done.exit_code) == code, done.output
@@ -80,7 +80,7 @@ def test_maelstroms_exit_codes(words: list[str], code: int, tmp_path: Path) -> N
     ("words", "told"),
     [((), "flush standard output after each message"), (("--one-line",), "does not end with a newline")],
 )
-def test_an_answer_to_init_that_does_not_come(words: tuple[str, ...], told: str, tmp_path: Path) -> None:
+def test_missing_init_reply_is_reported(words: tuple[str, ...], told: str, tmp_path: Path) -> None:
     program = str(Path(NODE).with_name("unflushed.py"))
     given = ["maelstrom", "-w", "echo", "--bin", program, "--node-count", "1", "--store", str(tmp_path)]
     done = CliRunner().invoke(torture, [*given, "--", *words])
@@ -94,7 +94,7 @@ def test_a_wrong_in_reply_to_names_the_request_that_was_made(tmp_path: Path) -> 
     assert "init was answered with type 'init_ok' and in_reply_to 2" in str(done.exception)
 
 
-def test_who_prints_before_init_is_told_that_and_nothing_else(tmp_path: Path) -> None:
+def test_output_before_init_is_the_only_error_reported(tmp_path: Path) -> None:
     """Maelstrom does not listen to it any more, so its answer to init is missed."""
     program = tmp_path / "node"
     program.write_text(f"#!/bin/sh\necho starting up\nexec {NODE}\n")
@@ -107,14 +107,14 @@ def test_who_prints_before_init_is_told_that_and_nothing_else(tmp_path: Path) ->
 
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", WORKLOADS)
-def test_a_right_node_passes(workload: str, tmp_path: Path) -> None:
+def test_correct_node_passes(workload: str, tmp_path: Path) -> None:
     said = maelstrom(tmp_path, workload, *arguments(workload))
     assert (said["verdict"], said["mistakes"]) == ("PASS", []), said
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", WORKLOADS)
-def test_a_wrong_node_is_found(workload: str, tmp_path: Path) -> None:
+def test_buggy_node_is_found(workload: str, tmp_path: Path) -> None:
     wrong = {"echo": "--deaf", "unique-ids": "--twice"}.get(workload, "--alone")
     said = maelstrom(tmp_path, workload, "--time-limit", "2", *arguments(workload), wrong)
     assert said["verdict"] == "FAIL", said

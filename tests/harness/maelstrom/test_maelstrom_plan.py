@@ -22,7 +22,7 @@ def plan_of(*words: str) -> tuple[Plan, list[str]]:
 @pytest.mark.parametrize(
     ("limit_s", "interval_s", "count"), [(10, 10, 1), (20, 10, 1), (60, 10, 3), (5, 1, 2), (0.5, 10, 1)]
 )
-def test_every_fault_lasts(limit_s: float, interval_s: float, count: int) -> None:
+def test_every_fault_has_a_duration(limit_s: float, interval_s: float, count: int) -> None:
     plan, _ = plan_of("--nemesis", "partition", "--time-limit", str(limit_s), "--nemesis-interval", str(interval_s))
     assert len(plan.faults) == count
     assert all(2.1 * (fault.duration_ns or 0) > min(interval_s, limit_s / 3) * SECOND for fault in plan.faults)
@@ -38,7 +38,7 @@ def test_settings_of_transactions() -> None:
     assert told == []
 
 
-def test_what_means_nothing_is_said() -> None:
+def test_options_without_effect_are_reported() -> None:
     _, told = plan_of("-w", "echo", "--key-count", "3", "--node-count", "1", "--nemesis", "partition")
     assert [text.split()[0] for text in told] == ["--nemesis", "--key-count"]
 

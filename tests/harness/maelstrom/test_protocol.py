@@ -39,7 +39,9 @@ def mistake(kind: str) -> FaultEvent:
         ([asked("echo", "ok"), asked("echo", "info", "BadAnswer: no echo")], [], ["protocol/wrong-answer"]),
     ],
 )
-def test_what_breaks_the_protocol(calls: list[Call], notes: list[FaultEvent], rules: list[str], tmp_path: Path) -> None:
+def test_protocol_violations_are_reported(
+    calls: list[Call], notes: list[FaultEvent], rules: list[str], tmp_path: Path
+) -> None:
     assert judge(tmp_path, calls, *notes) == rules
 
 

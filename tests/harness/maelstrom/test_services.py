@@ -16,7 +16,7 @@ def ask(services: Services, name: str, caller: str = "n0", **body: Any) -> dict[
 
 
 @pytest.mark.parametrize("name", ["lin-kv", "seq-kv"])
-def test_one_store(name: str) -> None:
+def test_lin_kv_is_a_single_store(name: str) -> None:
     services = Services(1)
     assert ask(services, name, type="read", key="x")["code"] == MISSING
     assert ask(services, name, type="cas", key="x", **{"from": 0, "to": 1})["code"] == MISSING
@@ -46,12 +46,12 @@ def test_last_write_wins_shows_old_values_for_a_while() -> None:
     assert answers[-1] == 1
 
 
-def test_timestamps_rise() -> None:
+def test_timestamps_increase() -> None:
     services = Services(1)
     assert [ask(services, "lin-tso", type="ts")["ts"] for _ in range(3)] == [0, 1, 2]
 
 
-def test_topologies() -> None:
+def test_topologies_give_the_expected_neighbours() -> None:
     names = [f"n{number}" for number in range(5)]
     assert neighbours("grid", names)["n1"] == ["n0", "n2", "n4"]
     assert neighbours("line", names)["n4"] == ["n3"]
@@ -59,7 +59,7 @@ def test_topologies() -> None:
     assert neighbours("total", names)["n0"] == names[1:]
 
 
-def test_a_setting_reads_what_it_writes() -> None:
+def test_setting_round_trips() -> None:
     words = ("broadcast", "topology=line", "latency=100", "./node.py", "latency=2")
     setting = read_setting(words)
     assert (setting.latency_ms, setting.command) == (100, ("./node.py", "latency=2"))

@@ -39,7 +39,7 @@ for line in sys.stdin:
 
 
 @pytest.mark.parametrize(("program", "works"), [(SLEEPS, False), (WORKS, True), (ANOTHER_THREAD_WORKS, True)])
-def test_who_is_at_work(program: str, works: bool) -> None:
+def test_busy_node_is_detected_during_start(program: str, works: bool) -> None:
     """As in a JVM, whose first thread only waits for another."""
     command = [sys.executable, "-c", f"print('here', flush=True)\n{program}"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as running:

@@ -31,7 +31,7 @@ def test_virtual_time_finds_losses_and_raises_no_false_alarm() -> None:
     assert "election timeout × 1.2" in table(found)
 
 
-def test_an_interrupt_ends_all_of_it() -> None:
+def test_interrupt_ends_the_calibration() -> None:
     """Not only the measurement that is under way."""
     finished: list[int] = []
 
@@ -43,7 +43,7 @@ def test_an_interrupt_ends_all_of_it() -> None:
     assert found.interrupted and len(finished) == 1
 
 
-def test_the_clock_on_a_quiet_machine_finds_losses_and_raises_no_false_alarm() -> None:
+def test_quiet_machine_finds_losses_without_false_alarms() -> None:
     found = calibrate_wall(runs(0.03), pairs=12, comparisons=40)
     assert found.false_alarms.times <= 1
     assert {rate.what: rate.share >= 0.8 for rate in found.power if rate.what.endswith("operation + 20%")} == {
@@ -52,7 +52,7 @@ def test_the_clock_on_a_quiet_machine_finds_losses_and_raises_no_false_alarm() -
     assert "60 real runs" in table(found)
 
 
-def test_the_clock_on_a_noisy_machine_says_that_it_cannot_tell() -> None:
+def test_noisy_machine_is_inconclusive() -> None:
     found = calibrate_wall(runs(0.6), pairs=12, comparisons=20)
     assert found.cannot_tell.share > 0.9
     assert found.false_alarms.times <= 1
@@ -63,7 +63,7 @@ def test_too_few_runs_are_refused() -> None:
         calibrate_wall(runs(0.03, 7), pairs=12, comparisons=1)
 
 
-def test_a_rate_has_the_interval_of_wilson() -> None:
+def test_rate_has_a_wilson_interval() -> None:
     low, high = Rate("", 0, 1000).interval
     assert low == 0.0 and high == pytest.approx(0.0038, abs=1e-4)
     low, high = Rate("", 50, 100).interval

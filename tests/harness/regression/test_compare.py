@@ -88,7 +88,7 @@ def test_real_runs_take_turns_base_head_head_base(fake: Fake, plans: Path) -> No
     assert [one.kind for one in result.comparisons] == ["wall clock"]
 
 
-def test_the_clock_is_advisory_unless_it_is_made_hard(fake: Fake, plans: Path) -> None:
+def test_wall_time_is_advisory_by_default(fake: Fake, plans: Path) -> None:
     fake.slower = 1.6
     advisory, hard = compared(plans), compared(plans, hard_wall=True)
     assert advisory.exit_code == 0
@@ -105,7 +105,7 @@ def test_virtual_time_is_hard_and_both_measure_the_same_plans(fake: Fake, plans:
     assert (result.base, result.head) == ("old (abc)", "new (abc)")
 
 
-def test_a_broken_rule_of_head_ends_it_and_one_of_base_leaves_it_open(fake: Fake, plans: Path) -> None:
+def test_violation_in_head_fails_and_in_base_is_inconclusive(fake: Fake, plans: Path) -> None:
     broke = {"broken": [{"what": "plan 1", "rule": "agreement/x", "sentence": "Two.", "run_directory": ""}]}
     fake.fails = {("new", "gate"): Answer(1, broke, "")}
     result = compared(plans)
@@ -131,7 +131,7 @@ def test_a_violation_in_a_real_run_of_head_is_final(fake: Fake, plans: Path) -> 
     assert fake.asked.count(("new", "run")) == 1, "nothing is tried again"
 
 
-def test_a_real_run_that_could_not_be_made_cannot_tell(fake: Fake, plans: Path) -> None:
+def test_failed_real_run_is_inconclusive(fake: Fake, plans: Path) -> None:
     fake.fails = {("old", "run"): Answer(70, {"sentence": "The harness broke: no memory"}, "")}
     result = compared(plans, virtual=False)
     assert result.exit_code == 3
@@ -156,7 +156,7 @@ def written_run(directory: Path, started: int, latency: int = 700_000, rule: str
     return directory
 
 
-def test_what_a_path_holds(tmp_path: Path, plans: Path) -> None:
+def test_recorded_recognises_baselines_and_runs(tmp_path: Path, plans: Path) -> None:
     for number in (2, 0, 1):
         written_run(tmp_path / "store" / "test" / f"run{number}", started=number)
     write_baseline(tmp_path / "b.json", "x", 1, FIGURES)
@@ -214,7 +214,7 @@ def test_a_recorded_run_of_head_that_broke_a_rule_ends_with_1(tmp_path: Path) ->
 # Runs to calibrate with.
 
 
-def test_runs_to_calibrate_with_are_kept_and_go_on(fake: Fake, tmp_path: Path) -> None:
+def test_calibration_runs_are_stored_and_resumed(fake: Fake, tmp_path: Path) -> None:
     kept = tmp_path / "runs.jsonl"
     first = repeated_runs(tmp_path, 3, SECOND, lambda text: None, kept)
     again = repeated_runs(tmp_path, 5, SECOND, lambda text: None, kept)

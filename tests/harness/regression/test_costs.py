@@ -26,7 +26,7 @@ def loads(prices: list[int]) -> list[Load]:
     ]
 
 
-def test_the_prices_are_those_that_the_loads_were_made_with() -> None:
+def test_fit_recovers_the_true_prices() -> None:
     prices = [11_000, 1800, 33_000, 9700, 12_000]
     assert list(fit(loads(prices)).values()) == prices
 

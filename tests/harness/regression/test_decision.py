@@ -87,14 +87,14 @@ def test_equal_figures_are_no_regression_and_counted(base: list[Figures]) -> Non
 @pytest.mark.parametrize(
     ("metric", "field"), [(RECOVERY, "recovery_ns"), (P99, "p99_ns"), (MESSAGES, "messages")], ids=str
 )
-def test_a_loss_of_a_fifth_is_found_in_its_own_metric_alone(
+def test_twenty_percent_loss_is_found_only_in_its_metric(
     base: list[Figures], head: list[Figures], metric: str, field: str
 ) -> None:
     found = compare_virtual(base, [with_more(field, 1.2)(one) for one in head])
     assert found.having("worse") == [metric]
 
 
-def test_a_fifth_more_operations_lost_is_found(base: list[Figures], head: list[Figures]) -> None:
+def test_twenty_percent_more_lost_operations_is_found(base: list[Figures], head: list[Figures]) -> None:
     worse = [Figures(*(*_fields(one)[:-1], one.wanted - round(1.2 * (one.wanted - one.succeeded)))) for one in head]
     assert compare_virtual(base, worse).having("worse") == [LOST]
 
@@ -106,17 +106,19 @@ def _fields(one: Figures) -> tuple[int, ...]:
 
 
 @pytest.mark.parametrize(("field", "factor"), [("recovery_ns", 1.03), ("p99_ns", 1.03), ("messages", 1.01)])
-def test_a_loss_below_the_floor_is_none(base: list[Figures], head: list[Figures], field: str, factor: float) -> None:
+def test_loss_below_the_limit_is_no_regression(
+    base: list[Figures], head: list[Figures], field: str, factor: float
+) -> None:
     assert compare_virtual(base, [with_more(field, factor)(one) for one in head]).having("worse") == []
 
 
-def test_a_gain_is_told_and_is_no_regression(base: list[Figures], head: list[Figures]) -> None:
+def test_a_gain_is_reported_and_is_no_regression(base: list[Figures], head: list[Figures]) -> None:
     found = compare_virtual(base, [with_more("recovery_ns", 0.7)(one) for one in head])
     assert found.having("better") == [RECOVERY]
     assert found.having("worse") == []
 
 
-def test_a_loss_in_a_few_plans_alone_is_no_regression_but_in_all_is(base: list[Figures], head: list[Figures]) -> None:
+def test_loss_must_affect_most_plans_to_be_a_regression(base: list[Figures], head: list[Figures]) -> None:
     few = [with_more("recovery_ns", 2.0)(one) if place < 6 else one for place, one in enumerate(head)]
     assert compare_virtual(base, few).having("worse") == []
 
@@ -133,7 +135,7 @@ def test_plans_that_never_recover_are_counted_plan_by_plan(base: list[Figures], 
     assert NEVER not in compare_virtual(never(base, 12), head).having("worse")
 
 
-def test_a_plan_without_a_value_is_left_out_and_too_few_plans_cannot_tell(base: list[Figures]) -> None:
+def test_plans_without_values_are_omitted_and_too_few_are_inconclusive(base: list[Figures]) -> None:
     from msgspec.structs import replace
 
     blind = [replace(one, recovered=0, recovery_ns=0) if place else one for place, one in enumerate(base)]
@@ -143,7 +145,7 @@ def test_a_plan_without_a_value_is_left_out_and_too_few_plans_cannot_tell(base: 
     assert found[P99].decision == "same"
 
 
-def test_what_is_too_noisy_cannot_be_told() -> None:
+def test_noisy_figures_are_inconclusive() -> None:
     base, head = plan_figures(Random(1), 3.0)[:12], plan_figures(Random(2), 3.0)[:12]
     found = by_name(compare_virtual(base, head))
     assert found[RECOVERY].decision == "unknown"
@@ -165,7 +167,7 @@ def runs(random: Random, noise: float, slower: float = 1.0, count: int = 12) -> 
     return [WallFigures(near(20_000) / slower, near(0.7e6) * slower, near(2e6) * slower) for _ in range(count)]
 
 
-def test_the_clock_sees_a_fifth_on_a_quiet_machine_and_nothing_where_nothing_is() -> None:
+def test_wall_time_finds_twenty_percent_and_no_false_loss() -> None:
     random = Random(3)
     seen = [compare_wall(runs(random, 0.03), runs(random, 0.03, 1.2)).having("worse") for _ in range(40)]
     cried = [compare_wall(runs(random, 0.03), runs(random, 0.03)).having("worse") for _ in range(40)]
@@ -173,7 +175,7 @@ def test_the_clock_sees_a_fifth_on_a_quiet_machine_and_nothing_where_nothing_is(
     assert sum(map(bool, cried)) <= 1
 
 
-def test_the_clock_cannot_tell_when_base_against_base_is_too_noisy() -> None:
+def test_wall_time_is_inconclusive_when_base_is_noisy() -> None:
     found = compare_wall(runs(Random(4), 0.5), runs(Random(5), 0.5))
     assert found.having("unknown") == ["time per operation", "latency p50", "latency p99"]
     assert "base against base shows" in found.findings[0].sentence
@@ -220,7 +222,7 @@ def result(*decisions: tuple[str, bool], **more: object) -> GateResult:
         ),
     ],
 )
-def test_safety_outranks_a_loss_and_a_loss_outranks_not_knowing(
+def test_violation_outranks_loss_and_loss_outranks_inconclusive(
     found: GateResult, code: int, verdict: str, words: str
 ) -> None:
     assert (found.exit_code, found.verdict) == (code, verdict)

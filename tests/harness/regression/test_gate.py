@@ -77,7 +77,7 @@ def test_the_stored_plans_can_be_run_and_are_enough() -> None:
     assert PLANS.stat().st_size < 250_000
 
 
-def test_the_baseline_is_of_the_stored_plans() -> None:
+def test_baseline_matches_the_stored_plans() -> None:
     baseline = read_baseline(BASELINE)
     assert baseline.plans_hash == hash_of_plans(PLANS), "renew it: --write-baseline"
     assert (len(baseline.figures), baseline.salts) == (len(read_plans(PLANS)), SALTS)
@@ -106,7 +106,7 @@ def test_a_salt_changes_the_random_streams_and_no_fault() -> None:
         ('{"faults": []}\n{"faults": [{"kind": "kil", "at_ns": 1}]}\n', "line 2"),
     ],
 )
-def test_a_bad_file_of_plans_says_where(tmp_path: Path, text: str, words: str) -> None:
+def test_bad_plans_file_error_gives_the_line(tmp_path: Path, text: str, words: str) -> None:
     path = tmp_path / "plans.jsonl"
     path.write_text(text)
     with pytest.raises((UserError, PlanError), match=words):
@@ -166,7 +166,7 @@ def test_a_broken_rule_ends_with_1_and_is_kept_to_be_replayed(stored: tuple[Path
     )[: len([one for one in result.broken if one.run_directory])]
 
 
-def test_a_baseline_of_other_plans_cannot_tell(stored: tuple[Path, Path], plans: list[Plan]) -> None:
+def test_baseline_of_other_plans_is_inconclusive(stored: tuple[Path, Path], plans: list[Plan]) -> None:
     write_plans([replace(plan, seed=plan.seed + 100) for plan in plans], stored[0])
     result = gate(*stored)
     assert result.exit_code == 3
@@ -181,7 +181,7 @@ def test_a_hang_is_kept_as_a_plan_alone(plans: list[Plan], tmp_path: Path) -> No
     assert {path.name for path in Path(broken.run_directory).iterdir()} == {"plan.json"}
 
 
-def test_a_worker_that_dies_is_a_fault_of_the_harness(plans: list[Plan], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_worker_that_dies_is_a_harness_error(plans: list[Plan], monkeypatch: pytest.MonkeyPatch) -> None:
     import os
 
     monkeypatch.setattr("harness.regression.gate.measure", lambda plan: os._exit(9))

@@ -21,19 +21,19 @@ def event(edge: str, fault: int, time_ns: int, targets: tuple[str, ...] = ("r0",
     return FaultEvent(time_ns, edge, fault, "kill", targets, {})  # type: ignore[arg-type]
 
 
-def test_the_recovery_of_a_fault_is_the_longest_wait_from_before_it_to_the_first_success_after_its_heal() -> None:
+def test_recovery_is_the_longest_wait_until_the_first_success_after_the_heal() -> None:
     successes = [100, 180, 200, 500, 520, 700, 900]
     assert recoveries([(210, 600)], successes, 1000) == ([300], 0)
     assert recoveries([(210, 400)], successes, 1000) == ([300], 0)
     assert recoveries([(50, 60)], successes, 1000) == ([100], 0), "nothing succeeded before: from the very begin"
 
 
-def test_a_fault_after_which_nothing_succeeds_while_the_load_lasts_never_recovered() -> None:
+def test_fault_without_a_later_success_never_recovered() -> None:
     assert recoveries([(210, 600), (750, 950)], [100, 700, 900], 1000) == ([600], 1)
     assert recoveries([(210, 600)], [100, 700], until_ns=650) == ([], 1)
 
 
-def test_episodes_end_with_the_final_heal_and_weather_is_none() -> None:
+def test_episodes_end_at_the_final_heal_and_omit_permanent_faults() -> None:
     rows = [
         event("begin", 0, 0),
         event("begin", 1, 10),
@@ -61,18 +61,18 @@ def test_measuring_twice_gives_the_same() -> None:
     assert measure(KILL) == measure(KILL)
 
 
-def test_who_waits_for_an_election_twice_as_long_recovers_later() -> None:
+def test_doubled_election_timeout_slows_recovery() -> None:
     slow = replace(KILL, timing=replace(KILL.timing, election_timeout_ns=2 * KILL.timing.election_timeout_ns))
     before, after = measure(KILL).figures, measure(slow).figures
     assert before.recovered == after.recovered == 1
     assert after.recovery_ns > 1.3 * before.recovery_ns
 
 
-def test_a_broken_rule_is_told() -> None:
+def test_a_broken_rule_is_reported() -> None:
     assert measure(replace(KILL, mutant=Plant("P01", hash_of(find("P01"))))).rule
 
 
-def test_pooling_adds() -> None:
+def test_pooling_sums_the_figures() -> None:
     one = Figures(1, 2, 3, 0, 5, 1, 7, 8, 9, 10)
     assert pooled([one, one]) == Figures(2, 4, 6, 0, 10, 2, 14, 16, 18, 20)
     assert pooled([]) == NOTHING

@@ -64,7 +64,7 @@ def test_a_dot_is_the_working_tree_as_it_stands(repository: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["no-such-branch", "--help", ""])
-def test_an_unknown_revision_is_a_mistake_of_the_user(repository: Path, name: str) -> None:
+def test_an_unknown_revision_is_a_user_error(repository: Path, name: str) -> None:
     with pytest.raises(UserError, match="name a commit"), checked_out(name, repository):
         pass
 
@@ -81,12 +81,12 @@ def test_a_revision_without_this_project_cannot_be_run(repository: Path) -> None
         pass
 
 
-def test_what_does_not_end_is_a_fault_of_the_harness(repository: Path) -> None:
+def test_hanging_revision_is_a_harness_error(repository: Path) -> None:
     with checked_out(".", repository) as revision, pytest.raises(HarnessFault, match="did not end"):
         ask(revision, ["slow"], 0.5)
 
 
-def test_a_comparison_in_a_hook_leaves_the_commit_alone_that_is_being_made(repository: Path) -> None:
+def test_comparison_in_a_git_hook_leaves_the_commit_untouched(repository: Path) -> None:
     """Git tells a hook by GIT_INDEX_FILE and GIT_DIR what it is committing."""
     hook = repository / ".git" / "hooks" / "pre-commit"
     compare = (

@@ -31,20 +31,20 @@ def broken() -> GateResult:
     return GateResult("v1", "v2", 3, (Broken("plan 1, salt 0", "agreement/two-values", EVIL, "store/x"),), ())
 
 
-def test_the_terminal_tells_every_metric_and_how_it_was_decided(worse: GateResult) -> None:
+def test_the_terminal_reports_every_metric_and_how_it_was_decided(worse: GateResult) -> None:
     text = "\n".join(lines(worse))
     assert "600 runs checked, 0 broke a rule" in text
     assert "✕ recovery time" in text and "worse: +4" in text
     assert "wall clock, advisory" in text and "✕ time per operation" in text
 
 
-def test_the_terminal_tells_how_to_run_a_broken_plan_again(broken: GateResult) -> None:
+def test_the_terminal_reports_how_to_run_a_broken_plan_again(broken: GateResult) -> None:
     text = "\n".join(lines(broken))
     assert "torture replay store/x" in text
     assert "\x1b" not in text
 
 
-def test_junit_fails_for_hard_losses_and_only_tells_advisory_ones(worse: GateResult) -> None:
+def test_junit_fails_for_hard_losses_and_only_reports_advisory_ones(worse: GateResult) -> None:
     root = ET.fromstring(junit_xml(worse))
     assert root.get("failures") == "1"
     failed = [case.get("name") for case in root.iter("testcase") if case.find("failure") is not None]
@@ -63,14 +63,14 @@ def test_junit_has_an_error_for_what_could_not_be_compared() -> None:
     assert root.get("errors") == "1"
 
 
-def test_markdown_is_a_table_that_foreign_text_cannot_break(worse: GateResult, broken: GateResult) -> None:
+def test_markdown_table_escapes_user_text(worse: GateResult, broken: GateResult) -> None:
     text = markdown(worse)
     assert text.startswith("## ✕ ")
     assert "| ✕ | recovery time |" in text
     assert "<b>" not in text + markdown(broken)
 
 
-def test_the_picture_stands_alone_and_has_the_same_bytes_each_time(worse: GateResult, broken: GateResult) -> None:
+def test_picture_is_self_contained_and_deterministic(worse: GateResult, broken: GateResult) -> None:
     picture = compare_png(worse)
     assert picture == compare_png(worse)
     assert Image.open(io.BytesIO(picture)).size[0] >= 1000

@@ -47,7 +47,7 @@ def test_a_mutant_overrides_one_method_of_the_class_it_replaces(one: Mutant) -> 
 
 
 @pytest.mark.parametrize("one", ALL.values(), ids=list(ALL))
-def test_a_mutant_tells_all_about_itself(one: Mutant) -> None:
+def test_every_mutant_has_complete_metadata(one: Mutant) -> None:
     assert one.id and one.about and one.rule and one.paper and one.source and one.seen_in
     assert one.family in FAMILIES
     assert one.difficulty in ("easy", "medium", "hard", "deep")
@@ -58,7 +58,7 @@ def test_a_mutant_tells_all_about_itself(one: Mutant) -> None:
         assert one.breaks and set(one.breaks) <= set("AVIDLXPR") and one.oracle
 
 
-def test_there_are_enough_of_each_sort() -> None:
+def test_every_family_has_enough_mutants() -> None:
     real = [one for one in ALL.values() if not one.equivalent]
     assert len(real) >= 60
     assert sum(one.source == "own" for one in real) >= 10
@@ -89,12 +89,12 @@ def test_pairs_are_of_known_mutants_and_one_of_each_is_harmless_alone() -> None:
         assert plant(mutants) != CORRECT
 
 
-def test_what_waits_is_not_planted() -> None:
+def test_waiting_bugs_are_not_planted() -> None:
     assert not {one.id for one in WAITING} & set(ALL)
     assert all(one.waits_for and one.about for one in WAITING)
 
 
-def test_a_mutant_of_ones_own(tmp_path: Path) -> None:
+def test_user_mutant_loads_from_a_file(tmp_path: Path) -> None:
     file = tmp_path / "mine.py"
     file.write_text(OWN)
     (mine,) = find(f"{file}:X1")
@@ -106,7 +106,7 @@ def test_a_mutant_of_ones_own(tmp_path: Path) -> None:
         find(f"{tmp_path}/none.py:X1")
 
 
-def test_the_rule_methods_are_there_and_say_what_they_keep() -> None:
+def test_rule_methods_exist_and_are_documented() -> None:
     for place, methods in RULE_METHODS.items():
         for name in methods:
             method = getattr(getattr(CORRECT, place), name, None)
@@ -147,7 +147,7 @@ FIRST = (
         ("raise SystemExit(4)\n", "SystemExit: 4"),
     ],
 )
-def test_a_bad_file_is_told_by_its_name_and_what_is_wrong(tmp_path: Path, text: str, told: str) -> None:
+def test_a_bad_file_is_reported_by_its_name_and_what_is_wrong(tmp_path: Path, text: str, told: str) -> None:
     file = tmp_path / "bad.py"
     file.write_text(text)
     with pytest.raises(MutantError, match=f"bad.py.*{told}"):

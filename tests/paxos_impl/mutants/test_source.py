@@ -73,16 +73,16 @@ def hashes(tmp_path: Path, text: str) -> dict[str, str]:
         ("Three = ", "if SECRET == 7:\n    Acceptor.role = 'acceptor'\nThree = ", {"X1", "X2", "M3", "M4"}),
     ],
 )
-def test_a_change_counts_for_the_bugs_that_rest_on_it(tmp_path: Path, old: str, new: str, changed: set[str]) -> None:
+def test_source_hash_changes_only_for_dependent_bugs(tmp_path: Path, old: str, new: str, changed: set[str]) -> None:
     before, after = hashes(tmp_path, OWN), hashes(tmp_path, OWN.replace(old, new, 1))
     assert OWN.count(old) >= 1
     assert {name for name in before if before[name] != after[name]} == changed
 
 
-def test_bugs_of_one_maker_are_told_apart(tmp_path: Path) -> None:
+def test_bugs_from_one_factory_have_different_hashes(tmp_path: Path) -> None:
     assert len(set(hashes(tmp_path, OWN).values())) == 4
 
 
-def test_of_a_bug_of_the_project_the_text_of_its_classes_counts() -> None:
+def test_bundled_bug_hash_covers_its_classes() -> None:
     (one,) = find("A01")
     assert text_of((one.classes[0][1],)) == inspect.getsource(one.classes[0][1])

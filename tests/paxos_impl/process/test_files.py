@@ -45,7 +45,7 @@ def test_files_are_made_appended_read_and_listed(files: RealFiles) -> None:
     assert files.names() == ["log-1"]
 
 
-def test_what_is_durable_is_published_after_each_sync_and_not_before(files: RealFiles) -> None:
+def test_durable_size_is_published_only_after_a_sync(files: RealFiles) -> None:
     files.create("log")
     files.append("log", b"abc")
     assert durable(files, "log") == 0
@@ -57,7 +57,7 @@ def test_what_is_durable_is_published_after_each_sync_and_not_before(files: Real
     assert durable(files, "log") == 1
 
 
-def test_what_is_durable_survives_the_process_whichever_file_was_synced_last(files: RealFiles, panel: Panel) -> None:
+def test_durable_sizes_survive_the_process(files: RealFiles, panel: Panel) -> None:
     for name in ("a", "b"):
         files.create(name)
     for name, size in (("a", 1), ("b", 2), ("b", 3), ("a", 4), ("a", 5)):
@@ -110,9 +110,7 @@ def test_create_empties_an_old_file(files: RealFiles) -> None:
     assert durable(files, "a") == 0
 
 
-def test_the_next_incarnation_takes_up_the_files_and_what_is_known_of_them(
-    files: RealFiles, tmp_path: Path, panel: Panel
-) -> None:
+def test_next_incarnation_resumes_files_and_record(files: RealFiles, tmp_path: Path, panel: Panel) -> None:
     files.create("log")
     files.append("log", b"abc")
     files.sync("log")
@@ -181,7 +179,7 @@ def test_slow_syncs_are_counted(files: RealFiles, panel: Panel) -> None:
     assert panel.words[Word.SYNCS_SLOWED] == 1
 
 
-def test_somebody_may_watch_the_moment_between_append_and_sync(tmp_path: Path, panel: Panel) -> None:
+def test_append_hook_runs_before_the_sync(tmp_path: Path, panel: Panel) -> None:
     seen: list[int] = []
     files = RealFiles(tmp_path / "agent", panel, lambda: seen.append(panel.words[Word.SYNCS]))
     files.create("log")
@@ -190,7 +188,7 @@ def test_somebody_may_watch_the_moment_between_append_and_sync(tmp_path: Path, p
     assert seen == [0]
 
 
-def test_the_log_works_on_it(files: RealFiles, tmp_path: Path, panel: Panel) -> None:
+def test_log_works_on_real_files(files: RealFiles, tmp_path: Path, panel: Panel) -> None:
     log = Log(files)
     log.recover()
     log.append(PromiseRecord((3, 1)))

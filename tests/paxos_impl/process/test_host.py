@@ -122,7 +122,7 @@ BAD = {
 
 
 @pytest.mark.parametrize("what", BAD)
-def test_a_request_that_cannot_be_executed_is_refused_and_harms_nobody(alone: Alone, what: str) -> None:
+def test_invalid_request_is_refused_without_harm(alone: Alone, what: str) -> None:
     """Once a numeric key ended one agent after the other: each could not read the frame."""
     bad = BAD[what]
     if bad[2] is None:
@@ -145,7 +145,7 @@ def test_one_bad_message_spoils_no_other_of_its_frame(alone: Alone) -> None:
 
 
 @pytest.mark.parametrize("client", [-1, 0, 7 << 32, LAST_ADDRESS << 32 | 1, (1 << 64) - 1])
-def test_a_client_that_cannot_be_answered_is_told_so_by_return(alone: Alone, client: int) -> None:
+def test_invalid_client_id_is_refused_to_the_sender(alone: Alone, client: int) -> None:
     """An answer to an address that no frame can name would end the agent."""
     alone.send([1, [client, 1, 1, "write", "k", "v"]])
     assert (reply := alone.answer()).client == client
@@ -155,7 +155,7 @@ def test_a_client_that_cannot_be_answered_is_told_so_by_return(alone: Alone, cli
     assert alone.ask(Command(CLIENT, 1, alone.session, "read", "k")).result is None
 
 
-def test_what_no_reader_can_take_apart_is_dropped(alone: Alone) -> None:
+def test_undecodable_frame_is_dropped(alone: Alone) -> None:
     deep = msgspec.msgpack.encode([[1, [CLIENT, 1, alone.session, "cas", "k", "v", 0]]])[:-1] + b"\x91" * 5000 + b"\xc0"
     for body in (deep, b"", b"\x00", msgspec.msgpack.encode("text")):
         alone.queue.put(HEAD.pack(FIRST_CLIENT_ADDRESS, 0, 1, 1, 0) + body)
@@ -188,7 +188,7 @@ class SetClock(Panel):
         return self.clock_ns
 
 
-def test_what_has_come_is_heard_before_a_timer_decides_and_agents_before_clients(tmp_path: Path) -> None:
+def test_messages_precede_timers_and_agents_precede_clients(tmp_path: Path) -> None:
     """On a busy machine both wait when the agent gets its turn: else each long wait would cost a leader."""
     config = Config(0, "replica", ("r0", "r1", "r2"), (0, 1, 2), (0, 1, 2), (0, 1, 2), True)
     request = encode_frames(FIRST_CLIENT_ADDRESS, 0, (0,), (Request(Command(CLIENT, 0, 0, "open", "")),))
@@ -206,9 +206,7 @@ def test_what_has_come_is_heard_before_a_timer_decides_and_agents_before_clients
         end.close()
 
 
-def test_whoever_runs_it_reads_in_its_log_that_its_state_is_damaged(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_damaged_state_is_printed_to_the_log(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     config = Config(0, "replica", ("r0",), (0,), (0,), (0,), True)
     panel = Panel(memoryview(mmap.mmap(-1, PANEL_BYTES)))
     near, far = SeqQueue.pair()

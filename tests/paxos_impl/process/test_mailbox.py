@@ -30,7 +30,7 @@ def pair() -> Iterator[tuple[SeqQueue, SeqQueue]]:
     far.close()
 
 
-def test_what_is_put_at_one_end_is_got_at_the_other_in_order_and_whole(pair: tuple[SeqQueue, SeqQueue]) -> None:
+def test_queue_delivers_whole_items_in_order(pair: tuple[SeqQueue, SeqQueue]) -> None:
     near, far = pair
     near.put(b"one")
     near.put_nowait(b"two" * 10_000)
@@ -40,7 +40,7 @@ def test_what_is_put_at_one_end_is_got_at_the_other_in_order_and_whole(pair: tup
     assert far.empty()
 
 
-def test_it_raises_what_a_queue_raises(pair: tuple[SeqQueue, SeqQueue]) -> None:
+def test_queue_raises_the_standard_exceptions(pair: tuple[SeqQueue, SeqQueue]) -> None:
     near, far = pair
     with pytest.raises(queue.Empty):
         far.get_nowait()
@@ -89,7 +89,7 @@ def test_no_piece_is_taken_for_a_whole_item(small_pair: tuple[SeqQueue, SeqQueue
         assert max(map(len, packets)) <= 2 * near.packet_bytes + PIECE.size
 
 
-def test_what_was_sent_of_an_item_is_dropped_when_its_sender_gave_up_or_died(
+def test_partial_item_is_dropped_when_its_sender_gives_up_or_dies(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("harness.ipc.seq_queue.SOCKET_BUFFER_BYTES", 106_496)
@@ -108,7 +108,7 @@ def test_what_was_sent_of_an_item_is_dropped_when_its_sender_gave_up_or_died(
     far.close()
 
 
-def test_the_end_comes_after_all_that_was_sent(pair: tuple[SeqQueue, SeqQueue]) -> None:
+def test_end_of_file_comes_after_all_items(pair: tuple[SeqQueue, SeqQueue]) -> None:
     near, far = pair
     near.put(b"last words")
     near.close()
@@ -119,7 +119,7 @@ def test_the_end_comes_after_all_that_was_sent(pair: tuple[SeqQueue, SeqQueue]) 
         far.put(b"anybody?")
 
 
-def test_a_peer_that_died_with_unread_input_loses_none_of_its_own_words(pair: tuple[SeqQueue, SeqQueue]) -> None:
+def test_items_of_a_peer_that_died_with_unread_input_arrive(pair: tuple[SeqQueue, SeqQueue]) -> None:
     """The kernel reports such a death as a reset connection, before the words."""
     near, far = pair
     far.put(b"unread")
@@ -132,7 +132,7 @@ def test_a_peer_that_died_with_unread_input_loses_none_of_its_own_words(pair: tu
 
 
 @pytest.mark.parametrize("method", ["fork", "spawn", "forkserver"])
-def test_it_can_be_handed_to_a_child_process(pair: tuple[SeqQueue, SeqQueue], method: str) -> None:
+def test_queue_can_be_passed_to_a_child_process(pair: tuple[SeqQueue, SeqQueue], method: str) -> None:
     near, far = pair
     child = multiprocessing.get_context(method).Process(target=far.put, args=(b"hello",))
     child.start()
@@ -226,9 +226,7 @@ def test_a_message_that_is_too_long_for_the_bound_still_goes(pair: tuple[SeqQueu
 
 
 @pytest.mark.parametrize("size", [30_000, 300_000])
-def test_what_the_network_does_not_take_at_once_leaves_while_more_is_received(
-    small_pair: tuple[SeqQueue, SeqQueue], size: int
-) -> None:
+def test_buffered_frames_are_sent_while_receiving(small_pair: tuple[SeqQueue, SeqQueue], size: int) -> None:
     near, far = small_pair
     mailbox = Mailbox(near, 0, 1)
     accepts = [Accept((1, 0), slot, _value(size), 0) for slot in range(1, 60)]
@@ -256,7 +254,7 @@ def test_a_full_network_loses_frames_and_counts_them(
     assert mailbox.dropped
 
 
-def test_an_answer_that_is_too_long_ends_nobody(
+def test_overlong_answer_does_not_end_the_process(
     pair: tuple[SeqQueue, SeqQueue], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(mailboxes, "LONGEST_BYTES", 1 << 20)
@@ -265,7 +263,7 @@ def test_an_answer_that_is_too_long_ends_nobody(
     assert (mailbox.dropped, decode_frame(pair[1].get_nowait())[2]) == (1, [beat])
 
 
-def test_all_that_is_at_hand_is_received_at_once_up_to_the_limit(pair: tuple[SeqQueue, SeqQueue]) -> None:
+def test_all_available_frames_are_received_up_to_the_limit(pair: tuple[SeqQueue, SeqQueue]) -> None:
     near, far = pair
     mailbox = Mailbox(far, 1, 1)
     assert mailbox.receive_all(4) == []
@@ -289,7 +287,7 @@ def test_a_mailbox_waits_for_the_first_frame_only(pair: tuple[SeqQueue, SeqQueue
         mailbox.receive_all(4, timeout_ms=None)
 
 
-def test_reports_and_orders_are_told_from_messages(pair: tuple[SeqQueue, SeqQueue]) -> None:
+def test_reports_and_orders_are_distinguished_from_messages(pair: tuple[SeqQueue, SeqQueue]) -> None:
     near, far = pair
     Mailbox(near, 3, 2).report("ready", 2)
     report = far.get_nowait()

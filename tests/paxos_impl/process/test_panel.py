@@ -16,7 +16,7 @@ def panel() -> Panel:
     return Panel(memoryview(bytearray(PANEL_BYTES)))
 
 
-def test_an_untouched_clock_is_the_machines_own(panel: Panel) -> None:
+def test_untouched_clock_is_monotonic_time(panel: Panel) -> None:
     before = time.monotonic_ns()
     now = panel.now_ns()
     assert before <= now <= time.monotonic_ns()
@@ -40,7 +40,7 @@ def test_a_fast_clock_gains_time_and_keeps_it(panel: Panel) -> None:
     assert panel.now_ns() - time.monotonic_ns() > SECOND
 
 
-def test_a_clock_that_is_being_set_is_not_read_half(panel: Panel) -> None:
+def test_clock_update_is_never_read_halfway(panel: Panel) -> None:
     """A reader waits for the writer: the version is odd while the words change."""
     panel.set_clock(jump_ns=SECOND, rate=1.0)
     assert panel.words[Word.CLOCK_VERSION] == 2
@@ -62,7 +62,7 @@ def test_a_record_that_does_not_fit_is_refused(panel: Panel) -> None:
         panel.publish_disk(bytes(PANEL_BYTES))
 
 
-def test_words_lie_apart_and_so_do_the_watched_moments() -> None:
+def test_words_and_watch_bits_are_distinct() -> None:
     places = [place for name, place in vars(Word).items() if name.isupper()]
     assert len(set(places)) == len(places) > 10
     assert max(places) * 8 < 512

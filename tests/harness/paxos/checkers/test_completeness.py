@@ -13,7 +13,7 @@ from harness.record.results import Verdict
 from tests.harness.checkers.conftest import RunBuilder
 
 
-def test_a_record_in_order_is_whole(good: RunBuilder) -> None:
+def test_consistent_record_is_complete(good: RunBuilder) -> None:
     assert check(good.case()).verdict is Verdict.PASS
 
 
@@ -28,7 +28,7 @@ def test_a_vote_before_its_proposal_shows_that_the_clocks_disagree(
     assert ("r1 voted in slot 2 1 ns before r0 proposed there" in result.summary) is bool(early_ns)
 
 
-def test_a_command_chosen_before_it_was_asked_for_shows_it_too(good: RunBuilder) -> None:
+def test_command_chosen_before_its_request_shows_that_clocks_disagree(good: RunBuilder) -> None:
     chosen = min(row.time_ns for rows in good.decided.values() for row in rows if row.kind == "chosen")
     first = good.history[0]
     assert first.type == "invoke"
@@ -38,7 +38,7 @@ def test_a_command_chosen_before_it_was_asked_for_shows_it_too(good: RunBuilder)
     assert "5 ns before" in result.summary
 
 
-def test_a_ballot_used_twice_is_no_matter_of_clocks(good: RunBuilder, replace_row: Callable[..., None]) -> None:
+def test_reused_ballot_is_not_blamed_on_clocks(good: RunBuilder, replace_row: Callable[..., None]) -> None:
     """Judged elsewhere: the vote follows the first of both proposals."""
     late = next(row for row in good.trace["r0", 0] if row.kind == "propose" and row.slot == 4)
     replace_row(good.trace["r0", 0], "propose", 4, slot=2)
@@ -46,7 +46,7 @@ def test_a_ballot_used_twice_is_no_matter_of_clocks(good: RunBuilder, replace_ro
     assert check(good.case()).verdict is Verdict.PASS
 
 
-def test_a_run_whose_harness_was_killed_did_not_come_to_its_end_and_lost_nothing(builder: RunBuilder) -> None:
+def test_run_with_a_killed_harness_is_unfinished_but_complete(builder: RunBuilder) -> None:
     """One learner had applied the write and the client its answer; the others were killed before they learned of it."""
     command = builder.invoke(1, "write", "k", "a")
     builder.choose(command, by=("r0",))

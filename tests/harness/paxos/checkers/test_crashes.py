@@ -36,7 +36,7 @@ def test_an_agent_that_ends_by_itself_is_a_violation(good: Any, type_: str, rule
     assert "slot 3: two values" in result.summary
 
 
-def test_a_stop_in_good_order_is_none(good: Any) -> None:
+def test_clean_stop_is_not_a_violation(good: Any) -> None:
     good.on("r1", "stopped", extra={"commit": 5, "state_digest": 7})
     assert crashes.check(good.case()).verdict is Verdict.PASS
 
@@ -65,14 +65,14 @@ def test_a_disk_fault_that_came_later_excuses_nothing(good: Any) -> None:
     assert crashes.check(good.case()).verdict is Verdict.FAIL
 
 
-def test_a_disk_that_failed_unplanned_says_nothing_of_the_system(good: Any) -> None:
+def test_unplanned_disk_failure_is_inconclusive(good: Any) -> None:
     stop(good, "StorageFault", "no space left on device")
     result = crashes.check(good.case())
     assert result.verdict is Verdict.INCONCLUSIVE
     assert "no space left" in result.summary
 
 
-def test_a_kill_by_somebody_else_says_nothing_of_the_system(good: Any) -> None:
+def test_external_kill_is_inconclusive(good: Any) -> None:
     seen = {"code": -9, "meaning": "killed by signal 9", "said": ""}
     good.faults.append(FaultEvent(good.tick(), "note", -1, "exit", ("r2",), seen))
     result = crashes.check(good.case())
@@ -87,7 +87,7 @@ def leave_clients_unanswered(builder: Any) -> int:
     return next(event.time_ns for event in builder.faults if event.kind == "heal")
 
 
-def test_a_cluster_whose_disk_is_really_full_cannot_be_called_dead(good: Any) -> None:
+def test_really_full_disk_excuses_missing_progress(good: Any) -> None:
     leave_clients_unanswered(good)
     stop(good, "StorageFault", "no space left on device")
     result = liveness.check(good.case())
@@ -96,9 +96,7 @@ def test_a_cluster_whose_disk_is_really_full_cannot_be_called_dead(good: Any) ->
 
 
 @pytest.mark.parametrize(("later_ns", "verdict"), [(-1, Verdict.FAIL), (1, Verdict.INCONCLUSIVE)])
-def test_a_kill_by_somebody_else_excuses_no_silence_once_all_was_healed(
-    good: Any, later_ns: int, verdict: Verdict
-) -> None:
+def test_external_kill_does_not_excuse_silence_after_the_heal(good: Any, later_ns: int, verdict: Verdict) -> None:
     healed_ns = leave_clients_unanswered(good)
     seen = {"code": -9, "meaning": "killed by signal 9"}
     good.faults.append(FaultEvent(healed_ns + later_ns, "note", -1, "exit", ("r2",), seen))

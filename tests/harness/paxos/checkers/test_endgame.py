@@ -62,39 +62,39 @@ def run() -> Run:
     return Run()
 
 
-def test_a_healthy_run(run: Run) -> None:
+def test_healthy_run_passes(run: Run) -> None:
     assert run.rules == set()
 
 
-def test_a_command_nobody_asked_for(run: Run) -> None:
+def test_unrequested_command_is_a_violation(run: Run) -> None:
     run.choose(3, (Command(9, 1, 1, "write", "k", "z"),), HEALED + 6)
     assert run.rules == {"validity/not-requested"}
 
 
-def test_a_no_op_is_asked_for_by_nobody_and_allowed(run: Run) -> None:
+def test_no_op_is_allowed_without_a_request(run: Run) -> None:
     run.choose(3, (), HEALED + 6)
     assert run.rules == set()
 
 
-def test_a_command_executed_twice(run: Run) -> None:
+def test_command_executed_twice_is_a_violation(run: Run) -> None:
     run.choose(3, (Y,), HEALED + 6)
     run.observe("applied", 0, HEALED + 7, 3, (Y,), [3, []])
     assert "exactly-once/executed-twice" in run.rules
 
 
-def test_a_command_chosen_twice_and_skipped(run: Run) -> None:
+def test_command_chosen_twice_and_skipped_passes(run: Run) -> None:
     run.choose(3, (Y,), HEALED + 6)
     run.observe("applied", 0, HEALED + 7, 3, (Y,), [2, [[0, "duplicate"]]])
     assert run.rules == set()
 
 
-def test_an_acknowledged_write_a_majority_lost(run: Run) -> None:
+def test_acknowledged_write_lost_by_a_majority_is_a_violation(run: Run) -> None:
     for agent in (0, 1):
         run.observe("started", agent, HEALED + 9, 0, None, {"commit": 1})
     assert {"durability/acknowledged-lost", "liveness/not-converged"} <= run.rules
 
 
-def test_an_answer_that_the_log_does_not_give(run: Run) -> None:
+def test_answer_that_differs_from_the_log_is_a_violation(run: Run) -> None:
     run.history[2:2] = [
         Operation("invoke", 6, CLIENT + 1, 1, "read", "k", None, 6),
         Operation("ok", 8, CLIENT + 1, 1, "read", "k", "z"),
@@ -106,18 +106,18 @@ def test_an_answer_that_the_log_does_not_give(run: Run) -> None:
     assert "witness/answer-differs" in run.rules
 
 
-def test_a_client_that_gets_no_answer_after_the_heal(run: Run) -> None:
+def test_unanswered_client_after_the_heal_is_a_violation(run: Run) -> None:
     run.history[-1] = Operation("info", HEALED + SECOND, CLIENT, 2, "write", "k", "y", error="timeout")
     run.history.append(Operation("invoke", HEALED + 5 * SECOND, CLIENT + 1, 1, "read", "k", None, 1))
     assert "liveness/no-progress" in run.rules
 
 
-def test_a_gap_in_the_log(run: Run) -> None:
+def test_gap_in_the_log_is_a_violation(run: Run) -> None:
     run.choose(4, (), HEALED + 6)
     assert run.rules == {"liveness/gap"}
 
 
-def test_leaders_that_come_after_all_was_settled(run: Run) -> None:
+def test_election_long_after_the_heal_is_a_violation(run: Run) -> None:
     run.observe("leader", 1, HEALED + SECOND // 2, 3)
     assert run.rules == set()
     run.observe("leader", 2, HEALED + 3 * SECOND // 2, 3)
@@ -129,7 +129,7 @@ def test_an_operation_invoked_twice_is_the_clients_fault(run: Run) -> None:
     assert "client/seq-reused" in run.rules
 
 
-def test_a_learner_that_lagged_until_the_final_power_cut(run: Run) -> None:
+def test_learner_lagging_until_the_final_power_cut_is_a_violation(run: Run) -> None:
     run.ledger.before_cut = {0: 2, 1: 2, 2: 1}
     assert run.rules == {"liveness/not-converged"}
 
@@ -150,7 +150,7 @@ def test_a_learner_that_was_left_broken_may_lag(run: Run) -> None:
     ],
     ids=["the peer", "the target", "who is cut off from many", "one of many"],
 )
-def test_so_may_an_end_of_a_link_that_was_left_cut(
+def test_end_of_a_link_left_cut_may_lag(
     run: Run, targets: tuple[str, ...], peer: str, lags: int, rules: set[str]
 ) -> None:
     target = f"agent:{','.join(targets)}"
@@ -168,7 +168,7 @@ def test_so_may_an_end_of_a_link_that_was_left_cut(
         ("x", 2, {"local-reads/value-differs"}),
     ],
 )
-def test_a_local_read_after_one_of_slot_2(run: Run, value: str, slot: int, rules: set[str]) -> None:
+def test_local_read_is_checked_against_its_slot(run: Run, value: str, slot: int, rules: set[str]) -> None:
     for seq, told in ((3, ("y", 2)), (4, (value, slot))):
         run.history.append(
             Operation("invoke", HEALED + 10 * seq, CLIENT, seq, "local-read", "k", None, HEALED + 10 * seq)
@@ -183,7 +183,7 @@ def open_(client: int) -> Command:
     return Command(client, 0, 0, "open", "")
 
 
-def test_a_session_that_may_have_gone_is_expired_rightly(run: Run) -> None:
+def test_possibly_evicted_session_may_expire(run: Run) -> None:
     plan = Plan(limits=Limits(max_sessions=2))
     late = Command(CLIENT, 3, 1, "read", "k")
     for place, others in enumerate(((8,), (8, 9))):
@@ -196,7 +196,7 @@ def test_a_session_that_may_have_gone_is_expired_rightly(run: Run) -> None:
         assert ("sessions/expired-early" in run.rules_under(plan)) == (place == 0)
 
 
-def test_a_session_that_is_there_is_not_opened_again(run: Run) -> None:
+def test_existing_session_is_not_opened_again(run: Run) -> None:
     for slot in (3, 4):
         run.choose(slot, (open_(8),), HEALED + slot)
         run.observe("applied", 0, HEALED + slot, slot, (), [slot, []])
@@ -206,7 +206,7 @@ def test_a_session_that_is_there_is_not_opened_again(run: Run) -> None:
     assert run.rules == set()
 
 
-def test_logs_that_are_never_cut(run: Run) -> None:
+def test_uncompacted_logs_are_a_violation(run: Run) -> None:
     plan = Plan(limits=Limits(snapshot_every=10, keep_slots=2))
     run.ledger.before_cut = dict.fromkeys(NAMES, 400)
     run.ledger.floor_before_cut = {0: 398, 1: 270, 2: 0}
@@ -227,7 +227,7 @@ def test_the_log_of_a_large_state_may_outgrow_its_snapshot(run: Run) -> None:
     assert LARGE_STATE_BYTES == LARGE_BYTES
 
 
-def test_an_operation_given_up_long_after_the_heal(run: Run) -> None:
+def test_timeout_long_after_the_heal_is_a_violation(run: Run) -> None:
     given_up = HEALED + 3 * SECOND // 2
     asked = Operation("invoke", HEALED + SECOND, CLIENT + 1, 1, "read", "k", None, HEALED + SECOND)
     run.history += [asked, Operation("info", given_up, CLIENT + 1, 1, "read", "k", error="timeout")]
@@ -237,7 +237,7 @@ def test_an_operation_given_up_long_after_the_heal(run: Run) -> None:
     assert "liveness/given-up" not in run.rules
 
 
-def test_a_command_of_a_session_that_must_be_gone(run: Run) -> None:
+def test_command_of_an_evicted_session_is_a_violation(run: Run) -> None:
     plan = Plan(limits=Limits(max_sessions=2))
     late = Command(CLIENT, 3, 1, "read", "k")
     for others in ((8,), (8, 9)):
@@ -250,13 +250,13 @@ def test_a_command_of_a_session_that_must_be_gone(run: Run) -> None:
         assert ("sessions/outlived" in run.rules_under(plan)) == (len(others) == 2)
 
 
-def test_a_batch_that_is_too_long(run: Run) -> None:
+def test_oversized_batch_is_a_violation(run: Run) -> None:
     run.choose(3, tuple(open_(client) for client in (8, 9)), HEALED + 6)
     assert run.rules_under(Plan(limits=Limits(batch_commands=2))) == set()
     assert run.rules_under(Plan(limits=Limits(batch_commands=1))) == {"validity/batch-too-long"}
 
 
-def test_acceptors_keep_what_a_learner_that_cannot_be_heard_may_lack() -> None:
+def test_acceptors_may_keep_slots_for_an_unreachable_learner() -> None:
     plan = Plan(cluster=Cluster(deployment="classic"), limits=Limits(snapshot_every=10, keep_slots=2))
     names = dict(enumerate(("p0", "p1", "a0", "a1", "a2", "l0", "l1")))
     run = Run()

@@ -14,7 +14,7 @@ def look(builder: Any, process: int, value: Any, version: int) -> None:
     builder.complete(command, value=value, seen=version)
 
 
-def test_an_old_state_is_no_violation(good: Any) -> None:
+def test_stale_state_is_not_a_violation(good: Any) -> None:
     look(good, 1, "a", 1)
     look(good, 1, "b", 2)
     look(good, 2, None, 0)
@@ -23,7 +23,7 @@ def test_an_old_state_is_no_violation(good: Any) -> None:
     assert result.stats["reads"] == 3
 
 
-def test_a_state_that_never_was_is_one(good: Any) -> None:
+def test_state_that_never_existed_is_a_violation(good: Any) -> None:
     look(good, 1, "b", 1)
     result = local_reads.check(good.case())
     assert [violation.rule for violation in result.violations] == ["local-reads/value-differs"]

@@ -19,19 +19,19 @@ OWN_FILE = Path(__file__).parents[3] / "blind_bugs" / "set_l.py"
     ("bug", "strategy"),
     [("Z01", "members"), ("Z15", "forgetful"), ("Z21", "reads"), ("Z29", "multi_ops"), ("Z38", "portfolio")],
 )
-def test_the_overridden_method_tells_the_strategy(bug: str, strategy: str) -> None:
+def test_overridden_method_selects_the_strategy(bug: str, strategy: str) -> None:
     mutants = find(f"{OWN_FILE}:{bug}")
     assert [strategy_for("portfolio", mutants, seed) for seed in range(4)] == [*[strategy] * 3, "portfolio"]
     assert strategy_for("jepsen", mutants) == "jepsen", "one that was asked for by name stays"
 
 
-def test_all_that_is_named_exists() -> None:
+def test_all_names_in_the_tables_exist() -> None:
     assert {*METHODS, *MODULES, *USED, *FAMILIES.values()} <= STRATEGIES.keys()
     known = {name for class_ in vars(CORRECT).values() for name in dir(class_)}
     assert {name for names in METHODS.values() for name in names} <= known
 
 
-def test_a_name_in_its_code_tells_the_strategy_also_while_calls_are_counted() -> None:
+def test_used_name_selects_the_strategy_while_calls_are_counted() -> None:
     mutants = find(f"{OWN_FILE}:Z37")
     with counting(mutants):
         assert strategy_for("portfolio", mutants) == "second_try"

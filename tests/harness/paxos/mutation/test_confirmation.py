@@ -55,7 +55,7 @@ def test_a_kill_is_shrunk_and_confirmed(kill: Trial) -> None:
     assert (done.free_tries, done.free_rule) == (1, "decision/two-values")
 
 
-def test_a_busy_machine_that_makes_no_progress_confirms_no_unsafe_bug(kill: Trial) -> None:
+def test_stalled_machine_does_not_confirm_a_safety_bug(kill: Trial) -> None:
     def stuck(plan: Plan) -> Try:
         return broken("liveness/no-progress") if plan.mutant is not None else NOTHING
 
@@ -70,7 +70,7 @@ def test_another_digest_in_lockstep_confirms_nothing(kill: Trial) -> None:
     assert not confirm(kill, tries=0, in_lockstep=other).lockstep
 
 
-def test_what_the_unmodified_code_shows_too_is_no_try_that_counts(kill: Trial) -> None:
+def test_try_does_not_count_if_unmodified_code_fails_too(kill: Trial) -> None:
     def always(plan: Plan) -> Try:
         return broken("decision/two-values", "liveness/no-progress")
 
@@ -78,7 +78,7 @@ def test_what_the_unmodified_code_shows_too_is_no_try_that_counts(kill: Trial) -
     assert (done.free_tries, done.free_rule) == (4, "")
 
 
-def test_free_tries_give_the_cluster_time_to_elect(kill: Trial) -> None:
+def test_real_time_tries_allow_time_for_an_election(kill: Trial) -> None:
     plans: list[Plan] = []
 
     def never(plan: Plan) -> Try:
@@ -97,7 +97,7 @@ def made(mutant: str, lockstep: bool = True, free_rule: str = "", not_free: str 
     return Confirmation(mutant, source_hash, "vote/two-values", None, 9, 2, lockstep, 3, free_rule, not_free)
 
 
-def test_what_is_confirmed_is_not_done_again(kill: Trial, tmp_path: Path) -> None:
+def test_confirmed_kills_are_not_repeated(kill: Trial, tmp_path: Path) -> None:
     state, asked = tmp_path / "confirmed.jsonl", []
 
     def one(trial: Trial, tries: int) -> Confirmation:
@@ -135,12 +135,12 @@ def test_equivalent_mutants_and_survivors_need_no_confirmation(kill: Trial) -> N
     assert confirm_all([survivor, harmless], one=lambda trial, tries: made(trial.mutant)) == []
 
 
-def test_bugs_of_the_simulator_alone_have_no_tries() -> None:
+def test_simulator_only_bugs_get_no_real_time_tries() -> None:
     assert not_free("P28") == ""
     assert [one for one in all_mutants() if not_free(one)]
 
 
-def test_the_table_tells_the_shares() -> None:
+def test_table_shows_the_confirmed_shares() -> None:
     untried = msgspec.structs.replace(made("A03"), free_tries=0)
     text = table([made("P28", free_rule="agreement"), made("A02", lockstep=False), untried])
     assert "67% of 3 shrunk plans" in text and "of the 2 " in text and "50%" in text
@@ -150,7 +150,7 @@ def test_the_table_tells_the_shares() -> None:
 
 
 @pytest.mark.slow
-def test_what_no_record_shows_is_tried_by_a_plan_in_which_one_does() -> None:
+def test_unrecordable_violation_is_confirmed_with_another_plan() -> None:
     """A promise that is not logged is seen as it is told; on free processes, when it is missing after a restart."""
     kill = run_trial(Task("A01", "portfolio", 0, 20))
     assert kill.rule.endswith("/not-durable")

@@ -13,24 +13,24 @@ from harness.paxos.mutation.trial import Task, run_trial, short_code
 from tests.harness.trials import row, trial
 
 
-def test_the_document_tells_how_many_die_within_how_many_schedules() -> None:
+def test_document_counts_kills_by_number_of_schedules() -> None:
     text = document(Recorded(1, (row("A02", 1.0), row("A05", 7.0), row("P28", 300.0))))
     assert "1 within 1, 1 within 5, 2 within 20, 2 within 100" in text
     assert "Never killed" not in text
 
 
-def test_the_document_tells_what_outlived_some_trials() -> None:
+def test_document_lists_bugs_that_survived_some_trials() -> None:
     some = summarise([trial("P48"), trial("P48", 1, killed=False), trial("A02")]).rows
     assert "1 of them killed in every trial" in document(Recorded(1, some))
     assert "Killed in some trials only: P48 (1 of 2)." in document(Recorded(1, some))
 
 
-def test_the_document_tells_what_was_never_killed() -> None:
+def test_document_lists_bugs_never_killed() -> None:
     survivor = summarise([trial("P35", killed=False)]).rows
     assert f"Never killed: P35 ({survivor[0].most_schedules:,} schedules)." in document(Recorded(1, survivor))
 
 
-def test_trials_tell_which_code_ran_them(tmp_path: Path) -> None:
+def test_trials_record_their_code_hash(tmp_path: Path) -> None:
     path = tmp_path / "matrix.json"
     done = run_trial(Task("P28", "portfolio", 0, 30))
     assert done.code == short_code() and len(done.code) == 12
@@ -38,6 +38,6 @@ def test_trials_tell_which_code_ran_them(tmp_path: Path) -> None:
     assert read_recorded(path).codes == (done.code,)
 
 
-def test_readers_are_told_the_system_a_bug_is_known_from_and_no_number() -> None:
+def test_origin_omits_report_numbers() -> None:
     assert origin("etcd #741; tikv PR 6340") == "etcd; tikv"
     assert origin("Raft 5.3") == "Raft 5.3"

@@ -11,7 +11,7 @@ from harness.paxos.mutation.trial import Task, Trial
 from tests.harness.trials import row, trial
 
 
-def test_the_gate_allows_a_multiple_of_what_few_trials_let_expect(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_gate_budget_is_a_multiple_of_the_expected_schedules(monkeypatch: pytest.MonkeyPatch) -> None:
     seen: dict[str, int] = {}
 
     def run(task: Task) -> Trial:

@@ -15,7 +15,7 @@ IDS += [f"harmless_newer.py:Y{number:02}" for number in range(1, 13)]
 
 
 @pytest.mark.parametrize("name", IDS)
-def test_each_says_why_it_is_harmless(name: str) -> None:
+def test_each_variant_explains_why_it_is_harmless(name: str) -> None:
     (one,) = find(f"{FOLDER}/{name}")
     assert one.equivalent
 

@@ -39,12 +39,12 @@ def test_equivalent_mutants_survive(name: str) -> None:
     assert not done.killed and done.schedules == 6 and done.events > 1000
 
 
-def test_a_mutant_that_lives_in_one_deployment_is_run_there() -> None:
+def test_single_deployment_mutant_runs_in_that_deployment() -> None:
     plans = [plan_of("calm", seed, ("classic",)) for seed in range(10)]
     assert {plan.cluster.deployment for plan in plans} == {"classic"}
 
 
-def test_what_the_unmodified_code_does_not_pass_is_no_kill(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_failure_of_unmodified_code_is_not_a_kill(monkeypatch: pytest.MonkeyPatch) -> None:
     def always(plan: object, parts: object) -> tuple[Violation, int]:
         return Violation("vote/two-values", "always"), 7
 
@@ -144,7 +144,7 @@ def interrupt(done: Trial, number: int, total: int) -> None:
         raise KeyboardInterrupt
 
 
-def test_an_interrupted_matrix_of_ones_own_bugs_goes_on(own: Own) -> None:
+def test_interrupted_matrix_of_user_bugs_resumes(own: Own) -> None:
     first, ran = own.measure(progress=interrupt)
     assert ran == ["ONE 0", "TWO 0"] and first.interrupted and (len(first.trials), first.planned) == (2, 4)
     second, ran = own.measure()
@@ -154,7 +154,7 @@ def test_an_interrupted_matrix_of_ones_own_bugs_goes_on(own: Own) -> None:
     assert ran == [] and sorted(map(str, third.trials)) == sorted(map(str, second.trials))
 
 
-def test_of_a_changed_file_only_the_changed_bugs_are_measured_anew(own: Own) -> None:
+def test_only_changed_bugs_of_a_file_are_measured_again(own: Own) -> None:
     own.measure()
     own.file.write_text(OWN.replace("def log_vote(self, *args): pass", "def log_promise(self, *args): pass"))
     assert own.measure()[1] == ["ONE 0", "ONE 1"]
@@ -171,7 +171,7 @@ def test_a_file_that_moved_is_known_by_its_text(own: Own) -> None:
     assert ran == [] and {one.mutant for one in result.trials} == {f"{own.file}:ONE", f"{own.file}:TWO"}
 
 
-def test_a_file_that_is_gone_is_the_users_mistake_and_in_nobodys_way(own: Own) -> None:
+def test_missing_bug_file_is_a_user_error_and_blocks_nothing_else(own: Own) -> None:
     own.measure()
     text = own.file.read_text()
     own.file.unlink()
@@ -182,7 +182,7 @@ def test_a_file_that_is_gone_is_the_users_mistake_and_in_nobodys_way(own: Own) -
     assert own.measure()[1] == []
 
 
-def test_a_file_that_is_removed_meanwhile_is_finished_as_it_was(own: Own) -> None:
+def test_bug_file_removed_during_a_run_is_finished_from_its_copy(own: Own) -> None:
     with held([f"{own.file}:ONE+{own.file}:TWO"]):
         result, ran = own.measure(progress=lambda *_: own.file.unlink(missing_ok=True))
     assert len(ran) == 4 and len(result.rows) == 2
@@ -199,7 +199,7 @@ class Eager(Executor):
         return future
 
 
-def test_what_workers_had_finished_at_an_interrupt_is_kept(own: Own, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupt_keeps_finished_worker_results(own: Own, monkeypatch: pytest.MonkeyPatch) -> None:
     stopped: list[Executor] = []
     monkeypatch.setattr("harness.search.pool.stop_workers", stopped.append)
 
@@ -232,7 +232,7 @@ def late() -> Trial:
 
 @pytest.mark.parametrize("jobs", [1, 2])
 @pytest.mark.slow
-def test_a_trial_in_rounds_is_the_trial_in_one_piece(jobs: int, late: Trial) -> None:
+def test_trial_in_rounds_equals_the_trial_in_one_piece(jobs: int, late: Trial) -> None:
     """P28 dies in the first round, G03 in the last; of EQ3, which survives, all calls are counted."""
     last, before = late.schedules, late.schedules - 1
     tasks = [Task(late.mutant, "portfolio", late.base, last), Task("EQ3", "calm", 0, 2), Task("P28", "calm", 0, last)]
@@ -277,9 +277,7 @@ def test_rounds_run_every_seed_once(
     assert whole.budget == 30 and whole.killed == (broken not in ((), (30,)))
 
 
-def test_an_interrupt_loses_the_round_that_was_under_way_and_no_more(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_interrupt_loses_only_the_current_round(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     state = tmp_path / "state.jsonl"
     schedules = Schedules(monkeypatch, broken=(250,))
     whole, seeds = run_trial(Task("A02", "portfolio", 0, 5000)), [*schedules.ran]
@@ -299,7 +297,7 @@ def test_an_interrupt_loses_the_round_that_was_under_way_and_no_more(
     assert len(state.read_bytes().splitlines()) == 3, "one line for each round"
 
 
-def test_a_larger_budget_goes_on_with_the_survivors(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_larger_budget_continues_with_the_survivors(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     state = tmp_path / "state.jsonl"
     schedules = Schedules(monkeypatch, broken=(150,))
     assert run_matrix(["A02"], budget=100, bases=1, state=state).survivors
@@ -310,7 +308,7 @@ def test_a_larger_budget_goes_on_with_the_survivors(tmp_path: Path, monkeypatch:
     assert run_matrix(["A02"], budget=9000, bases=1, state=state).known == 1, "a kill is one with any budget"
 
 
-def test_what_survived_with_other_code_begins_anew(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_survivor_restarts_when_the_harness_changes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     schedules = Schedules(monkeypatch, broken=())
     for code in ("otherwise", ""):
         state = tmp_path / f"state{code}.jsonl"
@@ -323,9 +321,7 @@ def test_what_survived_with_other_code_begins_anew(tmp_path: Path, monkeypatch: 
         assert schedules.ran == list(range(30, 40))
 
 
-def test_a_changed_bug_of_ones_own_begins_anew_though_it_had_survived(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_survivor_restarts_when_its_source_changes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file, state = tmp_path / "own.py", tmp_path / "state.jsonl"
     schedules = Schedules(monkeypatch, broken=())
     seeds = []
@@ -337,7 +333,7 @@ def test_a_changed_bug_of_ones_own_begins_anew_though_it_had_survived(
     assert seeds == [list(range(5)), [5, 6, 7], list(range(9))]
 
 
-def test_a_survivor_so_far_is_no_survivor_and_its_findings_count(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unfinished_trial_is_no_survivor_but_its_findings_count(monkeypatch: pytest.MonkeyPatch) -> None:
     schedules = Schedules(monkeypatch, broken=(), unclean=(3,))
     schedules.interrupt_at = 25
     result = run_matrix(["A02"], bases=1)
@@ -351,7 +347,7 @@ def test_survivors_of_other_strategies_do_not_count_while_the_portfolio_is_under
     assert not summarise([other], True, [trial("A02", killed=False)]).survivors
 
 
-def test_trials_stand_in_the_order_they_were_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_trials_are_listed_in_requested_order(monkeypatch: pytest.MonkeyPatch) -> None:
     schedules = Schedules(monkeypatch, broken=(25, 1_000_003))
     result = run_matrix(["A02", "P28", "A02"], budget=100, bases=2)
     assert [one.label for one in result.trials] == [
@@ -374,7 +370,7 @@ class Dying(Executor):
         return future
 
 
-def test_a_worker_that_dies_in_a_later_round_is_a_kill_by_the_schedule_it_ran(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_worker_death_in_a_later_round_is_a_kill_by_its_schedule(monkeypatch: pytest.MonkeyPatch) -> None:
     schedules = Schedules(monkeypatch, broken=())
     (one,) = run_matrix(["A02"], budget=60, bases=1, make_executor=lambda jobs: Dying()).trials
     assert (one.rule, one.schedules, one.seed, one.budget) == ("harness/worker", 24, 23, 60)
@@ -404,7 +400,7 @@ def test_a_killed_equivalent_mutant_is_a_failure() -> None:
     assert summarise([trial("AQ1", killed=False)]).exit_code == 0
 
 
-def test_nothing_measured_tells_nothing() -> None:
+def test_empty_matrix_is_inconclusive() -> None:
     assert summarise([]).exit_code == 3
 
 
@@ -414,7 +410,7 @@ def test_no_budget_is_larger_than_what_was_asked_for(monkeypatch: pytest.MonkeyP
     assert budgets == [3, 200]
 
 
-def test_an_unknown_mutant_is_the_users_mistake() -> None:
+def test_an_unknown_mutant_is_a_user_error() -> None:
     with pytest.raises(UserError, match="no mutant 'Z99'"):
         run_matrix(["Z99"])
 
@@ -467,7 +463,7 @@ class NoDigest(CORRECT.state_machine):
 """
 
 
-def test_one_that_breaks_everything_does_not_break_the_matrix(tmp_path: Path) -> None:
+def test_mutant_that_breaks_everything_does_not_break_the_matrix(tmp_path: Path) -> None:
     file = tmp_path / "broken.py"
     file.write_text(BROKEN)
     names = [f"{file}:{one}" for one in ("DIES", "NOBODY", "OBJECT", "INIT", "EXIT", "CLIENT", "CLOSES", "DIGEST")]
@@ -499,7 +495,7 @@ class OneRaises(Executor):
         return future
 
 
-def test_what_one_trial_raises_leaves_the_others_their_results(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exception_in_one_trial_keeps_the_other_results(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     Schedules(monkeypatch, broken=(0,))
     state = tmp_path / "state.jsonl"
     with pytest.raises(OSError, match="no memory"):
@@ -517,7 +513,7 @@ def always_after(*steps: int) -> Any:
     return run
 
 
-def test_what_does_not_behave_the_same_twice_is_no_kill(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_nondeterministic_failure_is_not_a_kill(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     state = tmp_path / "state.jsonl"
     monkeypatch.setattr("harness.paxos.mutation.trial.first_violation", always_after(70, 70, 80, 81))
     monkeypatch.setattr("harness.paxos.mutation.trial.client_view", lambda plan, parts: "")
@@ -534,7 +530,7 @@ def test_what_does_not_behave_the_same_twice_is_no_kill(tmp_path: Path, monkeypa
     assert judged.exit_code == 3 and "not deterministic: P28/portfolio" in judged.unknown[0]
 
 
-def test_of_what_hangs_the_clients_are_not_asked(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hanging_run_gets_no_client_view(monkeypatch: pytest.MonkeyPatch) -> None:
     def hang(plan: object, parts: object) -> tuple[Violation | None, int]:
         return (None if parts is CORRECT else Violation("harness/hang", "for ever")), 7
 

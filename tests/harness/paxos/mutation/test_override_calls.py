@@ -106,7 +106,7 @@ def test_counting_changes_nothing(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", all_mutants())
-def test_of_every_planted_bug_something_is_counted(name: str) -> None:
+def test_every_planted_bug_has_a_counted_method(name: str) -> None:
     mutants = find(name)
     classes = [class_ for one in mutants for _, class_ in one.classes]
     before = [dict(vars(class_)) for class_ in classes]
@@ -127,7 +127,7 @@ def test_a_bug_that_is_killed_by_a_crash_is_restored_too(tmp_path: Path) -> None
     assert dict(vars(one.classes[0][1])) == before
 
 
-def test_of_what_the_simulated_clusters_never_ask_it_is_told(tmp_path: Path) -> None:
+def test_method_that_is_never_called_is_reported(tmp_path: Path) -> None:
     text = HEAD + (
         '@mutant("NEVER", "-", rule="-", breaks="P")\nclass Never(Acceptor):\n'
         "    def on_checkpoint_durable(self, slot): pass\n"
@@ -149,7 +149,7 @@ def test_of_what_the_simulated_clusters_never_ask_it_is_told(tmp_path: Path) -> 
         "def recover_vote(self, record): super().recover_vote(record)",
     ],
 )
-def test_what_a_rehearsed_restart_calls_is_not_counted(tmp_path: Path, override: str) -> None:
+def test_calls_in_trial_restarts_are_not_counted(tmp_path: Path, override: str) -> None:
     power = Fault("power", "it", trigger="first would_forget", duration_ns=50 * MILLISECOND)
     plan = Plan(seed=7, duration_ns=400 * MILLISECOND, settle_ns=600 * MILLISECOND, faults=(power,))
     text = HEAD + f'@mutant("X", "-", rule="-", breaks="P")\nclass X(Acceptor):\n    {override}\n'
@@ -165,7 +165,7 @@ def test_what_a_rehearsed_restart_calls_is_not_counted(tmp_path: Path, override:
     assert (some, none) == (True, False) and rehearsed == plain
 
 
-def test_the_sentence_tells_what_was_called_and_what_was_not() -> None:
+def test_sentence_lists_called_and_uncalled_methods() -> None:
     calls = (MethodCalls("step_down", 40, 16, 20), MethodCalls("cut", 0, 0, 20), MethodCalls("follow", 0, 0, 20))
     assert sentence(calls).startswith("20 schedules; step_down was called in 16 of them (40 times)")
     assert "cut, follow were never called" in sentence(calls)
@@ -203,7 +203,7 @@ def test_answers_are_compared_with_those_of_the_rule(tmp_path: Path, answer: str
     assert counter.result() == (MethodCalls("may_promise", 1, 1, 1, otherwise or 0),)
 
 
-def test_a_rule_that_cannot_answer_counts_as_another_answer(tmp_path: Path) -> None:
+def test_exception_in_the_correct_rule_counts_as_a_difference(tmp_path: Path) -> None:
     text = HEAD + (
         '@mutant("X", "-", rule="-", breaks="P")\nclass X(Acceptor):\n    def may_promise(self, ballot): return True\n'
     )

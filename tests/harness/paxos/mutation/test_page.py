@@ -15,7 +15,7 @@ DOCS = Path(__file__).parents[4] / "docs"
 ROW = MatrixRow("A02", "portfolio", 4, 4, 2.0, 2.0, 3.0, 900.0, 1200.0, {"vote/forgotten": 4}, 1, 2)
 
 
-def test_bugs_are_told_by_the_portfolio_and_ordered_by_difficulty() -> None:
+def test_page_shows_portfolio_rows_ordered_by_difficulty() -> None:
     hard = replace(ROW, mutant="A01", killed=1, schedules_mean=50.0, schedules_median=None)
     never = replace(ROW, mutant="A03", killed=0, schedules_mean=99.0, schedules_median=None, rules={})
     single = replace(ROW, strategy="aimed", killed=2)
@@ -29,14 +29,14 @@ def test_bugs_are_told_by_the_portfolio_and_ordered_by_difficulty() -> None:
     assert found.bugs[0].bar < found.bugs[1].bar == 1.0
 
 
-def test_a_bug_that_the_registry_does_not_know_is_still_told() -> None:
+def test_bug_unknown_to_the_registry_is_still_listed() -> None:
     found = kill_matrix([replace(ROW, mutant="mine.py:X1")])
     (row,) = found.bugs
     assert (row.id, row.about, row.family) == ("X1", "", "own")
     assert not found.waiting and kill_matrix([ROW]).waiting
 
 
-def test_a_survivor_is_told_by_what_was_called_of_it(tmp_path: Path) -> None:
+def test_survivor_row_shows_its_method_calls(tmp_path: Path) -> None:
     survivor = replace(ROW, killed=0, rules={}, calls=(MethodCalls("log_vote", 0, 0, 8),))
     html = write_page([survivor], tmp_path / "page.html").read_text(encoding="utf-8")
     assert "survived 8 schedules; log_vote was never called" in html

@@ -38,7 +38,7 @@ def test_a_rival_that_never_killed_gives_a_lower_bound() -> None:
     assert result.exit_code == 0
 
 
-def test_a_lower_bound_below_one_tells_nothing() -> None:
+def test_lower_bound_below_one_is_inconclusive() -> None:
     trials = [trial("A02", "portfolio", 0, 10_000), trial("A02", "jepsen", 0, 73, killed=False)]
     unknown = compare(trials, "jepsen", resamples=50)
     assert unknown.exit_code == 3
@@ -48,13 +48,13 @@ def test_a_lower_bound_below_one_tells_nothing() -> None:
     assert exit_code([unknown, known]) == 1
 
 
-def test_survivors_count_in_with_their_events() -> None:
+def test_events_of_surviving_trials_are_included() -> None:
     trials = [trial("A02", "portfolio", 0, 100), trial("A02", "portfolio", 1, 300, killed=False)]
     trials += [trial("A02", "jepsen", 0, 400)]
     assert compare(trials, "jepsen", resamples=10).ratios[0].ratio == 1
 
 
-def test_what_cannot_be_compared_is_named() -> None:
+def test_omitted_bugs_are_listed() -> None:
     trials = [trial("A02", "portfolio", 0, 100), trial("AQ1", "portfolio", 0, 100), trial("AQ1", "jepsen", 0, 100)]
     result = compare(trials, "jepsen")
     assert result.left_out == ("A02",) and result.exit_code == 3 and not result.ratios
@@ -71,7 +71,7 @@ def test_each_rival_has_a_comparison_of_its_own_and_the_worst_decides() -> None:
     assert exit_code([by_rival["jepsen"]]) == 0
 
 
-def test_the_budgets_of_both_sides_are_told() -> None:
+def test_the_budgets_of_both_sides_are_reported() -> None:
     longer = msgspec.structs.replace(trial("A02", "portfolio", 0, 100), budget=400)
     assert "400 schedules for the portfolio and 100 " in table(
         compare([longer, trial("A02", "jepsen", 0, 400)], "jepsen", resamples=10)

@@ -50,7 +50,7 @@ def rule_of(tmp_path: Path, body: str, head: str = HEAD) -> str:
         "            return any(slot > 1 for slot in self.votes)\n    return len(self.votes) > 2",
     ],
 )
-def test_what_only_reads_is_taken(tmp_path: Path, body: str) -> None:
+def test_read_only_method_is_pure(tmp_path: Path, body: str) -> None:
     assert rule_of(tmp_path, body) == "may_promise"
 
 
@@ -77,17 +77,17 @@ def test_what_only_reads_is_taken(tmp_path: Path, body: str) -> None:
         "may_promise = functools.partialmethod(lambda self, ballot: True)",
     ],
 )
-def test_what_might_have_an_effect_is_not(tmp_path: Path, body: str) -> None:
+def test_method_with_possible_side_effects_is_not_pure(tmp_path: Path, body: str) -> None:
     assert rule_of(tmp_path, body) == ""
 
 
-def test_a_name_that_only_looks_harmless_is_not(tmp_path: Path) -> None:
+def test_shadowed_builtin_is_not_pure(tmp_path: Path) -> None:
     body = "def may_promise(self, ballot): return len(self.votes) > 2"
     assert rule_of(tmp_path, body, HEAD.replace("def helper", "def len")) == ""
     assert rule_of(tmp_path, body, HEAD.replace("(Acceptor)", "(Acceptor, metaclass=type('Meta', (type,), {}))")) == ""
 
 
-def test_no_protocol_class_has_a_method_that_is_taken_for_one_of_a_mapping() -> None:
+def test_no_protocol_method_shares_a_name_with_a_mapping_method() -> None:
     for field in dataclasses.fields(CORRECT):
         assert not OF_MAPPINGS & set(dir(getattr(CORRECT, field.name)))
 
@@ -97,7 +97,7 @@ def test_many_planted_bugs_are_compared_with_their_rules() -> None:
 
 
 @pytest.mark.parametrize("name", ASKED)
-def test_asking_changes_nothing(name: str) -> None:
+def test_comparing_with_the_rule_has_no_side_effects(name: str) -> None:
     mutants = find(name)
     plan = plan_of("portfolio", 3, common_deployments(mutants))
     plain = SimulatedWorld(plan, parts=plant(mutants)).run()

@@ -29,7 +29,7 @@ def test_a_recorded_matrix_is_read_as_written(tmp_path: Path) -> None:
         read_recorded(path)
 
 
-def test_what_is_measured_of_some_bugs_leaves_the_other_rows(tmp_path: Path) -> None:
+def test_partial_measurement_keeps_the_other_rows(tmp_path: Path) -> None:
     path = tmp_path / "matrix.json"
     a02 = Trial("A02", "", "portfolio", 0, 9, True, 5, 50, "vote/two-values", code="old")
     a05 = msgspec.structs.replace(a02, mutant="A05")

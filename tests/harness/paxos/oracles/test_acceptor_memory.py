@@ -9,14 +9,14 @@ import pytest
 from tests.harness.checkers.conftest import Trace, X
 
 
-def test_a_told_vote_is_missing_after_a_restart(trace: Trace) -> None:
+def test_sent_vote_missing_after_restart_is_a_violation(trace: Trace) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace(0, "told_vote", (1, 0), 3)
     trace.restart(0, (1, 0), [])
     assert trace.rules == ["vote/forgotten"]
 
 
-def test_a_told_vote_came_back_older(trace: Trace) -> None:
+def test_sent_vote_recovered_with_an_older_ballot_is_a_violation(trace: Trace) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace.vote((2, 1), 3, X, 0)
     trace(0, "told_vote", (2, 1), 3)
@@ -25,7 +25,7 @@ def test_a_told_vote_came_back_older(trace: Trace) -> None:
     assert "restarts with a vote at ballot 1.0 in slot 3" in trace.oracles.violations[0].sentence
 
 
-def test_told_votes_may_be_cut_replaced_or_kept(trace: Trace) -> None:
+def test_sent_votes_may_be_compacted_replaced_or_kept(trace: Trace) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace.vote((1, 0), 4, X, 0)
     trace.vote((1, 0), 5, X, 0)
@@ -37,21 +37,21 @@ def test_told_votes_may_be_cut_replaced_or_kept(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_a_vote_that_nobody_was_told_may_be_lost(trace: Trace) -> None:
+def test_unsent_vote_may_be_lost(trace: Trace) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace(1, "told_vote", (1, 0), 3)
     trace.restart(0, None, [])
     assert trace.rules == []
 
 
-def test_a_told_promise_is_missing_after_a_restart(trace: Trace) -> None:
+def test_sent_promise_missing_after_restart_is_a_violation(trace: Trace) -> None:
     trace(0, "promised", (2, 1))
     trace(0, "told_promise", (2, 1))
     trace.restart(0, (1, 2), [])
     assert trace.rules == ["promise/forgotten"]
 
 
-def test_a_told_promise_may_have_risen(trace: Trace) -> None:
+def test_recovered_promise_may_be_higher_than_the_sent_one(trace: Trace) -> None:
     trace(0, "promised", (2, 1))
     trace(0, "told_promise", (2, 1))
     trace(0, "promised", (3, 2))
@@ -60,21 +60,21 @@ def test_a_told_promise_may_have_risen(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_a_told_vote_is_a_told_promise(trace: Trace) -> None:
+def test_sent_vote_implies_a_sent_promise(trace: Trace) -> None:
     trace.vote((2, 1), 3, X, 0)
     trace(0, "told_vote", (2, 1), 3)
     trace.restart(0, (1, 1), [[3, [2, 1]]])
     assert trace.rules == ["promise/forgotten"]
 
 
-def test_a_snapshot_told_durable_is_gone(trace: Trace) -> None:
+def test_lost_durable_snapshot_is_a_violation(trace: Trace) -> None:
     trace(0, "told_snapshot", (1, 0), 20)
     trace.incarnation[0] = 1
     trace(0, "started", None, 0, None, {"commit": 10})
     assert trace.rules == ["snapshot/forgotten"]
 
 
-def test_a_newer_snapshot_than_was_told_is_fine(trace: Trace) -> None:
+def test_recovered_snapshot_may_be_newer_than_reported(trace: Trace) -> None:
     trace(0, "told_snapshot", (1, 0), 20)
     trace.incarnation[0] = 1
     trace(0, "started", None, 0, None, {"commit": 30})
@@ -117,7 +117,7 @@ def test_a_newer_snapshot_than_was_told_is_fine(trace: Trace) -> None:
         "other ballot",
     ],
 )
-def test_a_promise_tells_every_vote(trace: Trace, pages: list[Any], rules: list[str]) -> None:
+def test_promise_must_report_every_vote(trace: Trace, pages: list[Any], rules: list[str]) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace.vote((1, 0), 4, X, 0)
     trace(0, "promised", (2, 1))
@@ -126,7 +126,7 @@ def test_a_promise_tells_every_vote(trace: Trace, pages: list[Any], rules: list[
     assert trace.rules == rules
 
 
-def test_what_was_told_at_an_earlier_ballot_holds_until_the_next_vote(trace: Trace) -> None:
+def test_earlier_report_holds_until_the_next_vote(trace: Trace) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace(0, "promised", (4, 1))
     trace(0, "told_promise", (4, 1), 4, None, [True, [], (2, 1)])
@@ -143,7 +143,7 @@ def test_a_vote_cast_after_the_promise_need_not_be_in_it(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_votes_below_the_cut_need_not_be_told(trace: Trace) -> None:
+def test_compacted_votes_need_not_be_reported(trace: Trace) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace(0, "cut", None, 3)
     trace(0, "promised", (2, 1))
@@ -151,7 +151,7 @@ def test_votes_below_the_cut_need_not_be_told(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_votes_below_a_cut_that_a_restart_has_undone_must_be_told_again(trace: Trace) -> None:
+def test_votes_must_be_reported_again_after_an_undone_compaction(trace: Trace) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace(0, "cut", None, 3)
     trace.restart(0, (1, 0), [[3, [1, 0]]], floor=0)
@@ -160,7 +160,7 @@ def test_votes_below_a_cut_that_a_restart_has_undone_must_be_told_again(trace: T
     assert trace.rules == ["promise/incomplete"]
 
 
-def test_a_cut_that_a_restart_has_undone_may_be_made_again(trace: Trace) -> None:
+def test_undone_compaction_may_be_repeated(trace: Trace) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace(0, "cut", None, 3)
     trace.restart(0, (1, 0), [[3, [1, 0]]], floor=0)
@@ -171,7 +171,7 @@ def test_a_cut_that_a_restart_has_undone_may_be_made_again(trace: Trace) -> None
     assert trace.rules == []
 
 
-def test_a_vote_that_went_with_a_cut_that_a_restart_has_undone_may_be_cast_again(trace: Trace) -> None:
+def test_vote_lost_with_an_undone_compaction_may_be_cast_again(trace: Trace) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace.vote((2, 1), 3, X, 0)
     trace(0, "cut", None, 3)
@@ -182,7 +182,7 @@ def test_a_vote_that_went_with_a_cut_that_a_restart_has_undone_may_be_cast_again
     assert trace.rules == []
 
 
-def test_a_vote_between_the_cut_of_the_learner_and_that_of_the_acceptor_is_cut_too(trace: Trace) -> None:
+def test_vote_between_learner_and_acceptor_compaction_is_compacted_too(trace: Trace) -> None:
     trace(0, "installed", None, 3)
     trace.vote((1, 0), 3, X, 0)
     trace(0, "cut", None, 3)
@@ -191,7 +191,7 @@ def test_a_vote_between_the_cut_of_the_learner_and_that_of_the_acceptor_is_cut_t
     assert trace.rules == []
 
 
-def test_a_promise_whose_rest_nobody_asked_for_says_nothing_of_the_next_one(trace: Trace) -> None:
+def test_unfinished_promise_does_not_affect_the_next_one(trace: Trace) -> None:
     """A candidate that leads already, or gave up, does not ask for the last pages. The next one asks from a later slot on."""
     trace(0, "promised", (1, 0))
     trace(0, "told_promise", (1, 0), 1, None, [False, [(1, (-1, -1), True)]])

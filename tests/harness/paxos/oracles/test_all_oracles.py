@@ -10,7 +10,7 @@ from harness.paxos.oracles.all_oracles import OnlineOracles
 from tests.harness.checkers.conftest import Trace, X, Y
 
 
-def test_an_ordinary_leadership_and_its_successor(trace: Trace) -> None:
+def test_ordinary_leader_change_passes(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1, 2)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0, 1)
@@ -38,7 +38,7 @@ def test_a_violation_names_agents_and_values() -> None:
     assert "ballot 2.1" in violation.sentence
 
 
-def test_kinds_that_no_oracle_wants_are_ignored(trace: Trace) -> None:
+def test_unhandled_event_kinds_are_ignored(trace: Trace) -> None:
     trace(0, "stale", None, 0, None, 2)
     assert trace.rules == []
 

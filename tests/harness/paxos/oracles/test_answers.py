@@ -30,7 +30,7 @@ def choose(trace: Trace, slot: int = 1, ballot: tuple[int, int] = (1, 0)) -> Non
     trace.vote(ballot, slot, X, 0, 1, 2)
 
 
-def test_done_is_said_only_when_it_is(trace: Trace) -> None:
+def test_ok_after_execution_passes(trace: Trace) -> None:
     ask(trace)
     choose(trace)
     for learner in (1, 0):
@@ -40,7 +40,7 @@ def test_done_is_said_only_when_it_is(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_done_is_said_of_what_is_only_chosen(trace: Trace) -> None:
+def test_ok_before_execution_is_a_violation(trace: Trace) -> None:
     ask(trace)
     choose(trace)
     trace(0, "chosen", (1, 0), 1, X)
@@ -74,7 +74,7 @@ def test_a_retry_may_be_refused_and_the_first_request_proposed(trace: Trace) -> 
     assert trace.rules == ["answer/refused"]
 
 
-def test_what_a_leader_inherited_it_may_refuse(trace: Trace) -> None:
+def test_leader_may_refuse_an_inherited_command(trace: Trace) -> None:
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0)
     trace.prepare((2, 1), 1)
@@ -87,7 +87,7 @@ def test_what_a_leader_inherited_it_may_refuse(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_a_new_life_owes_nothing_for_the_one_before(trace: Trace) -> None:
+def test_new_incarnation_is_not_bound_by_earlier_requests(trace: Trace) -> None:
     ask(trace)
     trace.propose((1, 0), 1, X)
     trace.restart(0, (1, 0), [])
@@ -96,21 +96,21 @@ def test_a_new_life_owes_nothing_for_the_one_before(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_who_finds_the_session_gone_has_executed_nothing(trace: Trace) -> None:
+def test_expired_session_reply_needs_no_execution(trace: Trace) -> None:
     ask(trace)
     trace.propose((1, 0), 1, X)
     answer(trace, "expired")
     assert trace.rules == []
 
 
-def test_another_command_of_the_client_is_another_matter(trace: Trace) -> None:
+def test_commands_of_one_client_are_tracked_separately(trace: Trace) -> None:
     ask(trace)
     trace.propose((1, 0), 1, (Command(X[0].client, X[0].seq + 1, 1, "write", "k", "x"),))
     answer(trace, "busy")
     assert trace.rules == []
 
 
-def test_a_command_in_flight_is_proposed_once_more(trace: Trace) -> None:
+def test_proposing_a_command_in_flight_again_is_a_violation(trace: Trace) -> None:
     ask(trace)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0)
@@ -119,7 +119,7 @@ def test_a_command_in_flight_is_proposed_once_more(trace: Trace) -> None:
     assert trace.rules == ["proposal/twice"]
 
 
-def test_what_is_chosen_may_be_proposed_again_by_who_is_asked_again(trace: Trace) -> None:
+def test_chosen_command_may_be_proposed_again_on_retry(trace: Trace) -> None:
     ask(trace)
     choose(trace)
     ask(trace)
@@ -127,7 +127,7 @@ def test_what_is_chosen_may_be_proposed_again_by_who_is_asked_again(trace: Trace
     assert trace.rules == []
 
 
-def test_another_leadership_may_propose_it_again(trace: Trace) -> None:
+def test_new_leadership_may_propose_a_command_again(trace: Trace) -> None:
     ask(trace)
     trace.propose((1, 0), 1, X)
     trace.lead((2, 0), 0, 1, 2)
@@ -136,14 +136,14 @@ def test_another_leadership_may_propose_it_again(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_a_late_copy_of_a_client_that_went_on(trace: Trace) -> None:
+def test_late_copy_of_an_old_command_may_be_proposed(trace: Trace) -> None:
     trace.propose((1, 0), 1, X)
     trace.propose((1, 0), 2, (Command(X[0].client, X[0].seq + 1, 1, "write", "k", "x"),))
     trace.propose((1, 0), 3, X)
     assert trace.rules == []
 
 
-def test_an_own_copy_of_what_was_inherited_may_have_a_second_one(trace: Trace) -> None:
+def test_inherited_command_may_be_proposed_again(trace: Trace) -> None:
     trace(1, "request", None, 0, None, KEY)
     trace.prepare((2, 1), 1)
     for agent in (0, 1, 2):
@@ -154,7 +154,7 @@ def test_an_own_copy_of_what_was_inherited_may_have_a_second_one(trace: Trace) -
     assert trace.rules == []
 
 
-def test_two_agents_that_lost_their_memory_have_decrees_of_their_own(trace: Trace) -> None:
+def test_readmission_decrees_of_two_agents_are_distinct(trace: Trace) -> None:
     for slot, agent in enumerate(("1", "2"), 1):
         trace.propose((1, 0), slot, (Command(0, 7, 0, "member", agent, "7"),))
     assert trace.rules == []

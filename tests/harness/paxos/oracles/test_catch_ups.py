@@ -32,7 +32,7 @@ def ask(trace: Trace, slot: int, is_free: bool = True, later: int = 0) -> None:
 
 
 @pytest.mark.parametrize("slot", [1, 2, 4])
-def test_a_value_that_is_held_is_not_sent(trace: Trace, slot: int) -> None:
+def test_withholding_a_chosen_value_is_a_violation(trace: Trace, slot: int) -> None:
     ask(trace, slot)
     ask(trace, slot, later=PATIENCE - 2)
     assert trace.rules == []
@@ -40,14 +40,14 @@ def test_a_value_that_is_held_is_not_sent(trace: Trace, slot: int) -> None:
     assert trace.rules == ["catch-up/unanswered"]
 
 
-def test_each_question_is_answered_anew(trace: Trace) -> None:
+def test_each_catch_up_request_needs_its_own_answer(trace: Trace) -> None:
     for _ in range(3):
         ask(trace, 2, later=2 * PATIENCE)
         trace(0, "told_learn", None, 2)
     assert trace.rules == []
 
 
-def test_an_answer_to_another_question_is_none(trace: Trace) -> None:
+def test_answer_to_another_request_does_not_count(trace: Trace) -> None:
     ask(trace, 2)
     trace(0, "told_learn", None, 1)
     ask(trace, 2, later=2 * PATIENCE)
@@ -65,7 +65,7 @@ def test_a_page_of_a_snapshot_that_covers_the_slot_is_an_answer(
     assert trace.rules == ([] if answered else ["catch-up/unanswered"])
 
 
-def test_what_it_does_not_hold_or_has_cut_it_need_not_send(trace: Trace) -> None:
+def test_missing_or_compacted_value_need_not_be_sent(trace: Trace) -> None:
     trace(0, "cut", None, 1)
     for _ in range(2):
         ask(trace, 1, later=2 * PATIENCE)
@@ -74,7 +74,7 @@ def test_what_it_does_not_hold_or_has_cut_it_need_not_send(trace: Trace) -> None
     assert trace.rules == []
 
 
-def test_who_was_held_up_or_has_restarted_had_no_time(trace: Trace) -> None:
+def test_delayed_or_restarted_agent_is_excused(trace: Trace) -> None:
     ask(trace, 2)
     ask(trace, 2, is_free=False, later=2 * PATIENCE)
     ask(trace, 2)
@@ -94,33 +94,33 @@ def ask_in_turn(trace: Trace, *peers: int, slot: int = 3, tellers: int = 1) -> l
     return trace.rules
 
 
-def test_one_peer_is_asked_over_and_over() -> None:
+def test_asking_only_one_peer_is_a_violation() -> None:
     trace = Trace(learners=(0, 1, 2))
     assert ask_in_turn(trace, *([1] * 5)) == []
     assert ask_in_turn(trace, 1) == ["catch-up/one-peer"]
     assert ask_in_turn(trace, *([1] * 20)) == ["catch-up/one-peer"]
 
 
-def test_one_peer_after_the_other_is_asked() -> None:
+def test_asking_peers_in_turn_passes() -> None:
     assert ask_in_turn(Trace(learners=(0, 1, 2)), *([1, 2] * 20)) == []
 
 
-def test_there_is_only_one_other_learner() -> None:
+def test_only_peer_may_be_asked_repeatedly() -> None:
     assert ask_in_turn(Trace(learners=(0, 1)), *([1] * 20)) == []
 
 
-def test_a_proposer_that_lives_alone_is_not_asked_for_ever_either() -> None:
+def test_classic_proposer_must_not_be_asked_forever() -> None:
     assert ask_in_turn(Trace(learners=(0, 1)), *([4] * 6)) == ["catch-up/one-peer"]
 
 
-def test_it_gets_on() -> None:
+def test_progress_resets_the_request_count() -> None:
     trace = Trace(learners=(0, 1, 2))
     for slot in range(1, 20):
         ask_in_turn(trace, 1, 1, slot=slot)
     assert trace.rules == []
 
 
-def test_turns_begin_anew_when_another_one_tells_what_is_chosen() -> None:
+def test_request_count_resets_when_the_reporting_peer_changes() -> None:
     trace = Trace(learners=(0, 1, 2))
     for tellers in range(20):
         assert ask_in_turn(trace, 1, tellers=tellers) == []
@@ -128,7 +128,7 @@ def test_turns_begin_anew_when_another_one_tells_what_is_chosen() -> None:
 
 
 @pytest.mark.parametrize("kind", ["leader", "step_down"])
-def test_turns_begin_anew_when_it_begins_or_ends_to_lead(kind: str) -> None:
+def test_request_count_resets_when_leadership_changes(kind: str) -> None:
     trace = Trace(learners=(0, 1, 2))
     for _ in range(5):
         ask_in_turn(trace, 1, 1, 1)
@@ -136,7 +136,7 @@ def test_turns_begin_anew_when_it_begins_or_ends_to_lead(kind: str) -> None:
     assert "catch-up/one-peer" not in trace.rules
 
 
-def test_it_restarts_in_between() -> None:
+def test_request_count_resets_on_restart() -> None:
     trace = Trace(learners=(0, 1, 2))
     for _ in range(5):
         ask_in_turn(trace, 1, 1, 1)
@@ -145,7 +145,7 @@ def test_it_restarts_in_between() -> None:
 
 
 @pytest.mark.parametrize("between", ["", "heard_page", "told_catch_up"])
-def test_a_peer_that_sends_no_page_is_given_up(between: str) -> None:
+def test_peer_that_sends_no_page_must_be_abandoned(between: str) -> None:
     trace = Trace(learners=(0, 1, 2))
     for count in range(6):
         trace(0, "told_fetch", slot=9, extra=(1, 4))

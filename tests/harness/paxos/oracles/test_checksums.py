@@ -41,13 +41,13 @@ def test_damage_that_is_noticed_and_repaired(events: Events) -> None:
     assert events.rules == []
 
 
-def test_a_complaint_without_damage(events: Events) -> None:
+def test_damage_report_without_damage_is_a_false_alarm(events: Events) -> None:
     events(0, "state_rotted", 4)
     events(1, "state_damaged", 5)
     assert events.rules == ["checksum/false-alarm"]
 
 
-def test_a_doubt_needs_damage_somewhere(events: Events) -> None:
+def test_doubt_without_any_damage_is_a_false_alarm(events: Events) -> None:
     events(1, "state_doubted", 5)
     assert events.rules == ["checksum/false-alarm"]
     other = Events()
@@ -56,7 +56,7 @@ def test_a_doubt_needs_damage_somewhere(events: Events) -> None:
     assert other.rules == []
 
 
-def test_damage_that_a_checksum_has_not_shown(events: Events) -> None:
+def test_damage_surviving_a_checksum_is_a_violation(events: Events) -> None:
     events(1, "state_rotted", 4)
     events(1, "checksum", 5)
     events(1, "state_rotten", 9, after_ms=100)
@@ -65,7 +65,7 @@ def test_damage_that_a_checksum_has_not_shown(events: Events) -> None:
     assert events.rules == ["checksum/unnoticed"]
 
 
-def test_a_damaged_state_that_no_checksum_looks_at(events: Events) -> None:
+def test_overdue_checksum_is_a_violation(events: Events) -> None:
     events(1, "state_rotted", 4)
     events(1, "state_rotten", 10)
     assert events.rules == []
@@ -89,7 +89,7 @@ def test_a_restart_ends_damage_and_doubt(events: Events) -> None:
 
 
 @pytest.mark.parametrize("kind", ["told_answer", "told_local_value"])
-def test_an_answer_from_a_damaged_state(events: Events, kind: str) -> None:
+def test_answer_from_a_damaged_state_is_a_violation(events: Events, kind: str) -> None:
     events(1, "state_rotted", 4)
     events(1, "state_damaged", 5)
     events(0, kind, value="ok")
@@ -99,7 +99,7 @@ def test_an_answer_from_a_damaged_state(events: Events, kind: str) -> None:
 
 
 @pytest.mark.parametrize("kind", ["prepare", "leader", "propose"])
-def test_a_damaged_leader(events: Events, kind: str) -> None:
+def test_damaged_leader_is_a_violation(events: Events, kind: str) -> None:
     events(1, "state_rotted", 4)
     events(1, "state_damaged", 5)
     events(1, kind, 6, after_ms=0)

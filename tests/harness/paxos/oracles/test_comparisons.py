@@ -27,7 +27,7 @@ def test_only_the_same_checksum_of_a_member_confirms(slot, told, counts):
     )
 
 
-def test_a_doubt_that_ends_with_the_confirmation():
+def test_doubt_must_end_on_confirmation():
     assert not rules_after(
         ("state_doubted", 5, None), ("heard_checksum", 5, (1, 77)), ("state_trusted", 5, None), ("checksum", 9, 1)
     )

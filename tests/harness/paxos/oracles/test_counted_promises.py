@@ -36,7 +36,7 @@ def lead(trace: Trace, *counted: int) -> list[str]:
     return trace.rules
 
 
-def test_two_promises_heard_whole(trace: Trace) -> None:
+def test_two_complete_promises_pass(trace: Trace) -> None:
     hear(trace, 1)
     hear(trace, 2, 3, 5)
     hear(trace, 2, 5)
@@ -51,26 +51,26 @@ def test_pages_may_come_in_any_order_and_overlap(trace: Trace) -> None:
     assert lead(trace, 1, 2) == []
 
 
-def test_a_promise_that_was_given_and_not_heard(trace: Trace) -> None:
+def test_counting_an_unreceived_promise_is_a_violation(trace: Trace) -> None:
     hear(trace, 1)
     assert lead(trace, 1, 2) == ["promise/not-heard"]
 
 
-def test_a_promise_of_an_earlier_try(trace: Trace) -> None:
+def test_promise_of_an_earlier_ballot_does_not_count(trace: Trace) -> None:
     hear(trace, 1)
     hear(trace, 2, ballot=(0, 0))
     assert lead(trace, 1, 2) == ["promise/not-heard"]
 
 
 @pytest.mark.parametrize("pages", [[(3, 5), (6, None)], [(4, None)], [(3, 5)]])
-def test_pages_that_leave_out_a_slot(trace: Trace, pages: list[tuple[int, int | None]]) -> None:
+def test_pages_that_omit_a_slot_do_not_count(trace: Trace, pages: list[tuple[int, int | None]]) -> None:
     hear(trace, 1)
     for start, behind in pages:
         hear(trace, 2, start, behind)
     assert lead(trace, 1, 2) == ["promise/not-heard"]
 
 
-def test_an_own_promise_is_not_heard(trace: Trace) -> None:
+def test_own_promise_need_not_be_received(trace: Trace) -> None:
     hear(trace, 1)
     sync(trace)
     assert lead(trace, 0, 1) == []

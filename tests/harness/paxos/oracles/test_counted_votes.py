@@ -51,23 +51,23 @@ def choose(trace: Trace, agent: int = 0, ballot: tuple[int, int] | None = B, val
     return trace.rules
 
 
-def test_two_votes_heard(durable: Trace) -> None:
+def test_two_received_votes_pass(durable: Trace) -> None:
     hear(durable, 1)
     hear(durable, 2)
     assert choose(durable) == []
 
 
-def test_one_heard_and_the_own_one(durable: Trace) -> None:
+def test_one_received_vote_plus_own_vote_passes(durable: Trace) -> None:
     hear(durable, 2)
     assert choose(durable) == []
 
 
-def test_votes_that_were_cast_and_not_heard(durable: Trace) -> None:
+def test_unreceived_votes_do_not_count(durable: Trace) -> None:
     hear(durable, 1, by=2)
     assert choose(durable) == ["decision/not-heard"]
 
 
-def test_the_same_vote_heard_twice(trace: Trace) -> None:
+def test_duplicate_vote_counts_once(trace: Trace) -> None:
     for agent in (1, 2):
         sync(trace, agent)
     hear(trace, 1)
@@ -83,7 +83,7 @@ def test_an_own_vote_counts_when_it_is_durable(trace: Trace) -> None:
 
 
 @pytest.mark.parametrize(("ballot", "slot"), [(A, 1), ((0, 0), 1), (B, 2)])
-def test_a_vote_of_another_ballot_or_slot(trace: Trace, ballot: tuple[int, int], slot: int) -> None:
+def test_vote_of_another_ballot_or_slot_does_not_count(trace: Trace, ballot: tuple[int, int], slot: int) -> None:
     for agent in (1, 2):
         sync(trace, agent)
     hear(trace, 1)
@@ -91,13 +91,13 @@ def test_a_vote_of_another_ballot_or_slot(trace: Trace, ballot: tuple[int, int],
     assert choose(trace) == ["decision/not-heard"]
 
 
-def test_votes_heard_by_another(durable: Trace) -> None:
+def test_votes_received_by_another_agent_do_not_count(durable: Trace) -> None:
     hear(durable, 1, by=2)
     hear(durable, 2, by=1)
     assert choose(durable) == ["decision/not-heard"]
 
 
-def test_votes_heard_before_a_restart(durable: Trace) -> None:
+def test_votes_received_before_a_restart_do_not_count(durable: Trace) -> None:
     hear(durable, 1)
     hear(durable, 2)
     durable.restart(0, B, [[1, B]])
@@ -105,11 +105,11 @@ def test_votes_heard_before_a_restart(durable: Trace) -> None:
     assert choose(durable) == ["decision/not-heard"]
 
 
-def test_who_follows_has_voted(durable: Trace) -> None:
+def test_follower_may_use_its_vote_of_that_ballot(durable: Trace) -> None:
     assert choose(durable, 1) == []
 
 
-def test_who_follows_has_not_voted_in_that_ballot(durable: Trace) -> None:
+def test_follower_without_a_vote_in_that_ballot_is_a_violation(durable: Trace) -> None:
     hear(durable, 1)
     choose(durable)
     durable.vote((0, 2), 2, Y, 1)
@@ -118,19 +118,19 @@ def test_who_follows_has_not_voted_in_that_ballot(durable: Trace) -> None:
     assert "decision/not-voted" in durable.rules[before:]
 
 
-def test_who_follows_has_voted_for_another_value(durable: Trace) -> None:
+def test_follower_with_a_vote_for_another_value_is_a_violation(durable: Trace) -> None:
     hear(durable, 1)
     choose(durable)
     assert "decision/not-voted" in choose(durable, 2, value=Y)
 
 
-def test_who_is_told_by_another_learner_counts_nothing(durable: Trace) -> None:
+def test_catch_up_needs_no_counted_votes(durable: Trace) -> None:
     hear(durable, 1)
     choose(durable)
     assert choose(durable, 2, ballot=None) == []
 
 
-def test_a_learner_that_lives_alone_hears_a_quorum() -> None:
+def test_classic_learner_needs_a_quorum_of_votes() -> None:
     trace = Trace(voters=3, learners=(3, 4))
     for agent in range(5):
         trace(agent, "started", None, 0, None, {"role": "any", "commit": 0})

@@ -14,7 +14,7 @@ def test_learners_disagree(trace: Trace) -> None:
     assert "decision/two-values" in trace.rules
 
 
-def test_applying_what_is_not_chosen_or_out_of_order(trace: Trace) -> None:
+def test_applying_unchosen_or_out_of_order_is_a_violation(trace: Trace) -> None:
     for slot in (1, 2):
         trace.lead((slot, 0), 0, 1, slot=slot)
         trace.propose((slot, 0), slot, X)
@@ -34,7 +34,7 @@ def test_outcomes_and_states_of_one_slot_differ(trace: Trace) -> None:
     assert trace.rules == ["decision/outcomes", "decision/states"]
 
 
-def test_a_state_restored_from_a_snapshot_is_the_one_it_was_taken_of(trace: Trace) -> None:
+def test_restored_state_must_match_its_snapshot(trace: Trace) -> None:
     trace(0, "snapshot", None, 10, None, 77)
     trace.incarnation[0] = 1
     trace(0, "restored", None, 10, None, 77)
@@ -43,7 +43,7 @@ def test_a_state_restored_from_a_snapshot_is_the_one_it_was_taken_of(trace: Trac
     assert trace.rules == ["decision/states"]
 
 
-def test_a_learner_learns_a_slot_once_a_life(trace: Trace) -> None:
+def test_learner_learns_a_slot_once_per_incarnation(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1, 2)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0, 1)
@@ -56,7 +56,7 @@ def test_a_learner_learns_a_slot_once_a_life(trace: Trace) -> None:
     assert trace.rules == ["decision/forgotten"]
 
 
-def test_what_was_applied_is_learned_as_well(trace: Trace) -> None:
+def test_applied_slot_counts_as_learned(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1, 2)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0, 1)

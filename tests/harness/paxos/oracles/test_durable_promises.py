@@ -33,13 +33,13 @@ def tell(trace: Trace, agent: int, ballot: tuple[int, int]) -> list[str]:
 # -- promises ---------------------------------------------------------------------------------------------------------
 
 
-def test_a_promise_told_behind_its_sync(trace: Trace) -> None:
+def test_promise_sent_after_its_sync_passes(trace: Trace) -> None:
     trace(1, "promised", (1, 0))
     sync(trace, 1)
     assert tell(trace, 1, (1, 0)) == []
 
 
-def test_a_promise_told_before_any_sync(trace: Trace) -> None:
+def test_promise_sent_before_any_sync_is_a_violation(trace: Trace) -> None:
     trace(1, "promised", (1, 0))
     assert tell(trace, 1, (1, 0)) == ["promise/not-durable"]
 
@@ -51,13 +51,13 @@ def test_a_sync_that_had_begun_before_the_promise_does_not_cover_it(trace: Trace
     assert tell(trace, 1, (1, 0)) == ["promise/not-durable"]
 
 
-def test_the_sync_of_another_agent(trace: Trace) -> None:
+def test_sync_of_another_agent_does_not_count(trace: Trace) -> None:
     trace(1, "promised", (1, 0))
     sync(trace, 2)
     assert tell(trace, 1, (1, 0)) == ["promise/not-durable"]
 
 
-def test_a_promise_told_late_when_a_higher_one_is_written(trace: Trace) -> None:
+def test_durable_promise_may_be_sent_while_a_higher_one_is_unsynced(trace: Trace) -> None:
     trace(1, "promised", (1, 0))
     sync(trace, 1)
     trace(1, "promised", (2, 2))
@@ -72,34 +72,34 @@ def test_a_vote_is_a_promise_too(trace: Trace) -> None:
     assert tell(trace, 1, (1, 0)) == []
 
 
-def test_what_was_killed_unsynced_and_read_back_needs_a_sync(trace: Trace) -> None:
+def test_promise_recovered_from_the_page_cache_needs_a_sync(trace: Trace) -> None:
     trace(1, "promised", (1, 0))
     trace.restart(1, (1, 0), [])
     assert tell(trace, 1, (1, 0)) == ["promise/not-durable"]
 
 
-def test_what_was_killed_unsynced_is_durable_behind_the_first_sync(trace: Trace) -> None:
+def test_first_sync_after_a_kill_makes_the_promise_durable(trace: Trace) -> None:
     trace(1, "promised", (1, 0))
     trace.restart(1, (1, 0), [])
     sync(trace, 1)
     assert tell(trace, 1, (1, 0)) == []
 
 
-def test_what_was_durable_before_a_kill_stays_so(trace: Trace) -> None:
+def test_durable_promise_stays_durable_after_a_kill(trace: Trace) -> None:
     trace(1, "promised", (1, 0))
     sync(trace, 1)
     trace.restart(1, (1, 0), [])
     assert tell(trace, 1, (1, 0)) == []
 
 
-def test_what_is_there_after_a_power_cut_is_durable(trace: Trace) -> None:
+def test_promise_surviving_a_power_cut_is_durable(trace: Trace) -> None:
     trace(1, "promised", (1, 0))
     trace(1, "power_lost")
     trace.restart(1, (1, 0), [])
     assert tell(trace, 1, (1, 0)) == []
 
 
-def test_a_sync_under_way_at_a_kill_does_not_end(trace: Trace) -> None:
+def test_sync_interrupted_by_a_kill_does_not_count(trace: Trace) -> None:
     trace(1, "promised", (1, 0))
     trace(1, "sync_begun")
     trace.restart(1, (1, 0), [])
@@ -128,14 +128,14 @@ def test_an_own_promise_counts_when_it_is_durable(trace: Trace) -> None:
     assert lead(trace, 0, 1) == []
 
 
-def test_an_own_promise_whose_sync_had_begun_before_it(trace: Trace) -> None:
+def test_own_promise_is_not_covered_by_an_earlier_sync(trace: Trace) -> None:
     trace(0, "sync_begun")
     promise(trace)
     trace(0, "sync_ended")
     assert lead(trace, 0, 1) == ["promise/not-durable"]
 
 
-def test_an_own_promise_that_is_not_counted(trace: Trace) -> None:
+def test_uncounted_own_promise_need_not_be_durable(trace: Trace) -> None:
     promise(trace)
     trace(2, "promised", (1, 0))
     trace(0, "heard_promise", (1, 0), 1, None, (2, None))
@@ -154,32 +154,32 @@ def told(trace: Trace, round_: int = 1) -> list[str]:
     return trace.rules
 
 
-def test_a_prepare_behind_the_sync_of_its_round(trace: Trace) -> None:
+def test_prepare_after_the_sync_of_its_round_passes(trace: Trace) -> None:
     prepare(trace)
     sync(trace, 0)
     assert told(trace) == []
     assert told(trace) == []
 
 
-def test_a_prepare_before_any_sync(trace: Trace) -> None:
+def test_prepare_before_any_sync_is_a_violation(trace: Trace) -> None:
     prepare(trace)
     assert told(trace) == ["ballot/not-durable"]
 
 
-def test_a_prepare_while_its_sync_is_under_way(trace: Trace) -> None:
+def test_prepare_during_its_sync_is_a_violation(trace: Trace) -> None:
     prepare(trace)
     trace(0, "sync_begun")
     assert told(trace) == ["ballot/not-durable"]
 
 
-def test_a_prepare_behind_a_sync_that_had_begun_before_it(trace: Trace) -> None:
+def test_prepare_is_not_covered_by_an_earlier_sync(trace: Trace) -> None:
     trace(0, "sync_begun")
     prepare(trace)
     trace(0, "sync_ended")
     assert told(trace) == ["ballot/not-durable"]
 
 
-def test_a_late_prepare_when_a_higher_round_is_durable(trace: Trace) -> None:
+def test_late_prepare_passes_when_a_higher_round_is_durable(trace: Trace) -> None:
     prepare(trace, 1)
     prepare(trace, 2)
     sync(trace, 0)
@@ -193,7 +193,7 @@ def test_a_higher_round_is_not_covered_by_a_lower_one(trace: Trace) -> None:
     assert told(trace, 2) == ["ballot/not-durable"]
 
 
-def test_a_restart_writes_anew(trace: Trace) -> None:
+def test_round_must_be_synced_again_after_a_restart(trace: Trace) -> None:
     prepare(trace, 1)
     trace(0, "sync_begun")
     trace.incarnation[0] = 1

@@ -89,7 +89,7 @@ def test_a_sync_that_has_not_ended_makes_nothing_durable() -> None:
     assert story.found() == ["decision/not-durable"]
 
 
-def test_what_a_killed_process_wrote_is_durable_after_the_next_sync() -> None:
+def test_vote_of_a_killed_process_is_durable_after_the_next_sync() -> None:
     for synced_again in (False, True):
         story = Story()
         story.vote(0)
@@ -101,7 +101,7 @@ def test_what_a_killed_process_wrote_is_durable_after_the_next_sync() -> None:
         assert story.found() == ([] if synced_again else ["decision/not-durable"])
 
 
-def test_what_is_there_after_a_power_cut_is_durable() -> None:
+def test_vote_surviving_a_power_cut_is_durable() -> None:
     for kept in (True, False):
         story = Story()
         story.vote(0)
@@ -112,7 +112,7 @@ def test_what_is_there_after_a_power_cut_is_durable() -> None:
         assert story.found() == ([] if kept else ["decision/not-durable"])
 
 
-def test_nothing_is_judged_where_no_sync_is_seen() -> None:
+def test_nothing_is_checked_without_sync_events() -> None:
     story = Story()
     story.oracles = OnlineOracles(frozenset({0, 1, 2}), 2)
     story.vote(0)
@@ -120,7 +120,7 @@ def test_nothing_is_judged_where_no_sync_is_seen() -> None:
     assert story.found() == []
 
 
-def test_who_is_told_counts_nothing() -> None:
+def test_catch_up_needs_no_durable_votes() -> None:
     story = Story()
     story.tell(1, "chosen", ballot=None, slot=1)
     story.tell(2, "chosen", ballot=(-1, -1), slot=1)
@@ -147,20 +147,20 @@ def told(story: Story, inc: int = 1) -> list[str]:
     return [one.rule for one in story.oracles.violations]
 
 
-def test_a_vote_is_told_behind_its_sync() -> None:
+def test_vote_sent_after_its_sync_passes() -> None:
     story = Story()
     story.vote(1)
     story.synced(1)
     assert told(story) == []
 
 
-def test_a_vote_is_told_before_its_sync() -> None:
+def test_vote_sent_before_its_sync_is_a_violation() -> None:
     story = Story()
     story.vote(1)
     assert told(story) == ["vote/not-durable"]
 
 
-def test_a_vote_is_told_behind_a_sync_that_had_begun_before_it() -> None:
+def test_sent_vote_is_not_covered_by_an_earlier_sync() -> None:
     story = Story()
     story.tell(1, "sync_begun")
     story.vote(1)
@@ -168,7 +168,7 @@ def test_a_vote_is_told_behind_a_sync_that_had_begun_before_it() -> None:
     assert told(story) == ["vote/not-durable"]
 
 
-def test_a_vote_is_told_that_was_not_cast() -> None:
+def test_sending_an_uncast_vote_is_a_violation() -> None:
     story = Story()
     story.vote(0)
     story.synced(0)
@@ -177,7 +177,7 @@ def test_a_vote_is_told_that_was_not_cast() -> None:
 
 
 @pytest.mark.parametrize("is_synced", [True, False])
-def test_a_vote_read_back_after_a_kill_is_told_behind_a_sync(is_synced: bool) -> None:
+def test_vote_recovered_after_a_kill_needs_a_sync_before_sending(is_synced: bool) -> None:
     story = Story()
     story.vote(1)
     story.back(1, with_vote=True)
@@ -186,7 +186,7 @@ def test_a_vote_read_back_after_a_kill_is_told_behind_a_sync(is_synced: bool) ->
     assert told(story, inc=2) == ([] if is_synced else ["vote/not-durable"])
 
 
-def test_a_vote_that_was_durable_before_a_kill_may_be_told_at_once() -> None:
+def test_vote_durable_before_a_kill_may_be_sent_at_once() -> None:
     story = Story()
     story.vote(1)
     story.synced(1)
@@ -194,7 +194,7 @@ def test_a_vote_that_was_durable_before_a_kill_may_be_told_at_once() -> None:
     assert told(story, inc=2) == []
 
 
-def test_a_vote_that_outlived_a_power_cut_may_be_told_at_once() -> None:
+def test_vote_surviving_a_power_cut_may_be_sent_at_once() -> None:
     story = Story()
     story.vote(1)
     story.tell(1, "power_lost")

@@ -43,12 +43,12 @@ def test_the_ballot_may_have_risen_since_the_pre_vote(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_phase_1_without_a_pre_vote(trace: Trace) -> None:
+def test_phase_1_without_pre_vote_is_a_violation(trace: Trace) -> None:
     trace(0, "prepare", (1, 0), 1)
     assert trace.rules == ["election/no-pre-vote"]
 
 
-def test_phase_1_on_grants_of_an_earlier_try_or_of_one_voter_twice() -> None:
+def test_stale_or_duplicate_grants_do_not_count() -> None:
     trace = Trace(voters=5, learners=(0, 1, 2, 3, 4), election_timeout_ns=TIMEOUT)
     poll(trace, (1, 0))
     grant(trace, 1, (1, 0))
@@ -65,13 +65,13 @@ def test_phase_1_on_grants_of_an_earlier_try_or_of_one_voter_twice() -> None:
     assert len(trace.rules) == 2
 
 
-def test_one_voter_alone_grants_within_itself() -> None:
+def test_single_voter_needs_no_grant() -> None:
     trace = Trace(voters=1, learners=(0,), election_timeout_ns=TIMEOUT)
     trace(0, "prepare", (1, 0), 1)
     assert trace.rules == []
 
 
-def test_a_pre_vote_is_granted_although_the_leader_lives(trace: Trace) -> None:
+def test_grant_while_the_leader_lives_is_a_violation(trace: Trace) -> None:
     trace.time = 100
     grant(trace, 1, (2, 0), ((1, 2), 101 - TIMEOUT))
     grant(trace, 1, (2, 0), ((1, 2), 102 - TIMEOUT // 2))
@@ -80,14 +80,14 @@ def test_a_pre_vote_is_granted_although_the_leader_lives(trace: Trace) -> None:
     assert trace.rules == ["election/granted-too-soon"]
 
 
-def test_a_deposed_leader_protects_nobody(trace: Trace) -> None:
+def test_deposed_leader_does_not_block_grants(trace: Trace) -> None:
     trace(1, "promised", (2, 0))
     trace.time = 100
     grant(trace, 1, (3, 0), ((1, 2), 101 - TIMEOUT + 1))
     assert trace.rules == []
 
 
-def test_who_hears_nobody_tries_again_in_time(trace: Trace) -> None:
+def test_agent_without_a_leader_must_campaign_in_time(trace: Trace) -> None:
     trace.time = 10 * TIMEOUT
     poll(trace, (1, 0), heard_ns=-1)
     assert trace.rules == []
@@ -97,7 +97,7 @@ def test_who_hears_nobody_tries_again_in_time(trace: Trace) -> None:
 
 
 @pytest.mark.parametrize("kind", ["prepare", "step_down", "leader"])
-def test_who_tried_or_led_meanwhile_was_not_idle(trace: Trace, kind: str) -> None:
+def test_campaigning_or_leading_resets_the_idle_time(trace: Trace, kind: str) -> None:
     poll(trace, (1, 1))
     grant(trace, 0, (1, 1))
     poll(trace, (1, 0))
@@ -113,7 +113,7 @@ def test_who_tried_or_led_meanwhile_was_not_idle(trace: Trace, kind: str) -> Non
     assert trace.rules == []
 
 
-def test_who_heard_a_leader_or_was_stopped_was_not_idle(trace: Trace) -> None:
+def test_hearing_a_leader_or_a_pause_resets_the_idle_time(trace: Trace) -> None:
     trace.time = 30 * TIMEOUT
     poll(trace, (1, 0), heard_ns=25 * TIMEOUT)
     trace.time = 60 * TIMEOUT

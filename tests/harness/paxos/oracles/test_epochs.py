@@ -44,7 +44,7 @@ def log() -> Log:
     return log
 
 
-def test_what_is_bound_to_the_present_epoch_is_executed_and_the_rest_refused(log: Log) -> None:
+def test_only_commands_of_the_current_epoch_are_executed(log: Log) -> None:
     log.choose(4, bound(3))
     log.lead(5)
     log.choose(5, EPOCH, bound(3, 2), skipped=[[1, "outdated"]])
@@ -52,31 +52,31 @@ def test_what_is_bound_to_the_present_epoch_is_executed_and_the_rest_refused(log
     assert log.rules == []
 
 
-def test_a_leader_without_an_epoch(log: Log) -> None:
+def test_leader_without_an_epoch_is_a_violation(log: Log) -> None:
     log.lead(4)
     log.choose(4, bound(3))
     assert log.rules == ["epoch/not-begun"]
 
 
-def test_an_operation_of_an_earlier_epoch_that_is_executed(log: Log) -> None:
+def test_executing_in_a_later_epoch_is_a_violation(log: Log) -> None:
     log.lead(4)
     log.choose(4, EPOCH, bound(3))
     assert log.rules == ["epoch/executed"]
 
 
-def test_an_operation_of_this_epoch_that_is_refused(log: Log) -> None:
+def test_refusing_in_the_right_epoch_is_a_violation(log: Log) -> None:
     log.choose(4, bound(3), skipped=[[0, "outdated"]])
     assert log.rules == ["epoch/refused"]
 
 
-def test_a_retry_in_another_epoch(log: Log) -> None:
+def test_retry_bound_to_another_epoch_is_a_violation(log: Log) -> None:
     log.choose(4, bound(3), skipped=[[0, "expired"]])
     log.lead(5)
     log.choose(5, EPOCH, bound(5))
     assert log.rules == ["epoch/bound-anew"]
 
 
-def test_a_retry_of_an_executed_operation_that_is_refused(log: Log) -> None:
+def test_refusing_an_executed_operation_is_a_violation(log: Log) -> None:
     log.choose(4, bound(3))
     log.lead(5)
     log.choose(5, EPOCH, bound(3), skipped=[[1, "outdated"]])

@@ -10,7 +10,7 @@ from harness.paxos.oracles.oracle import Sink
     ("heard", "stable", "timeouts", "is_wrong"),
     [([5], 19, 14, True), ([5], 20, 14, False), ([5], 0, 11, False), ([5, 6], 0, 14, False), (None, 0, 14, False)],
 )
-def test_the_snapshot_of_the_only_learner_that_is_heard_counts_in_the_end(heard, stable, timeouts, is_wrong):
+def test_snapshot_of_the_only_reachable_learner_must_become_stable(heard, stable, timeouts, is_wrong):
     sink = Sink(None)
     gone = GoneLearners(sink, (5, 6), election_timeout_ns=100)
     for time_ns in range(0, 100 * timeouts, 20):

@@ -23,7 +23,7 @@ def beat(trace: Trace, commit: int = 0, stable: int = 0, heard: list[int] | None
     trace(PROPOSER, "told_heartbeat", (1, PROPOSER), commit, None, [stable, heard])
 
 
-def test_a_commit_index_above_what_a_quorum_voted_for(trace: Trace) -> None:
+def test_commit_index_above_the_chosen_slots_is_a_violation(trace: Trace) -> None:
     for slot, value, voters in ((1, X, (0, 1)), (2, Y, (0,)), (3, Z, (0, 2))):
         trace.propose((1, PROPOSER), slot, value)
         trace.vote((1, PROPOSER), slot, value, *voters)
@@ -34,7 +34,7 @@ def test_a_commit_index_above_what_a_quorum_voted_for(trace: Trace) -> None:
     assert "slot 2 is not" in trace.oracles.violations[0].sentence
 
 
-def test_a_commit_index_that_a_snapshot_told_of(trace: Trace) -> None:
+def test_commit_index_may_come_from_a_snapshot(trace: Trace) -> None:
     trace.propose((1, PROPOSER), 1, X)
     trace.vote((1, PROPOSER), 1, X, 0, 1)
     trace(3, "chosen", (1, PROPOSER), 1, X)
@@ -43,7 +43,7 @@ def test_a_commit_index_that_a_snapshot_told_of(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_what_is_called_stable_though_one_learner_alone_has_it(trace: Trace) -> None:
+def test_stable_slot_held_by_one_learner_is_a_violation(trace: Trace) -> None:
     trace(3, "told_snapshot", (1, PROPOSER), 9)
     trace(4, "told_snapshot", (1, PROPOSER), 5)
     beat(trace, stable=5)
@@ -52,7 +52,7 @@ def test_what_is_called_stable_though_one_learner_alone_has_it(trace: Trace) -> 
     assert trace.rules == ["stable/not-durable"]
 
 
-def test_acceptors_that_live_alone_cut_what_is_stable_and_no_more(trace: Trace) -> None:
+def test_classic_acceptors_compact_only_stable_slots(trace: Trace) -> None:
     trace(3, "told_snapshot", (1, PROPOSER), 9)
     trace(4, "told_snapshot", (1, PROPOSER), 5)
     trace(3, "cut", None, 9)
@@ -62,12 +62,12 @@ def test_acceptors_that_live_alone_cut_what_is_stable_and_no_more(trace: Trace) 
     assert trace.rules == ["cut/not-stable"]
 
 
-def test_where_nobody_is_heard_of_snapshots_no_cut_is_judged(trace: Trace) -> None:
+def test_compaction_is_unchecked_without_snapshot_reports(trace: Trace) -> None:
     trace(1, "cut", None, 9)
     assert trace.rules == []
 
 
-def test_a_leader_that_hears_no_quorum_and_goes_on(trace: Trace) -> None:
+def test_leader_without_a_quorum_must_step_down(trace: Trace) -> None:
     beat(trace, heard=[0])
     trace.time += 2 * TIMEOUT
     beat(trace, heard=[0, 1])
@@ -76,20 +76,20 @@ def test_a_leader_that_hears_no_quorum_and_goes_on(trace: Trace) -> None:
     assert trace.rules == ["leader/deaf"]
 
 
-def test_a_leader_that_may_have_meant_it_long_before_is_not_called_deaf(trace: Trace) -> None:
+def test_delayed_heartbeat_does_not_make_a_leader_deaf(trace: Trace) -> None:
     trace.time += 5 * TIMEOUT
     beat(trace, heard=None)
     assert trace.rules == []
 
 
-def test_a_new_leader_has_not_had_the_time_to_hear(trace: Trace) -> None:
+def test_new_leader_is_not_deaf_yet(trace: Trace) -> None:
     trace.time += 5 * TIMEOUT
     trace.lead((2, PROPOSER), 0, 1, 2)
     trace(PROPOSER, "told_heartbeat", (2, PROPOSER), 0, None, [0, []])
     assert trace.rules == []
 
 
-def test_a_leader_that_votes_too_hears_itself() -> None:
+def test_voting_leader_counts_itself() -> None:
     trace = Trace(learners=(0, 1, 2), election_timeout_ns=TIMEOUT)
     trace.lead((1, 0), 0, 1, 2)
     trace.time += 5 * TIMEOUT
@@ -102,26 +102,26 @@ def test_a_leader_that_votes_too_hears_itself() -> None:
 # -- what others have cut ---------------------------------------------------------------------------------------------------
 
 
-def test_a_leader_that_goes_on_below_what_another_has_cut(trace: Trace) -> None:
+def test_leader_must_stop_below_a_compacted_slot(trace: Trace) -> None:
     trace(PROPOSER, "heard_cut", (1, PROPOSER), 7)
     trace(PROPOSER, "told_accept", (1, PROPOSER), 9, None, (0, 6))
     assert trace.rules == ["leader/overtaken"]
 
 
-def test_what_is_cut_and_known_chosen_is_no_matter(trace: Trace) -> None:
+def test_compaction_of_known_chosen_slots_is_harmless(trace: Trace) -> None:
     trace(PROPOSER, "heard_cut", (1, PROPOSER), 7)
     trace(PROPOSER, "told_accept", (1, PROPOSER), 9, None, (0, 7))
     assert trace.rules == []
 
 
-def test_what_it_sends_at_that_very_moment_it_meant_before(trace: Trace) -> None:
+def test_accept_sent_at_the_same_instant_is_excused(trace: Trace) -> None:
     trace(PROPOSER, "heard_cut", (1, PROPOSER), 7)
     trace.time -= 1
     trace(PROPOSER, "told_accept", (1, PROPOSER), 9, None, (0, 6))
     assert trace.rules == []
 
 
-def test_another_leadership_has_run_phase_1_above_the_cut(trace: Trace) -> None:
+def test_new_leadership_above_the_compaction_passes(trace: Trace) -> None:
     trace(PROPOSER, "heard_cut", (1, PROPOSER), 7)
     trace.lead((2, PROPOSER), 0, 1, 2)
     trace(PROPOSER, "told_accept", (2, PROPOSER), 9, None, (0, 6))

@@ -40,7 +40,7 @@ def vote(trace: Trace, slot: int) -> None:
 # -- phase 1 ------------------------------------------------------------------------------------------------------------
 
 
-def test_phase_1_begins_behind_a_slot_that_its_node_does_not_know(trace: Trace) -> None:
+def test_phase_1_skipping_an_unknown_slot_is_a_violation(trace: Trace) -> None:
     trace.lead((1, 0), *ALL)
     vote(trace, 1)
     decide(trace, 1, 0, 1)
@@ -50,7 +50,7 @@ def test_phase_1_begins_behind_a_slot_that_its_node_does_not_know(trace: Trace) 
     assert trace.rules == ["phase-1/uncovered"]
 
 
-def test_phase_1_may_begin_behind_what_is_chosen_but_not_applied_and_behind_a_snapshot(trace: Trace) -> None:
+def test_phase_1_may_skip_chosen_and_snapshotted_slots(trace: Trace) -> None:
     trace.lead((1, 0), *ALL)
     for slot in (1, 2):
         vote(trace, slot)
@@ -62,7 +62,7 @@ def test_phase_1_may_begin_behind_what_is_chosen_but_not_applied_and_behind_a_sn
     assert trace.rules == []
 
 
-def test_a_slot_learned_behind_a_gap_is_not_known(trace: Trace) -> None:
+def test_slot_learned_after_a_gap_cannot_be_skipped(trace: Trace) -> None:
     trace.lead((1, 0), *ALL)
     for slot in (1, 2):
         vote(trace, slot)
@@ -71,7 +71,7 @@ def test_a_slot_learned_behind_a_gap_is_not_known(trace: Trace) -> None:
     assert trace.rules == ["phase-1/uncovered"]
 
 
-def test_a_restart_knows_what_it_recovers_and_no_more(trace: Trace) -> None:
+def test_restarted_agent_knows_only_what_it_recovered(trace: Trace) -> None:
     trace.lead((1, 0), *ALL)
     for slot in (1, 2):
         vote(trace, slot)
@@ -84,7 +84,7 @@ def test_a_restart_knows_what_it_recovers_and_no_more(trace: Trace) -> None:
     assert trace.rules == ["phase-1/uncovered"]
 
 
-def test_a_proposer_alone_may_leave_out_what_most_learners_have_in_snapshots(apart: Trace) -> None:
+def test_classic_proposer_may_skip_stable_slots(apart: Trace) -> None:
     apart(3, "told_snapshot", (1, PROPOSER), 7)
     apart.prepare((1, PROPOSER), 1)
     apart(4, "told_snapshot", (1, PROPOSER), 5)
@@ -94,7 +94,7 @@ def test_a_proposer_alone_may_leave_out_what_most_learners_have_in_snapshots(apa
     assert apart.rules == ["phase-1/uncovered"]
 
 
-def test_where_nobody_is_heard_of_snapshots_a_proposer_alone_is_not_judged(apart: Trace) -> None:
+def test_classic_proposer_is_unchecked_without_snapshot_reports(apart: Trace) -> None:
     apart.prepare((1, PROPOSER), 9)
     assert apart.rules == []
 
@@ -102,7 +102,7 @@ def test_where_nobody_is_heard_of_snapshots_a_proposer_alone_is_not_judged(apart
 # -- gaps ---------------------------------------------------------------------------------------------------------------
 
 
-def test_a_leader_begins_a_slot_and_leaves_the_one_before_open(trace: Trace) -> None:
+def test_skipping_a_slot_is_a_gap(trace: Trace) -> None:
     trace.lead((1, 0), *ALL)
     trace.propose((1, 0), 1, X)
     trace.propose((1, 0), 3, Y)
@@ -110,7 +110,7 @@ def test_a_leader_begins_a_slot_and_leaves_the_one_before_open(trace: Trace) -> 
     assert "before slot 2" in trace.oracles.violations[0].sentence
 
 
-def test_a_leader_begins_behind_an_inherited_slot_that_it_has_not_closed(trace: Trace) -> None:
+def test_unclosed_inherited_slot_is_a_gap(trace: Trace) -> None:
     trace.prepare((1, 0), 1)
     for agent in ALL:
         trace(agent, "promised", (1, 0))
@@ -142,7 +142,7 @@ def test_a_chosen_slot_leaves_no_gap(apart: Trace) -> None:
     assert apart.rules == []
 
 
-def test_a_vote_short_of_a_quorum_leaves_one(apart: Trace) -> None:
+def test_slot_without_a_quorum_leaves_a_gap(apart: Trace) -> None:
     apart.lead((1, PROPOSER), *ALL)
     apart.propose((1, PROPOSER), 1, X)
     apart.vote((1, PROPOSER), 1, X, 0)

@@ -18,7 +18,7 @@ from nemesis.plan import MILLISECOND
         (True, 0, 140, []),
     ],
 )
-def test_only_its_holder_and_after_a_restart_nobody(restarts, node, at_ms, rules):
+def test_lease_allows_promises_only_to_its_holder_and_none_after_restart(restarts, node, at_ms, rules):
     sink = Sink(None)
     leases = Leases(sink, Electorate(frozenset(range(3)), 2), 90 * MILLISECOND)
     leases.on_started(1, 1, 0, None, 0, None, None)

@@ -13,7 +13,7 @@ def lose(trace: Trace, agent: int) -> None:
     trace(agent, "started", extra={"role": "replica", "commit": 0})
 
 
-def test_an_agent_that_takes_no_part_breaks_no_promise(trace: Trace) -> None:
+def test_abstaining_agent_breaks_no_promise(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0, 1)
@@ -23,14 +23,14 @@ def test_an_agent_that_takes_no_part_breaks_no_promise(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_a_forgetful_agent_that_promises(trace: Trace) -> None:
+def test_promise_after_memory_loss_is_a_violation(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1)
     lose(trace, 1)
     trace(1, "promised", (2, 2))
     assert trace.rules == ["memory/takes-part"]
 
 
-def test_a_forgetful_agent_that_votes(trace: Trace) -> None:
+def test_vote_after_memory_loss_is_a_violation(trace: Trace) -> None:
     trace.lead((1, 0), 0, 2)
     lose(trace, 1)
     trace.propose((1, 0), 1, X)
@@ -39,19 +39,19 @@ def test_a_forgetful_agent_that_votes(trace: Trace) -> None:
 
 
 @pytest.mark.parametrize("kind", ["prepare", "told_pre_vote", "told_grant", "told_promise"])
-def test_a_forgetful_agent_that_tries_to_lead_or_helps_others(trace: Trace, kind: str) -> None:
+def test_campaign_or_grant_after_memory_loss_is_a_violation(trace: Trace, kind: str) -> None:
     lose(trace, 1)
     trace(1, kind, (1, 1), 1)
     assert "memory/takes-part" in trace.rules
 
 
-def test_an_agent_that_says_so_though_nothing_happened_to_its_disk() -> None:
+def test_abstaining_without_a_disk_fault_is_a_violation() -> None:
     trace = Trace(learners=(0, 1, 2))
     lose(trace, 1)
     assert trace.rules == ["memory/not-lost"]
 
 
-def test_an_agent_that_says_so_after_a_fault() -> None:
+def test_abstaining_after_a_disk_fault_passes() -> None:
     trace = Trace(learners=(0, 1, 2))
     trace(1, "disk_damaged")
     lose(trace, 1)

@@ -44,14 +44,14 @@ def test_a_replaced_member_votes_until_the_change_is_in_force(changing: Trace) -
     assert changing.rules == ["members/no-member"]
 
 
-def test_other_members_than_the_decrees_say(changing: Trace) -> None:
+def test_members_that_differ_from_the_decrees_are_a_violation(changing: Trace) -> None:
     decide(changing, 1, decree("+3 -2"))
     changing(0, "members", None, 2, extra=[0, 1, 3])
     assert changing.rules == ["members/not-as-decreed"], "a slot too early"
 
 
 @pytest.mark.parametrize(("skipped", "rules"), [([[0, "duplicate"]], []), ([], ["members/not-as-decreed"])])
-def test_a_decree_that_names_members_who_are_over(changing: Trace, skipped: list[Any], rules: list[str]) -> None:
+def test_decree_for_an_outdated_membership_has_no_effect(changing: Trace, skipped: list[Any], rules: list[str]) -> None:
     decide(changing, 1, decree("+3"))
     decide(changing, 2, decree("-1"), tuple(skipped))
     assert changing.rules == rules
@@ -66,7 +66,7 @@ def test_three_of_four_are_a_quorum(changing: Trace) -> None:
     assert changing.rules == ["decision/no-quorum"]
 
 
-def test_a_removed_leader_may_say_once_more_what_was_chosen(changing: Trace) -> None:
+def test_removed_leader_may_send_one_last_heartbeat(changing: Trace) -> None:
     decide(changing, 1, decree("-0"))
     decide(changing, 2, X)
     changing(0, "told_heartbeat", (1, 0), 2, extra=[0, [1, 2]])
@@ -89,7 +89,7 @@ def test_a_change_needs_a_quorum_that_the_leader_hears(
     assert changing.rules == rules
 
 
-def test_who_knows_that_it_was_removed_asks_for_no_pre_votes(changing: Trace) -> None:
+def test_removed_node_must_not_ask_for_pre_votes(changing: Trace) -> None:
     decide(changing, 1, decree("-0"))
     decide(changing, 2, X)
     changing(0, "members", None, 3, extra=[1, 2])
@@ -112,7 +112,7 @@ def test_two_decrees_in_one_slot(changing: Trace) -> None:
 
 
 @pytest.mark.parametrize(("fills", "rules"), [(True, []), (False, ["members/not-filled"])])
-def test_a_leader_does_not_rest_before_new_members(changing: Trace, fills: bool, rules: list[str]) -> None:
+def test_leader_must_fill_slots_up_to_the_new_membership(changing: Trace, fills: bool, rules: list[str]) -> None:
     decide(changing, 1, decree("+3"))
     changing(0, "told_heartbeat", (1, 0), 1, extra=[0, [1, 2]])
     if fills:
@@ -122,7 +122,7 @@ def test_a_leader_does_not_rest_before_new_members(changing: Trace, fills: bool,
     assert changing.rules == rules
 
 
-def test_a_leader_knows_the_members_of_a_window_of_slots() -> None:
+def test_leader_must_not_propose_beyond_the_known_members() -> None:
     trace = Trace()
     trace.oracles = OnlineOracles(frozenset((0, 1, 2)), 2, learners=(0, 1, 2), decree_slots=2, changes_members=True)
     trace.lead((1, 0), 0, 1, 2)

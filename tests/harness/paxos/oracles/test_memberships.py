@@ -31,20 +31,20 @@ def rejoin(trace: Trace, slot: int, since: int = 7) -> None:
     trace(1, "recovered", None, 0, extra=[])
 
 
-def test_a_new_member_owes_nothing_for_its_old_self(decreed: Trace) -> None:
+def test_readmitted_node_is_not_bound_by_its_old_promises(decreed: Trace) -> None:
     rejoin(decreed, 3)
     decreed(1, "promised", (2, 2))
     assert decreed.rules == []
 
 
 @pytest.mark.parametrize(("slot", "since"), [(2, 7), (4, 7), (3, 8)])
-def test_back_without_that_decree(decreed: Trace, slot: int, since: int) -> None:
+def test_rejoining_without_a_decree_is_a_violation(decreed: Trace, slot: int, since: int) -> None:
     rejoin(decreed, slot, since)
     assert decreed.rules == ["members/not-admitted"]
 
 
 @pytest.mark.parametrize(("slot", "rules"), [(2, ["members/old-slot"]), (3, [])])
-def test_a_vote_in_a_slot_of_the_old_self(decreed: Trace, slot: int, rules: list[str]) -> None:
+def test_vote_before_the_readmission_slot_is_a_violation(decreed: Trace, slot: int, rules: list[str]) -> None:
     rejoin(decreed, 3)
     decreed(1, "promised", (2, 2))
     decreed(1, "accepted", (2, 2), slot, X)
@@ -52,13 +52,13 @@ def test_a_vote_in_a_slot_of_the_old_self(decreed: Trace, slot: int, rules: list
 
 
 @pytest.mark.parametrize(("slot", "rules"), [(2, []), (3, ["members/not-promised"])])
-def test_a_leader_that_counts_the_promise_of_the_old_self(decreed: Trace, slot: int, rules: list[str]) -> None:
+def test_promise_from_before_the_readmission_does_not_count(decreed: Trace, slot: int, rules: list[str]) -> None:
     """Only agents 0 and 1 were counted."""
     decreed.oracles.observe(0, 0, 99, "propose", (1, 0), slot, X)
     assert decreed.rules == rules
 
 
-def test_what_a_new_member_promised_counts_until_the_next_one_takes_its_place(decreed: Trace) -> None:
+def test_new_members_promise_counts_until_its_next_readmission(decreed: Trace) -> None:
     """It loses its memory once more. The decree in slot 2 is in force from slot 4 on."""
     again = (Command(0, 9, 0, "member", "1", "9"),)
     rejoin(decreed, 3)
@@ -72,7 +72,7 @@ def test_what_a_new_member_promised_counts_until_the_next_one_takes_its_place(de
 
 
 @pytest.mark.parametrize("has_voted", [False, True])
-def test_back_by_the_same_decree_again_it_owes_its_votes(decreed: Trace, has_voted: bool) -> None:
+def test_rejoining_by_the_same_decree_keeps_its_votes_binding(decreed: Trace, has_voted: bool) -> None:
     rejoin(decreed, 3)
     if has_voted:
         decreed(1, "accepted", (1, 0), 3, X)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.harness.checkers.conftest import Trace, X, Y, Z
 
 
-def test_a_leader_with_more_slots_in_flight_than_its_window() -> None:
+def test_exceeding_the_window_is_a_violation() -> None:
     trace = Trace(window=2)
     trace(0, "prepare", (1, 0), 1)
     for agent in range(3):
@@ -21,7 +21,7 @@ def test_a_leader_with_more_slots_in_flight_than_its_window() -> None:
     assert trace.rules == ["proposal/window"]
 
 
-def test_what_a_leader_proposes_though_its_learner_holds_it_chosen_is_not_in_flight() -> None:
+def test_already_chosen_slot_is_not_in_flight() -> None:
     trace = Trace(window=1)
     trace.lead((1, 0), 0, 1, 2)
     trace.propose((1, 0), 1, X)
@@ -33,7 +33,7 @@ def test_what_a_leader_proposes_though_its_learner_holds_it_chosen_is_not_in_fli
     assert trace.rules == []
 
 
-def test_what_a_snapshot_covers_that_a_leader_was_given_is_not_in_flight() -> None:
+def test_slot_covered_by_an_installed_snapshot_is_not_in_flight() -> None:
     """A leader that installs a snapshot knows the slots it covers as chosen, so they no longer count against its
     window."""
     trace = Trace(window=1)
@@ -46,7 +46,7 @@ def test_what_a_snapshot_covers_that_a_leader_was_given_is_not_in_flight() -> No
     assert trace.rules == ["proposal/window"]
 
 
-def test_a_slot_further_than_the_window_from_the_first_open_one() -> None:
+def test_slot_beyond_the_window_is_a_violation() -> None:
     """What was chosen behind an open slot makes no room: a leader once went a thousand slots ahead of one lost Accept."""
     trace = Trace(window=2)
     trace.lead((1, 0), 0, 1, 2)

@@ -5,14 +5,14 @@ from __future__ import annotations
 from tests.harness.checkers.conftest import Trace, X, Y
 
 
-def test_a_lowered_promise(trace: Trace) -> None:
+def test_lowered_promise_is_a_violation(trace: Trace) -> None:
     trace(0, "promised", (2, 1))
     trace(0, "promised", (2, 1))
     trace(0, "promised", (1, 2))
     assert trace.rules == ["promise/lowered"]
 
 
-def test_a_vote_below_the_promise(trace: Trace) -> None:
+def test_vote_below_the_promise_is_a_violation(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1)
     trace.propose((1, 0), 1, X)
     trace(1, "promised", (2, 2))
@@ -45,7 +45,7 @@ def test_promises_that_were_durable_before_a_restart_count(trace: Trace) -> None
     assert trace.rules == []
 
 
-def test_a_promise_that_a_leader_counted_is_forgotten_though_others_are_left(trace: Trace) -> None:
+def test_forgotten_promise_passes_if_a_quorum_remains(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1, 2, counted=[0, 2])
     trace.restart(1, None, [])
     assert trace.rules == []  # it may never have been told
@@ -74,12 +74,12 @@ def test_a_promise_that_nobody_counted_may_be_lost(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_a_promise_that_was_counted_and_never_given(trace: Trace) -> None:
+def test_counting_a_promise_never_given_is_a_violation(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1, counted=[0, 2])
     assert trace.rules == ["promise/no-quorum"]
 
 
-def test_one_promise_counted_twice(trace: Trace) -> None:
+def test_counting_one_promise_twice_is_a_violation(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1, 2, counted=[0, 0])
     assert trace.rules == ["promise/no-quorum"]
 

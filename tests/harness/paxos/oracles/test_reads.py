@@ -36,7 +36,7 @@ def test_a_deposed_leader_answers_from_its_old_state(trace: Trace) -> None:
     assert trace.rules == ["read/old"]
 
 
-def test_what_was_applied_after_the_read_came_may_be_missing(trace: Trace) -> None:
+def test_read_may_miss_slots_applied_after_it_arrived(trace: Trace) -> None:
     trace(1, "request", extra=READ)
     trace(2, "told_snapshot", (2, 1))
     apply(trace, (2, 1), 3, X, 2)
@@ -45,7 +45,7 @@ def test_what_was_applied_after_the_read_came_may_be_missing(trace: Trace) -> No
     assert trace.rules == []
 
 
-def test_a_repeated_read_is_judged_by_its_first_copy(trace: Trace) -> None:
+def test_a_repeated_read_is_checked_by_its_first_copy(trace: Trace) -> None:
     trace(1, "request", extra=READ)
     trace(2, "told_snapshot", (2, 1))
     apply(trace, (2, 1), 3, X, 2)
@@ -65,7 +65,9 @@ def test_a_repeated_read_is_judged_by_its_first_copy(trace: Trace) -> None:
         (["request", "disk_damaged", "memory_lost", "told_snapshot"], ["read/not-confirmed"]),
     ],
 )
-def test_a_quorum_that_remembers_follows_after_the_read_came(trace: Trace, steps: list[str], rules: list[str]) -> None:
+def test_read_needs_a_quorum_with_intact_memory_after_it_arrived(
+    trace: Trace, steps: list[str], rules: list[str]
+) -> None:
     for kind in steps:
         trace(1 if kind == "request" else 2, kind, (2, 1), extra=READ)
     trace(1, "read", (2, 1), 2, extra=[*READ, "index", 2])
@@ -73,7 +75,7 @@ def test_a_quorum_that_remembers_follows_after_the_read_came(trace: Trace, steps
 
 
 @pytest.mark.parametrize(("first_own", "rules"), [(3, []), (4, ["read/inherited"])])
-def test_a_new_leader_applies_what_it_found_before_it_reads(trace: Trace, first_own: int, rules: list[str]) -> None:
+def test_new_leader_must_apply_inherited_slots_before_reading(trace: Trace, first_own: int, rules: list[str]) -> None:
     trace(1, "leader", (2, 1), first_own)
     trace(1, "request", extra=READ)
     trace(1, "read", (2, 1), 2, extra=[*READ, "lease", 2])

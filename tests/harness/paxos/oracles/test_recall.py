@@ -17,7 +17,7 @@ def step(kind: str, ballot: Any = None, slot: int = 0, value: Any = None, extra:
 STARTED = step("started", extra={"role": "replica", "commit": 0})
 
 
-def test_all_that_was_told_comes_back(trace: Trace) -> None:
+def test_complete_recovery_forgets_nothing(trace: Trace) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace(0, "told_vote", (1, 0), 3)
     trace(0, "told_snapshot", None, 2)
@@ -39,7 +39,7 @@ def test_all_that_was_told_comes_back(trace: Trace) -> None:
     ],
     ids=["snapshot", "promise", "vote", "older vote", "round", "chosen", "applied"],
 )
-def test_something_is_missing(trace: Trace, steps: list[Step]) -> None:
+def test_missing_promise_or_vote_counts_as_forgetting(trace: Trace, steps: list[Step]) -> None:
     for acceptor in (0, 1, 2):
         trace.vote((1, 0), 3, X, acceptor)
     trace(0, "told_vote", (1, 0), 3)
@@ -50,20 +50,20 @@ def test_something_is_missing(trace: Trace, steps: list[Step]) -> None:
     assert trace.rules == before
 
 
-def test_others_may_know_less(trace: Trace) -> None:
+def test_recovering_more_than_was_sent_is_fine(trace: Trace) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace(0, "told_vote", (1, 0), 3)
     trace(0, "told_snapshot", None, 2)
     assert not trace.oracles.recall.would_forget(1, [STARTED, step("recovered", None, 0, None, [])])
 
 
-def test_a_vote_below_what_is_known_chosen_need_not_come_back(trace: Trace) -> None:
+def test_vote_in_a_chosen_slot_need_not_be_recovered(trace: Trace) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace(0, "told_vote", (1, 0), 3)
     assert not trace.oracles.recall.would_forget(0, [step("recovered", (1, 0), 3, None, [])])
 
 
-def test_a_state_differs(trace: Trace) -> None:
+def test_different_restored_state_counts_as_forgetting(trace: Trace) -> None:
     trace(1, "snapshot", None, 4, None, 77)
     assert trace.oracles.recall.would_forget(0, [step("restored", None, 4, None, 78)])
     assert not trace.oracles.recall.would_forget(0, [step("restored", None, 4, None, 77)])

@@ -51,19 +51,19 @@ def ask(trace: Trace, *acceptors: int, slot: int = 1) -> None:
         trace(0, "told_accept", B, slot, None, (acceptor, 0))
 
 
-def test_it_never_asks_again(trace: Trace) -> None:
+def test_never_retransmitting_is_a_violation(trace: Trace) -> None:
     beat(trace, 100)
     assert set(trace.rules) == {"proposal/not-repeated"}
 
 
-def test_it_asks_again_and_again(trace: Trace) -> None:
+def test_regular_retransmission_passes(trace: Trace) -> None:
     for _ in range(10):
         beat(trace, 2 * RETRANSMIT_NS)
         ask(trace)
     assert trace.rules == []
 
 
-def test_it_asks_one_acceptor_alone(trace: Trace) -> None:
+def test_retransmitting_to_only_one_acceptor_is_a_violation(trace: Trace) -> None:
     for _ in range(20):
         beat(trace, RETRANSMIT_NS)
         ask(trace, 1)
@@ -71,7 +71,7 @@ def test_it_asks_one_acceptor_alone(trace: Trace) -> None:
     assert "to agent 2 for slot" in trace.oracles.violations[0].sentence
 
 
-def test_the_one_it_does_not_ask_has_answered(trace: Trace) -> None:
+def test_acceptor_that_answered_needs_no_retransmission(trace: Trace) -> None:
     trace(0, "heard_vote", B, 1, None, 2)
     for _ in range(20):
         beat(trace, RETRANSMIT_NS)
@@ -79,7 +79,7 @@ def test_the_one_it_does_not_ask_has_answered(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_it_asks_one_after_the_other(trace: Trace) -> None:
+def test_retransmitting_to_acceptors_in_turn_passes(trace: Trace) -> None:
     for _ in range(10):
         for acceptor in (1, 2):
             beat(trace, 2 * RETRANSMIT_NS)
@@ -87,7 +87,7 @@ def test_it_asks_one_after_the_other(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_it_leaves_one_out_for_a_while(trace: Trace) -> None:
+def test_briefly_skipping_an_acceptor_passes(trace: Trace) -> None:
     beat(trace, 4 * RETRANSMIT_NS)
     for _ in range(3):
         for _ in range(4):
@@ -97,7 +97,7 @@ def test_it_leaves_one_out_for_a_while(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_it_may_wait_for_a_sync_in_between() -> None:
+def test_retransmission_may_wait_for_a_sync() -> None:
     trace = leading(ALL, blocked_ns=4 * RETRANSMIT_NS)
     for _ in range(10):
         beat(trace, 6 * RETRANSMIT_NS)
@@ -107,13 +107,13 @@ def test_it_may_wait_for_a_sync_in_between() -> None:
     assert set(trace.rules) == {"proposal/not-repeated"}
 
 
-def test_accepts_are_told_only_when_one_is_missed(trace: Trace) -> None:
+def test_accepts_are_reported_only_while_one_is_overdue(trace: Trace) -> None:
     assert "told_accept" not in trace.oracles.wanted
     beat(trace, 3 * RETRANSMIT_NS + 2)
     assert "told_accept" in trace.oracles.wanted
 
 
-def test_it_repeats_another_slot_only(trace: Trace) -> None:
+def test_retransmitting_only_another_slot_is_a_violation(trace: Trace) -> None:
     trace.propose(B, 2, Y)
     for _ in range(10):
         beat(trace, 2 * RETRANSMIT_NS)
@@ -121,19 +121,19 @@ def test_it_repeats_another_slot_only(trace: Trace) -> None:
     assert set(trace.rules) == {"proposal/not-repeated"}
 
 
-def test_it_has_only_just_begun(trace: Trace) -> None:
+def test_recent_proposal_needs_no_retransmission(trace: Trace) -> None:
     beat(trace, 6 * RETRANSMIT_NS)
     assert trace.rules == []
 
 
-def test_a_slot_is_chosen_as_far_as_it_has_heard(trace: Trace) -> None:
+def test_slot_with_a_received_quorum_needs_no_retransmission(trace: Trace) -> None:
     for agent in (1, 2):
         trace(0, "heard_vote", B, 1, None, agent)
     beat(trace, 100)
     assert trace.rules == []
 
 
-def test_the_commit_index_covers_it(trace: Trace) -> None:
+def test_committed_slot_needs_no_retransmission(trace: Trace) -> None:
     trace.vote(B, 1, X, *ALL)
     beat(trace, 100, commit=1)
     assert trace.rules == []
@@ -145,7 +145,7 @@ def test_one_answer_is_not_enough(trace: Trace) -> None:
     assert set(trace.rules) == {"proposal/not-repeated"}
 
 
-def test_all_others_have_answered_and_its_own_vote_is_late() -> None:
+def test_waiting_for_own_vote_needs_no_retransmission() -> None:
     trace = Trace(voters=2, learners=(0, 1), retransmit_ns=RETRANSMIT_NS)
     for agent in (0, 1):
         trace(agent, "started", None, 0, None, {"role": "any", "commit": 0})
@@ -162,7 +162,7 @@ def test_all_others_have_answered_and_its_own_vote_is_late() -> None:
     assert trace.rules == []
 
 
-def test_what_may_have_been_held_up_counts_for_nothing(trace: Trace) -> None:
+def test_delayed_heartbeats_are_not_counted(trace: Trace) -> None:
     beat(trace, 100, heard=False)
     beat(trace, 3 * RETRANSMIT_NS)
     assert trace.rules == []
@@ -171,21 +171,21 @@ def test_what_may_have_been_held_up_counts_for_nothing(trace: Trace) -> None:
 
 
 @pytest.mark.parametrize("event", ["step_down", "started"])
-def test_it_leads_no_more(trace: Trace, event: str) -> None:
+def test_former_leader_need_not_retransmit(trace: Trace, event: str) -> None:
     beat(trace, 5 * RETRANSMIT_NS)
     trace(0, event, B)
     beat(trace, 100)
     assert trace.rules == []
 
 
-def test_it_leads_anew_and_has_proposed_nothing(trace: Trace) -> None:
+def test_new_leadership_has_nothing_to_retransmit(trace: Trace) -> None:
     beat(trace, 5 * RETRANSMIT_NS)
     lead(trace, (2, 0))
     beat(trace, 100)
     assert trace.rules == []
 
 
-def test_a_leader_that_lives_alone_never_asks_again() -> None:
+def test_classic_leader_that_never_retransmits_is_a_violation() -> None:
     trace = Trace(learners=(5, 6), retransmit_ns=RETRANSMIT_NS)
     ballot = (1, 4)
     trace(4, "told_pre_vote", ballot)

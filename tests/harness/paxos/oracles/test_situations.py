@@ -96,7 +96,7 @@ def test_a_leader_that_stepped_down_restarts(trace: Trace) -> None:
     assert reached(trace) == set()
 
 
-def test_a_leader_proposes_below_another_one(trace: Trace) -> None:
+def test_deposed_leader_proposes(trace: Trace) -> None:
     lead(trace, HIGH)
     trace.propose(HIGH, 1, X)
     assert reached(trace) == set()
@@ -118,27 +118,27 @@ def divided(trace: Trace) -> Trace:
     return trace
 
 
-def test_one_phase_1_is_told_of_two_values(divided: Trace) -> None:
+def test_one_phase_1_finds_two_values(divided: Trace) -> None:
     tell(divided, 0, LOW, (3, 2))
     assert reached(divided) == set()
     tell(divided, 1, HIGH, (3, 2))
     assert reached(divided) == {"two ballots told", "two values told"}
 
 
-def test_two_phases_1_are_told_of_one_each(divided: Trace) -> None:
+def test_two_phase_1_runs_find_one_value_each(divided: Trace) -> None:
     tell(divided, 0, LOW, (3, 2))
     tell(divided, 1, HIGH, (4, 2))
     tell(divided, 0, LOW, (3, 2))
     assert reached(divided) == set()
 
 
-def test_a_value_that_is_told_as_chosen_is_no_vote(divided: Trace) -> None:
+def test_chosen_report_does_not_count_as_a_vote(divided: Trace) -> None:
     tell(divided, 0, LOW, (3, 2))
     tell(divided, 1, HIGH, (3, 2), chosen=True)
     assert reached(divided) == set()
 
 
-def test_an_answer_to_a_prepare_that_came_twice_is_no_other_vote(divided: Trace) -> None:
+def test_answer_to_a_repeated_prepare_is_not_a_second_vote(divided: Trace) -> None:
     tell(divided, 0, LOW, HIGH)
     tell(divided, 1, HIGH, HIGH)
     assert reached(divided) == set()
@@ -154,7 +154,7 @@ def test_one_value_in_two_ballots(trace: Trace) -> None:
     assert reached(trace) == {"two ballots told"}
 
 
-def test_what_is_below_the_own_slots_is_inherited(trace: Trace) -> None:
+def test_slots_below_the_first_new_one_are_inherited(trace: Trace) -> None:
     lead(trace, HIGH, own=3)
     trace.propose(HIGH, 1, X)
     assert reached(trace) == {"value inherited"}
@@ -162,7 +162,7 @@ def test_what_is_below_the_own_slots_is_inherited(trace: Trace) -> None:
     assert reached(trace) == {"value inherited", "gap filled"}
 
 
-def test_a_vote_in_vain(divided: Trace) -> None:
+def test_vote_for_a_value_that_is_not_chosen(divided: Trace) -> None:
     divided.vote(HIGH, 1, Y, 2)
     assert reached(divided) == set()
     choose(divided, 1, Y)
@@ -215,7 +215,7 @@ def test_a_stale_vote_comes_back(divided: Trace) -> None:
     assert "stale vote back" in reached(divided)
 
 
-def test_snapshots(trace: Trace) -> None:
+def test_snapshot_restore_and_install_are_reached(trace: Trace) -> None:
     trace(1, "restored", None, 4, None, 11)
     assert reached(trace) == {"snapshot restored"}
     trace(2, "installed", None, 4, None, 11)
@@ -245,12 +245,12 @@ def test_a_leader_hears_of_a_cut(trace: Trace) -> None:
     assert reached(trace) == {"leader behind a cut"}
 
 
-def test_word_of_a_cut_for_an_earlier_ballot_comes_late(trace: Trace) -> None:
+def test_late_truncation_notice_for_an_old_ballot_is_ignored(trace: Trace) -> None:
     trace(0, "heard_cut", HIGH, 2)
     assert reached(trace) == set()
 
 
-def test_a_leader_that_applies_nothing_hears_of_a_cut() -> None:
+def test_classic_leader_hears_of_a_compaction() -> None:
     trace, ballot = Trace(learners=(5, 6)), (1, 4)
     trace(4, "started", None, 0, None, {"role": "proposer", "commit": 0})
     trace.prepare(ballot, 1)
@@ -264,13 +264,13 @@ def test_a_leader_that_applies_nothing_hears_of_a_cut() -> None:
     assert reached(trace) == {"leader behind a cut"}
 
 
-def test_catch_up(trace: Trace) -> None:
+def test_catch_up_is_reached(trace: Trace) -> None:
     trace(1, "told_catch_up", None, 1, None, (0, 1))
     assert reached(trace) == {"catch-up"}
 
 
 @pytest.mark.parametrize(("how", "name"), [("duplicate", "command twice"), ("expired", "session gone")])
-def test_a_command_that_is_not_executed(trace: Trace, how: str, name: str) -> None:
+def test_skipped_commands_are_reached(trace: Trace, how: str, name: str) -> None:
     trace.vote(LOW, 1, X, *ALL)
     trace(0, "chosen", None, 1, X)
     trace(0, "applied", None, 1, X, [7, [[0, how]]])

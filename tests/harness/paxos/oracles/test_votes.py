@@ -10,7 +10,7 @@ from harness.record.rows import Command
 from tests.harness.checkers.conftest import Trace, X, Y, Z
 
 
-def test_two_values_in_one_ballot(trace: Trace) -> None:
+def test_two_values_in_one_ballot_are_a_violation(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, Y, 1)
@@ -24,7 +24,7 @@ def test_equal_values_need_not_be_one_object(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_a_proposal_that_ignores_the_vote_it_was_told(trace: Trace) -> None:
+def test_ignoring_a_reported_vote_is_a_violation(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 1)
@@ -79,7 +79,7 @@ def test_a_chosen_value_contradicted_at_a_higher_ballot(trace: Trace) -> None:
     assert "vote/contradicts-quorum" in trace.rules
 
 
-def test_an_unsynced_vote_lost_in_a_power_cut_binds_nobody(trace: Trace) -> None:
+def test_unsynced_vote_lost_in_a_power_cut_is_not_binding(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0, 1)
@@ -109,7 +109,7 @@ def test_votes_that_chose_a_value_are_forgotten(trace: Trace) -> None:
     assert trace.rules == ["vote/forgotten"]
 
 
-def test_votes_below_the_cut_are_not_missed(trace: Trace) -> None:
+def test_compacted_votes_are_not_missing(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0, 1)
@@ -149,7 +149,7 @@ def test_votes_of_different_ballots_make_no_quorum(trace: Trace) -> None:
     assert trace.rules == ["decision/no-quorum"]
 
 
-def test_a_leader_that_tells_whose_promises_it_counted_is_held_to_them(trace: Trace) -> None:
+def test_leader_is_checked_against_the_promises_it_counted(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1, 2)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0)
@@ -158,7 +158,7 @@ def test_a_leader_that_tells_whose_promises_it_counted_is_held_to_them(trace: Tr
     assert trace.rules == ["vote/unsafe-value"], "1 and 2 know of no vote, but it was 0 that it asked"
 
 
-def test_a_leader_may_choose_freely_if_those_it_counted_know_of_no_vote(trace: Trace) -> None:
+def test_leader_may_choose_freely_if_counted_promises_have_no_vote(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1, 2)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0)
@@ -167,7 +167,7 @@ def test_a_leader_may_choose_freely_if_those_it_counted_know_of_no_vote(trace: T
     assert trace.rules == []
 
 
-def test_of_the_votes_it_was_told_a_leader_takes_the_highest(trace: Trace) -> None:
+def test_leader_must_take_the_highest_reported_vote(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1, 2)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0)
@@ -182,7 +182,7 @@ def test_of_the_votes_it_was_told_a_leader_takes_the_highest(trace: Trace) -> No
     assert trace.rules == ["vote/unsafe-value"]
 
 
-def test_a_leader_may_heed_the_first_page_of_one_that_it_did_not_count() -> None:
+def test_leader_may_use_a_page_of_an_uncounted_promise() -> None:
     """A leader may use votes from a promise of which not all pages have come. A checker that overlooks this calls a
     safe value unsafe."""
 

@@ -144,7 +144,7 @@ def test_a_violation_is_found_again_on_real_processes() -> None:
     assert there.digest == here.digest
 
 
-def test_an_agent_is_a_process_with_a_log_and_is_really_killed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lockstep_agent_is_a_real_process_that_gets_killed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     plan = plan_of(Fault("kill", "agent:r1", at_ns=200 * MS, duration_ns=50 * MS))
     killed: list[tuple[int, int]] = []
     kill = LockstepProcess.kill
@@ -178,7 +178,7 @@ def test_the_new_incarnation_recovers_from_the_real_file(tmp_path: Path) -> None
         world.run()
 
 
-def test_a_process_that_ends_by_itself_is_a_fault_of_the_harness(tmp_path: Path) -> None:
+def test_unexpected_process_exit_is_a_harness_error(tmp_path: Path) -> None:
     world = LockstepWorld(plan_of(), tmp_path)
     world.loop.at(200 * MS, lambda *_: os.kill(world.lockstep_processes()[0].pid, signal.SIGKILL))
     with pytest.raises(HarnessFault, match="the process of r0 exited"):

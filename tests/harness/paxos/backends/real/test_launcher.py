@@ -29,7 +29,7 @@ def memory() -> int:
     return fd
 
 
-def test_a_plan_longer_than_any_message_starts_too(tmp_path: Path) -> None:
+def test_plan_longer_than_a_message_can_be_launched(tmp_path: Path) -> None:
     (tmp_path / "logs").mkdir()
     faults = (Fault("kill", "one", at_ns=MILLISECOND, duration_ns=MILLISECOND),) * 100_000
     plan = encode_plan(Plan(faults=faults))
@@ -45,7 +45,7 @@ def test_a_plan_longer_than_any_message_starts_too(tmp_path: Path) -> None:
         os.close(panels)
 
 
-def test_whoever_kills_the_launcher_is_told_of_it(tmp_path: Path) -> None:
+def test_killed_launcher_is_reported(tmp_path: Path) -> None:
     (tmp_path / "logs").mkdir()
     panels = memory()
     launcher = Launcher(Setup(encode_plan(Plan()), str(tmp_path), str(tmp_path), 1), panels)
@@ -62,7 +62,7 @@ def test_whoever_kills_the_launcher_is_told_of_it(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("run", [lambda path: record_run(Plan(), path), lambda path: run_in_lockstep(Plan())])
-def test_on_other_systems_linux_is_named_before_anything_is_made(
+def test_non_linux_system_is_refused_before_creating_files(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, run: Callable[[Path], object]
 ) -> None:
     monkeypatch.setattr("sys.platform", "darwin")

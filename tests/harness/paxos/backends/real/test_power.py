@@ -43,7 +43,7 @@ def test_unsynced_bytes_are_lost_and_synced_ones_are_not(files: RealFiles, panel
     assert evidence == {"unsynced_bytes": 10, "lost_bytes": 10, "garbled_bytes": 0, "lost_names": 0}
 
 
-def test_kept_keeps_everything(files: RealFiles, panel: Panel) -> None:
+def test_kept_mode_loses_nothing(files: RealFiles, panel: Panel) -> None:
     files.create("log")
     files.append("log", b"abc")
     assert cut_power(files.directory, panel, "kept", stream("x"))["unsynced_bytes"] == 3
@@ -70,7 +70,7 @@ def test_torn_keeps_a_prefix_and_garbled_adds_noise_behind_what_was_synced(
         assert evidence["garbled_bytes"] == 50
 
 
-def test_what_is_left_is_what_survives_the_next_cut_too(files: RealFiles, panel: Panel) -> None:
+def test_data_surviving_one_power_cut_survives_the_next(files: RealFiles, panel: Panel) -> None:
     files.create("log")
     files.append("log", b"abc")
     cut_power(files.directory, panel, "kept", stream("x"))
@@ -136,7 +136,7 @@ def test_changes_of_names_are_undone_unless_the_directory_was_synced(
     assert content(files.directory) == after
 
 
-def test_an_agent_killed_before_it_made_the_change_it_published_loses_nothing(files: RealFiles, panel: Panel) -> None:
+def test_kill_before_a_published_name_change_loses_nothing(files: RealFiles, panel: Panel) -> None:
     files.create("old")
     files.append("old", b"old")
     files.sync("old")
@@ -156,7 +156,7 @@ def test_an_agent_killed_before_it_made_the_change_it_published_loses_nothing(fi
     st.sampled_from(["lost", "torn", "garbled", "scattered", "kept"]),
     st.integers(0, 1000),
 )
-def test_whatever_was_done_synced_bytes_under_synced_names_survive(
+def test_synced_bytes_under_synced_names_always_survive(
     tmp_path_factory: pytest.TempPathFactory, steps: list[tuple[str, int]], mode: str, seed: int
 ) -> None:
     panel = Panel(memoryview(bytearray(PANEL_BYTES)))
@@ -212,7 +212,7 @@ def test_a_flipped_byte_is_one_that_was_synced(files: RealFiles, panel: Panel) -
     assert data.count(0) == 99
 
 
-def test_damage_of_the_newest_record_hits_the_last_one_that_was_synced(files: RealFiles, panel: Panel) -> None:
+def test_newest_record_damage_hits_the_last_synced_record(files: RealFiles, panel: Panel) -> None:
     log = Log(files)
     log.recover()
     ends = []
@@ -244,7 +244,7 @@ def test_a_wiped_disk_is_empty_and_works(files: RealFiles, panel: Panel) -> None
     assert content(files.directory) == {"log": b"abc"}
 
 
-def test_scattered_sectors_are_there_or_read_as_zeros(files: RealFiles, panel: Panel) -> None:
+def test_scattered_sectors_survive_or_read_as_zeros(files: RealFiles, panel: Panel) -> None:
     files.create("log")
     files.sync_directory()
     files.append("log", b"A" * 100)

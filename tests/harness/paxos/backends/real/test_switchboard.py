@@ -123,7 +123,7 @@ def test_a_frame_for_several_targets_meets_the_faults_of_each_link(net: Net) -> 
     assert numbers(b, 1) == numbers(c, 1) == [1]
 
 
-def test_clients_and_the_overseer_are_reached_too(net: Net) -> None:
+def test_clients_and_supervisor_are_reachable(net: Net) -> None:
     agent, client = net.join(0), net.join(CLIENT)
     request = Request(Command(CLIENT << 32 | 1, 0, 0, "open", ""))
     client.send_all([(0, request)])
@@ -137,7 +137,7 @@ def test_clients_and_the_overseer_are_reached_too(net: Net) -> None:
     assert decode_control(client.queue.get(timeout=WAIT_S)) == ["start", 1]
 
 
-def test_what_goes_to_nobody_or_to_the_dead_is_lost_and_counted(net: Net) -> None:
+def test_frames_to_absent_or_dead_targets_are_counted_as_lost(net: Net) -> None:
     a, b = net.join(0), net.join(1)
     a.send_all([(7, prepare(1))])
     b.queue.close()
@@ -146,7 +146,7 @@ def test_what_goes_to_nobody_or_to_the_dead_is_lost_and_counted(net: Net) -> Non
         time.sleep(0.001)
 
 
-def test_the_last_words_of_the_dead_arrive_and_the_next_incarnation_takes_the_address(net: Net) -> None:
+def test_dead_senders_frames_arrive_and_next_incarnation_takes_its_address(net: Net) -> None:
     a, b = net.join(0), net.join(1)
     a.send_all([(1, prepare(5))])
     a.queue.close()
@@ -189,7 +189,7 @@ def test_a_cut_link_drops_one_direction_until_it_is_healed(net: Net) -> None:
     assert net.line.call("remove_links", 4) == {}
 
 
-def test_a_fault_whose_frames_another_one_took_says_so(net: Net) -> None:
+def test_fault_reports_frames_dropped_by_another_fault(net: Net) -> None:
     a, b = net.join(0), net.join(1)
     net.line.call("add_links", [rule("partition", 0, 1), msgspec.structs.replace(rule("partition", 0, 1), fault=5)])
     a.send_all([(1, prepare(1))])
@@ -212,7 +212,7 @@ def test_delayed_frames_come_late_and_duplicated_ones_twice(net: Net) -> None:
     assert numbers(b, 2) == [2, 2]
 
 
-def test_all_clients_are_one_end_of_a_link_and_the_overseer_is_none(net: Net) -> None:
+def test_clients_share_one_link_end_and_supervisor_has_none(net: Net) -> None:
     agent, client = net.join(0), net.join(CLIENT + 1)
     net.line.call("add_links", [rule("partition", 0, -1), rule("partition", -1, 0)])
     client.send_all([(0, prepare(1))])

@@ -6,5 +6,5 @@ from nemesis.triggers import FORESEEN, NOT_BUILT_IN, WATCHABLE
 from paxos_impl.process.panel import WATCHED_KINDS
 
 
-def test_every_trigger_that_need_not_be_foreseen_can_be_waited_for_on_real_processes() -> None:
+def test_every_trigger_except_would_forget_works_on_real_processes() -> None:
     assert sorted(WATCHED_KINDS) == sorted(WATCHABLE.keys() - FORESEEN - NOT_BUILT_IN)

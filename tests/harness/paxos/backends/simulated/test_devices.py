@@ -89,7 +89,7 @@ def half_synced(names_synced: bool = True) -> SimulatedDisk:
 
 
 @given(steps=st.lists(st.tuples(st.sampled_from("capstrRmdx"), st.integers(0, 40)), max_size=30))
-def test_what_a_power_cut_would_leave_is_what_it_leaves(steps: list[tuple[str, int]]) -> None:
+def test_power_cut_preview_matches_a_real_power_cut(steps: list[tuple[str, int]]) -> None:
     disk = SimulatedDisk()
     for what, number in steps:
         names = disk.names()
@@ -166,7 +166,7 @@ def test_a_sync_covers_what_was_appended_before_it_began() -> None:
     assert disk.read("f") == b"0123456789abcdefghij"
 
 
-def test_a_kill_leaves_the_page_cache_and_ends_no_sync() -> None:
+def test_kill_keeps_the_page_cache_and_finishes_no_sync() -> None:
     disk = half_synced()
     disk.sync("f")
     disk.process_died()
@@ -176,7 +176,7 @@ def test_a_kill_leaves_the_page_cache_and_ends_no_sync() -> None:
     assert disk.read("f") == b"0123456789"
 
 
-def test_a_name_that_was_not_synced_goes_with_the_power() -> None:
+def test_unsynced_name_is_lost_in_a_power_cut() -> None:
     disk = half_synced(names_synced=False)
     assert disk.power_cut("lost", lambda: 0.0)["lost_names"] == 1
     assert disk.names() == []
@@ -196,7 +196,7 @@ def test_a_truncation_that_was_not_synced_may_be_undone(mode: str, left: bytes) 
     assert disk.read("a") == left
 
 
-def test_a_truncation_that_was_synced_is_for_good() -> None:
+def test_synced_truncation_is_permanent() -> None:
     disk = SimulatedDisk()
     disk.create("a")
     disk.append("a", b"oldbytes")
@@ -246,7 +246,7 @@ def test_corruption_flips_one_bit_of_old_synced_data(share: float) -> None:
 
 
 @given(st.floats(0, 0.999))
-def test_damage_of_the_newest_record_hits_the_last_one_that_was_synced(share: float) -> None:
+def test_newest_record_damage_hits_the_last_synced_record(share: float) -> None:
     disk = SimulatedDisk()
     disk.create("log-1")
     for record in (b"old", b"newest", b"unsynced"):
@@ -266,7 +266,7 @@ def test_a_wiped_disk_is_empty_and_works() -> None:
     assert disk.names() == disk.after_power_cut().names() == []
 
 
-def test_an_append_is_told_before_anything_else_happens() -> None:
+def test_append_hook_runs_before_anything_else() -> None:
     disk, seen = half_synced(), []
     disk.on_append = lambda: seen.append(disk.read("f")[-3:])
     disk.append("f", b"END")
@@ -300,7 +300,7 @@ def test_messages_take_latency_and_jitter_and_none_is_lost_or_doubled() -> None:
     assert listener.network.decisions == 200
 
 
-def test_each_link_draws_from_a_stream_of_its_own() -> None:
+def test_each_link_has_its_own_random_stream() -> None:
     """What other links carry does not change when a message arrives."""
 
     def times(noise: int) -> list[int]:
@@ -344,14 +344,14 @@ def scattered(disk: SimulatedDisk) -> set[bytes]:
     return left
 
 
-def test_of_unsynced_writes_any_may_be_left_whole() -> None:
+def test_power_cut_keeps_any_subset_of_unsynced_writes() -> None:
     disk = half_synced()
     disk.append("f", b"ABC")
     whole, zeros = b"0123456789abcdefghijABC", bytes(10)
     assert scattered(disk) == {whole[:10], whole[:20], whole[:10] + zeros + b"ABC", whole}
 
 
-def test_or_single_sectors() -> None:
+def test_power_cut_keeps_any_subset_of_unsynced_sectors() -> None:
     disk = half_synced()
     disk.append("f", b"x" * 1000)
     left = scattered(disk)
@@ -359,7 +359,7 @@ def test_or_single_sectors() -> None:
     assert all(data.startswith(b"0123456789") for data in left)
 
 
-def test_a_truncation_may_be_lost_though_what_was_written_after_it_is_left() -> None:
+def test_truncation_may_be_lost_while_later_writes_survive() -> None:
     disk = SimulatedDisk()
     disk.create("f")
     disk.append("f", b"0123456789")

@@ -53,7 +53,7 @@ def digests_elsewhere(python: str, many: list[Plan], hash_seed: int) -> list[str
     return digests
 
 
-def test_equal_in_a_fresh_process_with_another_hash_seed() -> None:
+def test_digest_is_equal_in_a_fresh_process_with_another_hash_seed() -> None:
     many = plans(4)
     here = [simulate(plan).digest for plan in many]
     assert len(set(here)) == 4
@@ -64,14 +64,14 @@ def test_equal_in_a_fresh_process_with_another_hash_seed() -> None:
 @pytest.mark.parametrize(
     "hash_seeds", [pytest.param(8, marks=pytest.mark.slow), pytest.param(50, marks=pytest.mark.nightly)]
 )
-def test_equal_in_fresh_processes_with_other_hash_seeds(hash_seeds: int) -> None:
+def test_digests_are_equal_in_fresh_processes_with_other_hash_seeds(hash_seeds: int) -> None:
     many = plans(6, first=100)
     here = [simulate(plan).digest for plan in many]
     for hash_seed in range(hash_seeds):
         assert digests_elsewhere(sys.executable, many, hash_seed) == here, f"PYTHONHASHSEED={hash_seed}"
 
 
-def test_equal_with_and_without_record_and_oracles() -> None:
+def test_digest_is_equal_with_and_without_record_and_oracles() -> None:
     for plan in plans(4, first=10):
         digests = {
             simulate(plan, record=record, oracles=oracles).digest
@@ -94,7 +94,7 @@ def other_pythons() -> list[Path]:
 
 
 @pytest.mark.parametrize("python", other_pythons() or [Path("/none")], ids=str)
-def test_equal_on_other_versions_of_python(python: Path) -> None:
+def test_digest_is_equal_on_other_python_versions(python: Path) -> None:
     if not python.exists():
         pytest.skip("no other interpreter here; name some in OTHER_PYTHONS")
     probe = subprocess.run(

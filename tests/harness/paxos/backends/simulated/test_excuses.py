@@ -23,9 +23,7 @@ def rules(faults: Sequence[Fault], seed: int = 0, **changes: object) -> list[str
 
 
 @pytest.mark.parametrize(("kind", "params"), [("pause", {}), ("clock_jump", {"offset_ns": 1000})])
-def test_a_heartbeat_that_a_slow_sync_kept_back_is_old_though_its_agent_was_stopped_meanwhile(
-    kind: str, params: dict[str, Parameter]
-) -> None:
+def test_heartbeat_delayed_by_slow_sync_and_pause_counts_as_stale(kind: str, params: dict[str, Parameter]) -> None:
     faults = [
         Fault("slow_sync", "leader", at_ns=600 * MS, duration_ns=300 * MS, params={"delay_ns": 1000 * MS}),
         Fault("partition", "leader", at_ns=700 * MS, duration_ns=1500 * MS, params={"shape": "isolate"}),
@@ -34,7 +32,7 @@ def test_a_heartbeat_that_a_slow_sync_kept_back_is_old_though_its_agent_was_stop
     assert [rules(faults, seed, duration_ns=3000 * MS) for seed in range(4)] == [[]] * 4
 
 
-def test_a_wait_during_which_the_clock_was_slow_is_no_longer_than_others() -> None:
+def test_wait_on_a_slow_clock_is_not_an_idle_violation() -> None:
     lost = [
         Fault(
             "drop",
@@ -51,7 +49,7 @@ def test_a_wait_during_which_the_clock_was_slow_is_no_longer_than_others() -> No
         assert rules([*lost, slow], seed, duration_ns=3500 * MS, workload=load) == []
 
 
-def test_late_heartbeats_of_a_leader_that_has_restarted_are_heard_by_who_does_not_know_that() -> None:
+def test_late_heartbeats_of_a_restarted_leader_still_count_for_unaware_agents() -> None:
     late: dict[str, Parameter] = {"delay_ns": 930 * MS, "jitter_ns": 0, "way": "out", "peer": "r1"}
     faults = [
         Fault("clock_jump", "agent:r0", at_ns=0, duration_ns=100 * MS, params={"offset_ns": 200 * MS}),
@@ -63,7 +61,7 @@ def test_late_heartbeats_of_a_leader_that_has_restarted_are_heard_by_who_does_no
         assert rules(faults, seed, duration_ns=3500 * MS, workload=Workload(clients=1, rate=10.0)) == []
 
 
-def test_late_grants_of_what_an_earlier_life_asked_for_count_when_it_is_asked_again() -> None:
+def test_late_grants_for_an_old_incarnation_count_for_a_repeated_pre_vote() -> None:
     ahead: dict[str, Parameter] = {"offset_ns": 300 * MS}
     late: dict[str, Parameter] = {"delay_ns": 520 * MS, "jitter_ns": 0, "way": "in"}
     faults = [
@@ -78,14 +76,14 @@ def test_late_grants_of_what_an_earlier_life_asked_for_count_when_it_is_asked_ag
         assert rules(faults, seed, duration_ns=3500 * MS, workload=Workload(clients=1, rate=10.0)) == []
 
 
-def test_a_leader_that_waits_for_its_syncs_repeats_what_it_asked_for_behind_them() -> None:
+def test_leader_blocked_by_syncs_may_retransmit_after_them() -> None:
     lost = Fault("drop", "leader", at_ns=400 * MS, duration_ns=600 * MS, params={"probability": 0.6, "way": "out"})
     slow = Disk(sync_ns=20 * MS, jitter_ns=0, sync_blocks=True)
     for seed in range(3):
         assert rules([lost], seed, duration_ns=1500 * MS, timing=Timing(retransmit_ns=2 * MS), disk=slow) == []
 
 
-def test_who_asks_in_turns_may_ask_one_peer_alone_while_another_one_leads_each_time() -> None:
+def test_repeated_peer_in_catch_up_is_allowed_when_leaders_change() -> None:
     """The leader is asked first, then the other one: but that leads by then, and the one before is the other one."""
     turn = 1200 * MS
     faults = [
@@ -108,7 +106,7 @@ def test_who_asks_in_turns_may_ask_one_peer_alone_while_another_one_leads_each_t
     [("checksums", 600307), ("epochs", 700016)],
     ids=["noticed-after-the-heal", "refused-by-the-log"],
 )
-def test_what_a_damaged_leader_and_a_new_epoch_may_cost_after_the_heal(strategy: str, seed: int) -> None:
+def test_damaged_leader_and_new_epoch_are_excused_after_the_heal(strategy: str, seed: int) -> None:
     """A leader gives up when its damage is noticed, however late; a client that is refused for a new epoch has its answer."""
     frame = Frame(duration_ns=900 * MS, settle_ns=1200 * MS, nodes=3)
     assert simulate(generate(strategy, seed, frame)).violations == []

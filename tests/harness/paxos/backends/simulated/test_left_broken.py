@@ -59,7 +59,7 @@ def cut(target: str, peer: str, way: str = "both") -> Fault:
         ("classic", "agent:a0,a1,a2", "p1"),
     ],
 )
-def test_the_others_go_on_when_one_link_stays_cut(deployment: str, target: str, peer: str, way: str) -> None:
+def test_majority_continues_when_one_link_stays_cut(deployment: str, target: str, peer: str, way: str) -> None:
     fault = cut(target, peer, way)
     run = world(fault, deployment=deployment).run()
     assert run.violations == []
@@ -72,14 +72,14 @@ def test_the_others_go_on_when_one_link_stays_cut(deployment: str, target: str, 
     assert world(fault, deployment=deployment, heal="all").run().violations == []
 
 
-def test_a_leader_whose_learners_all_do_not_hear_it_is_healed() -> None:
+def test_leader_cut_off_from_all_learners_is_healed() -> None:
     run = world(cut("agent:l0,l1", "p0"), deployment="classic").run()
     assert [row.time_ns for row in run.faults if row.fault == 0 and row.edge == "end"] == [SECOND]
 
 
 @pytest.mark.parametrize("deployment", ["collapsed", "classic"])
 @pytest.mark.parametrize("fault", [DEAF_LEADER, KILLED], ids=["deaf leader", "minority killed"])
-def test_the_others_go_on(fault: Fault, deployment: str) -> None:
+def test_majority_continues_when_a_minority_stays_broken(fault: Fault, deployment: str) -> None:
     run = world(fault, deployment=deployment).run()
     assert run.violations == []
     ends = [row for row in run.faults if row.fault == 0 and row.edge == "end"]
@@ -98,20 +98,20 @@ def test_a_majority_is_never_left_broken() -> None:
     assert [row.time_ns for row in run.faults if row.fault == 0 and row.edge == "end"] == [SECOND]
 
 
-def test_a_heal_is_complete_when_what_was_held_back_has_come() -> None:
+def test_heal_completes_when_delayed_messages_have_arrived() -> None:
     late = Fault("delay", "all", at_ns=900 * MILLISECOND, duration_ns=-1, params={"delay_ns": 300 * MILLISECOND})
     run = world(late, heal="all").run()
     assert SECOND + 200 * MILLISECOND < run.healed_ns <= SECOND + 310 * MILLISECOND
 
 
-def test_a_deaf_leader_that_goes_on_leading_is_seen() -> None:
+def test_deaf_leader_that_keeps_leading_is_detected() -> None:
     mutant = plant(find("E20"))
     rules = {one.rule for one in world(DEAF_LEADER, parts=mutant).run().violations}
     assert "liveness/no-progress" in rules
     assert world(DEAF_LEADER, heal="all", parts=mutant).run().violations == []
 
 
-def test_more_time_does_not_help_who_makes_no_headway() -> None:
+def test_stalled_learner_gets_no_extra_time() -> None:
     slow = load_plan(Path(__file__).parents[4] / "regressions/long-catch-up-in-small-pages.json")
     stuck = SimulatedWorld(slow, parts=Parts(learner=LearnsFromNobody)).run()
     assert "liveness/not-converged" in {one.rule for one in stuck.violations}

@@ -28,7 +28,7 @@ def replacement() -> Plan:
     )
 
 
-def test_the_cluster_goes_on_when_a_second_member_fails() -> None:
+def test_the_cluster_continues_when_a_second_member_fails() -> None:
     run = simulate(replacement())
     assert run.violations == []
     (end,) = [event for event in run.faults if (event.kind, event.edge) == ("members", "end")]
@@ -36,7 +36,7 @@ def test_the_cluster_goes_on_when_a_second_member_fails() -> None:
 
 
 @pytest.mark.slow
-def test_the_same_in_lockstep() -> None:
+def test_member_change_works_in_lockstep() -> None:
     assert run_in_lockstep(replacement()).digest == simulate(replacement()).digest
 
 
@@ -55,6 +55,6 @@ def test_plans_with_changes_of_members_run_clean() -> None:
         (Plan(faults=(Fault("members", at_ns=0, duration_ns=1, params={"by": "r9"}),)), "named 'r9'"),
     ],
 )
-def test_what_cannot_be_done_is_refused(plan: Plan, complaint: str) -> None:
+def test_impossible_member_change_is_refused(plan: Plan, complaint: str) -> None:
     with pytest.raises(PlanError, match=complaint):
         validate(plan)

@@ -32,7 +32,7 @@ def with_bug(plan: Plan, mutant: str) -> Plan:
 
 
 @pytest.mark.parametrize("seed", [0, 1, 2, 3])
-def test_they_leave_no_trace_in_a_run_of_the_unmodified_code(seed: int) -> None:
+def test_trial_restarts_do_not_affect_a_correct_run(seed: int) -> None:
     plan = generate("portfolio", seed)
     bare = msgspec.structs.replace(
         plan, faults=tuple(one for one in plan.faults if "would_forget" not in str(one.trigger))
@@ -49,7 +49,7 @@ def test_they_leave_no_trace_in_a_run_of_the_unmodified_code(seed: int) -> None:
     assert world.loop.now_ns == without.loop.now_ns
 
 
-def test_a_checkpoint_that_forgets_is_found_without_a_crash_in_the_plan() -> None:
+def test_forgetful_checkpoint_is_found_without_a_planned_crash() -> None:
     """A replica whose snapshot is told before it is durable: nothing is lost until the power fails just then."""
     plan = with_bug(BASE, "N09")
     found = simulate(plan, stop_at_first=True)
@@ -59,7 +59,7 @@ def test_a_checkpoint_that_forgets_is_found_without_a_crash_in_the_plan() -> Non
     assert simulate(msgspec.structs.replace(plan, faults=())).violations == []
 
 
-def test_lockstep_looks_at_the_same_disks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lockstep_tries_the_same_restarts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(memory_directories, "MEMORY", tmp_path)
     plan = with_bug(BASE, "N09")
     here, there = simulate(plan, stop_at_first=True), run_in_lockstep(plan, stop_at_first=True)
@@ -67,12 +67,12 @@ def test_lockstep_looks_at_the_same_disks(tmp_path: Path, monkeypatch: pytest.Mo
     assert there.digest == here.digest
 
 
-def test_an_agent_that_cannot_start_again_would_forget() -> None:
+def test_agent_that_could_not_restart_counts_as_forgetting() -> None:
     plan = with_bug(msgspec.structs.replace(BASE, final_power_cut=False), "S24")
     assert any(row.fault == 0 and row.edge == "begin" for row in simulate(plan).faults)
 
 
-def test_nothing_is_looked_at_when_it_is_too_late_or_when_the_disk_is_known_to_be_damaged() -> None:
+def test_no_trial_restart_late_in_a_run_or_on_a_damaged_disk() -> None:
     world = SimulatedWorld(BASE)
     world.run()
     made, healed_ns = world.rehearsals.made, world.healed_ns
@@ -86,7 +86,7 @@ def test_nothing_is_looked_at_when_it_is_too_late_or_when_the_disk_is_known_to_b
     assert damaged.rehearsals.made == 0
 
 
-def test_a_shrunk_plan_names_a_moment_that_free_processes_have_too() -> None:
+def test_shrunk_plan_replaces_would_forget_with_a_time() -> None:
     result = shrink(with_bug(BASE, "N09"))
     assert result.rule == "snapshot/forgotten"
     assert len(result.plan.faults) == 1

@@ -47,12 +47,12 @@ def test_damage_is_noticed_and_repaired(target: str, part: str) -> None:
     ]  # fmt: skip
 
 
-def test_without_checksums_it_stays() -> None:
+def test_damage_persists_without_checksums() -> None:
     plan = plan_of(Fault("rot", "agent:r1", at_ns=1400 * MS), every=0, workload=Workload(rate=100.0, keys=50))
     assert "checksum/unnoticed" in [violation.rule for violation in simulate(plan).violations]
 
 
-def test_answers_from_the_damaged_entry_are_excused_and_nothing_else(tmp_path: Path) -> None:
+def test_only_answers_from_the_damaged_entry_are_excused(tmp_path: Path) -> None:
     plan = plan_of(Fault("rot", "leader", at_ns=800 * MS), every=40)
     run = simulate(plan, record=True)
     assert run.violations == [] and run.recording is not None

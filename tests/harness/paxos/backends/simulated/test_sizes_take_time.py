@@ -87,7 +87,7 @@ def test_a_plan_without_costs_is_stored_as_before() -> None:
     assert decode_plan(encode_plan(priced)) == priced
 
 
-def test_slower_time_makes_everything_dearer_but_not_the_machine_slower() -> None:
+def test_time_scale_raises_costs_but_not_the_slowdown_factor() -> None:
     costs = scaled(msgspec.structs.replace(SHORT, costs=Costs(slower=3.0, message_ns=1000)), 10.0).costs
     assert costs is not None
     assert (costs.slower, costs.message_ns, costs.link_bytes_per_second) == (3.0, 10_000, 12_500_000)
@@ -98,6 +98,6 @@ def test_a_negative_price_is_refused() -> None:
         decode_plan(b'{"costs": {"message_ns": -1}}')
 
 
-def test_lockstep_says_that_it_cannot(tmp_path: Path) -> None:
+def test_lockstep_refuses_plans_with_costs(tmp_path: Path) -> None:
     with pytest.raises(UserError, match=r"costs: .*simulator"):
         run_in_lockstep(msgspec.structs.replace(SHORT, costs=Costs()))

@@ -72,7 +72,7 @@ def test_a_trigger_kills_in_the_middle_of_a_step(what: str, kind: str, deploymen
     assert struck.commands > 20
 
 
-def test_a_death_between_two_sends_lets_the_first_go_and_not_the_second() -> None:
+def test_kill_between_two_sends_delivers_only_the_first() -> None:
     struck = run(Fault("kill", "it", trigger="2nd sent_accept", duration_ns=-1))
     (leader,) = {row.targets for row in struck.faults if row.fault == 0 and row.edge == "begin"}
     proposed = [
@@ -82,7 +82,7 @@ def test_a_death_between_two_sends_lets_the_first_go_and_not_the_second() -> Non
     assert len(voted - set(leader)) == 1
 
 
-def test_a_stopped_agent_does_nothing_and_then_everything() -> None:
+def test_paused_agent_handles_its_backlog_on_resume() -> None:
     begin, length = 300 * MILLISECOND, 200 * MILLISECOND
     stopped = run(Fault("pause", "agent:r1", at_ns=begin, duration_ns=length))
     assert stopped.violations == []
@@ -92,7 +92,7 @@ def test_a_stopped_agent_does_nothing_and_then_everything() -> None:
     assert evidence(stopped, "pause", "end")["missed_events"] > 10
 
 
-def test_an_agent_that_is_stopped_while_it_works_goes_on_afterwards() -> None:
+def test_an_agent_that_is_stopped_while_it_works_continues_afterwards() -> None:
     stops = [
         Fault("pause", "agent:r1", at_ns=at * MILLISECOND, duration_ns=20 * MILLISECOND) for at in range(300, 900, 31)
     ]
@@ -100,7 +100,7 @@ def test_an_agent_that_is_stopped_while_it_works_goes_on_afterwards() -> None:
 
 
 @pytest.mark.parametrize("sync_blocks", [True, False])
-def test_an_agent_that_waits_for_its_sync_then_takes_all_that_came_as_one_batch(sync_blocks: bool) -> None:
+def test_agent_handles_messages_as_one_batch_after_a_blocking_sync(sync_blocks: bool) -> None:
     """Requests that came during a sync share a slot; timers are late by one sync at most, so the leader stays."""
     disk = Disk(sync_ns=10 * MILLISECOND, jitter_ns=0, sync_blocks=sync_blocks)
     waiting = run(disk=disk, workload=Workload(clients=8, rate=0.0, keys=2), final_power_cut=False)
@@ -111,7 +111,7 @@ def test_an_agent_that_waits_for_its_sync_then_takes_all_that_came_as_one_batch(
     assert [event for _, _, event in events(waiting, "step_down") if event.time_ns > 300 * MILLISECOND] == []
 
 
-def test_a_power_cut_tells_what_it_lost_and_the_agent_comes_back() -> None:
+def test_power_cut_reports_lost_data_and_agent_restarts() -> None:
     cut = run(Fault("power", "all", at_ns=300 * MILLISECOND, duration_ns=20 * MILLISECOND, params={"unsynced": "torn"}))
     assert cut.violations == []
     told = evidence(cut, "power")
@@ -120,7 +120,7 @@ def test_a_power_cut_tells_what_it_lost_and_the_agent_comes_back() -> None:
 
 
 @pytest.mark.parametrize("kind", ["disk_full", "sync_error"])
-def test_an_agent_stops_when_its_disk_fails_and_the_others_go_on(kind: str) -> None:
+def test_an_agent_stops_when_its_disk_fails_and_the_others_continue(kind: str) -> None:
     failed = run(Fault(kind, "agent:r1", at_ns=300 * MILLISECOND, duration_ns=100 * MILLISECOND))
     assert failed.violations == []
     assert evidence(failed, kind, "end")["stopped_by_disk"] == ["r1"]
@@ -136,7 +136,7 @@ def test_a_voter_that_lost_its_disk_comes_back_as_a_new_member() -> None:
     assert votes and min(event.slot for event in votes) >= rejoined.slot
 
 
-def test_a_disk_that_was_lost_can_be_full_and_have_room_again() -> None:
+def test_wiped_disk_can_fill_up_and_be_freed() -> None:
     lost = Fault("wipe", "agent:r1", at_ns=300 * MILLISECOND, duration_ns=10 * MILLISECOND)
     full = Fault("disk_full", "agent:r1", at_ns=500 * MILLISECOND, duration_ns=20 * MILLISECOND)
     assert run(lost, full).violations == []
@@ -216,7 +216,7 @@ class OneThingAtATime(SimulatedWorld):
 
 
 @pytest.mark.parametrize("kind", ["chosen", "leader", "propose", "accepted", "promised"])
-def test_a_trigger_never_makes_an_agent_do_two_things_at_once(kind: str) -> None:
+def test_trigger_never_nests_two_steps_of_one_agent(kind: str) -> None:
     """A clock that jumps in the middle of a step lets timers run when that step has ended, not inside it."""
     jumps = tuple(
         Fault(
@@ -230,7 +230,7 @@ def test_a_trigger_never_makes_an_agent_do_two_things_at_once(kind: str) -> None
     assert sum(row.edge == "begin" for row in world.faults) > 3
 
 
-def test_how_a_run_of_the_unmodified_code_is_judged_changes_nothing_in_it() -> None:
+def test_checks_do_not_change_a_run_of_correct_code() -> None:
     plan = generate("aimed", 3)
     whole, recorded, unjudged = (
         SimulatedWorld(plan, **options).run()
