@@ -5,17 +5,33 @@ from __future__ import annotations
 import errno
 import socket
 from socket import IPPROTO_TCP
-from typing import TYPE_CHECKING
+from typing import Protocol
 
-if TYPE_CHECKING:
-    from harness.backends.virtual.tcp import TcpSocket
+from harness.backends.virtual.machine import Machine
 
 IDLE_S, INTERVAL_S, PROBES = 7200, 75, 9
 """Linux's defaults."""
 
 
+class Connection(Protocol):
+    """What keepalive needs of ``tcp.TcpSocket``."""
+
+    machine: Machine
+    target: Machine
+    last_arrival_ns: int
+    lost: bool
+
+    @property
+    def peer(self) -> Connection | None: ...
+    def option(self, level: int, name: int, default: int = 0) -> int: ...
+    def is_open(self) -> bool: ...
+    def is_sending(self) -> bool: ...
+    def fail(self, error: int) -> None: ...
+    def answer_with_reset(self) -> None: ...
+
+
 class Keepalive:
-    def __init__(self, connection: TcpSocket) -> None:
+    def __init__(self, connection: Connection) -> None:
         self._connection, self._scheduler = connection, connection.machine.scheduler
         self._due_ns = self._answered_ns = self._probed_ns = self._unanswered = 0
 
@@ -65,7 +81,7 @@ class Keepalive:
     def _probe(self) -> None:
         connection = self._connection
         self._unanswered, self._probed_ns = self._unanswered + 1, self._scheduler.now
-        if delays := connection.network.delays(connection.machine, connection.target):
+        if delays := connection.machine.network.delays(connection.machine, connection.target):
             self._scheduler.at(self._scheduler.now + min(delays), self._arrive)
 
     def _arrive(self) -> None:
@@ -74,7 +90,7 @@ class Keepalive:
             return
         if connection.peer is None or connection.peer.lost:
             connection.answer_with_reset()
-        elif connection.network.delays(connection.target, connection.machine):
+        elif connection.machine.network.delays(connection.target, connection.machine):
             self._answered_ns = self._scheduler.now
             self._unanswered = 0
             self.schedule()

@@ -149,8 +149,11 @@ class InetSocket(Queue):
         self.requested: Address = self.local
         """What the program has bound it to, which it keeps after a disconnect."""
         self.options = Options(family, self.kind)
-        self.option = self.options.number
         self.network.sockets[self] = None
+
+    def option(self, level: int, name: int, default: int = 0) -> int:
+        value = self.options.values.get((level, name))
+        return default if value is None else int.from_bytes(value[:4], "little", signed=True)
 
     def option_changed(self, key: Key | None = None) -> None:
         """The program has set that option. Without a key: any of them may matter now."""

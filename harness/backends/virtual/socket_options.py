@@ -43,15 +43,11 @@ class Options:
         self.values: dict[Key, bytes] = {}
         """What the program has set."""
 
-    def number(self, level: int, name: int, default: int = 0) -> int:
-        value = self.values.get((level, name))
-        return default if value is None else int.from_bytes(value[:4], "little", signed=True)
-
     def buffer_bytes(self, key: Key, default: int) -> int:
         """Linux doubles the size that a program asks for."""
         if key not in self.values:
             return default
-        return max(2 * min(self.number(*key) & 0xFFFFFFFF, LARGEST_BUFFER), SMALLEST_BUFFERS[key])
+        return max(2 * min(int.from_bytes(self.values[key][:4], "little"), LARGEST_BUFFER), SMALLEST_BUFFERS[key])
 
     def set(self, key: Key, value: bytes) -> None:
         """Raises OSError."""
