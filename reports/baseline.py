@@ -73,7 +73,7 @@ def _figures(model: RunModel, baseline: RunModel) -> tuple[Figure, ...]:
         ("successes per second", lambda run: len(_ok(run)) * 1e9 / run.duration_ns, _count),
         *[(f"latency {name}", lambda run, at=quantile: _quantile(run, at), _span) for quantile, name in QUANTILES[:3]],
         ("available windows", lambda run: run.availability.share, share),
-        ("time in outages", lambda run: sum(end - begin for begin, end in run.availability.outages), _span),
+        ("time in outages", lambda run: run.availability.outage_ns, _span),
         ("faults that took effect", lambda run: sum(fault.landed for fault in run.faults), _count),
         ("recovery after a heal, median", _recovery, _span),
         ("never recovered", _never_recovered, _count),

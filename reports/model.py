@@ -20,7 +20,7 @@ import msgspec
 import numpy as np
 import pandas as pd
 
-from harness.record.availability import Availability, availability, window_width_ns
+from harness.record.availability import READS, Availability, availability, by_kind, kind_of, window_width_ns
 from harness.record.log_lines import LogLine, Logs
 from harness.record.results import SHRINK_FACTS, FaultResult, Results, ShrinkFacts, Verdict, read_results
 from harness.record.rows import AgentEvent, Command, FaultEvent, Operation, joint_evidence, last_tries, read_rows
@@ -124,6 +124,14 @@ class RunModel:
             if fault.landed and fault.begin_ns is not None
         )
         return sorted((one for one in spans if one[1] <= end_ns and one[2] >= begin_ns), key=lambda one: one[1])
+
+    @cached_property
+    def availability_by_kind(self) -> dict[str, Availability]:
+        """For ``reads`` and ``writes``."""
+        table = self.operations
+        columns = (table["intended_ns"], table["end_ns"], table["outcome"] == "ok", table["reads"])
+        rows = zip(*(column.tolist() for column in columns), strict=True)
+        return by_kind(rows, self.duration_ns, self.results.healed_ns if self.results else None)
 
     @cached_property
     def availability(self) -> Availability:
@@ -315,6 +323,7 @@ def _pair(history: list[Operation], started: int, duration: int, warnings: list[
             "seen": pd.Series([None if row is None else row.seen for row in ends], dtype=object),
             "node": np.array([-1 if row is None else row.node for row in ends], dtype=np.int64),
             "error": pd.Series([None if row is None else row.error for row in ends], dtype=object),
+            "reads": np.array([kind_of(row.f, row.value) in READS for row in rows], dtype=np.bool_),
             "intended_ns": intended,
             "invoke_ns": invoke,
             "end_ns": end,

@@ -296,11 +296,9 @@ def headline(model: RunModel) -> list[tuple[str, str, str]]:
     table = model.operations
     ok = table["outcome"] == "ok"
     latency = table.loc[ok, "latency_ns"]
-    available = model.availability
     heals = [fault.first_ok_after_heal_ns for fault in model.faults if fault.landed and fault.end_ns is not None]
     recovery = censored_quantile(heals, 0.5)
     landed = sum(fault.landed for fault in model.faults)
-    down = sum(end - begin for begin, end in available.outages)
     return [
         ("operations", wording.count(len(table)), f"{wording.share(ok.mean() if len(table) else None)} succeeded"),
         (
@@ -308,10 +306,13 @@ def headline(model: RunModel) -> list[tuple[str, str, str]]:
             wording.span(float(latency.quantile(0.5))) if len(latency) else "—",
             f"p99 {wording.span(float(latency.quantile(0.99)))}" if len(latency) else "no success",
         ),
-        (
-            "available",
-            wording.share(available.share),
-            f"of {wording.span(available.width_ns)} windows with requests; {wording.span(down)} of outage",
+        *(
+            (
+                f"{kind} available",
+                wording.share(found.share),
+                f"of {wording.span(found.width_ns)} windows; {wording.span(found.outage_ns)} of outage",
+            )
+            for kind, found in model.availability_by_kind.items()
         ),
         (
             "faults applied",

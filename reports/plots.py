@@ -79,7 +79,7 @@ def timeline_png(model: RunModel) -> bytes:
     with matplotlib.style.context(["default", STYLE]):
         events = event_lanes(model)
         lane_height = 0.5 + 0.24 * max(1, len(lanes) + len(events))
-        figure, panels = figure_with_header(model, (lane_height, 2.9, 1.5, 0.55), shared=True)
+        figure, panels = figure_with_header(model, (lane_height, 2.9, 1.5, 0.7), shared=True)
         _draw_lanes(panels[0], lanes, events)
         _draw_events(panels[0], events, len(lanes), model.duration_ns)
         _draw_scatter(panels[1], model)
@@ -104,16 +104,18 @@ def latency_png(model: RunModel) -> bytes:
 
 
 def availability_png(model: RunModel) -> bytes:
-    """Share of operations that succeeded in each window, outages, and how long the service took after each fault."""
+    """Share of reads and of writes that succeeded in each window, outages, and how long the service took after each fault."""
     lanes = fault_lanes((*model.faults, *model.final_faults), model.duration_ns)
     begun = [fault for fault in model.faults if fault.begin_ns is not None]
     rows = min(len(begun), RECOVERY_ROWS_AT_MOST)
+    kinds = list(model.availability_by_kind) or ["operations"]
     with matplotlib.style.context(["default", STYLE]):
-        figure, panels = figure_with_header(model, (2.2, 0.55 + 0.34 * max(1, rows)), shared=False)
-        _draw_success_share(panels[0], model)
-        _shade(panels[0], lanes)
-        _time_axis(panels[0], model)
-        _draw_recovery(panels[1], model)
+        figure, panels = figure_with_header(model, (*(1.3 for _ in kinds), 0.55 + 0.34 * max(1, rows)), shared=False)
+        for panel, kind in zip(panels, kinds, strict=False):
+            _draw_success_share(panel, model, kind)
+            _shade(panel, lanes)
+            _time_axis(panel, model)
+        _draw_recovery(panels[-1], model)
         return png_bytes(figure)
 
 
@@ -277,24 +279,22 @@ def _draw_throughput(panel: Axes, model: RunModel) -> None:
 
 
 def _draw_availability_strip(panel: Axes, model: RunModel) -> None:
-    found = model.availability
+    kinds = model.availability_by_kind
     panel.grid(False)
-    panel.set_ylim(0, 1)
-    panel.set_yticks([0.5], ["available"])
+    panel.set_ylim(max(1, len(kinds)), 0)
+    panel.set_yticks([row + 0.5 for row in range(len(kinds))], list(kinds))
     panel.tick_params(axis="y", length=0)
     panel.spines["left"].set_visible(False)
-    for place, (tried, succeeded) in enumerate(zip(found.tried, found.succeeded, strict=True)):
-        begin = place * found.width_ns / 1e9
-        end = min((place + 1) * found.width_ns, model.duration_ns) / 1e9
-        if succeeded:
-            panel.axvspan(begin, end, 0.2, 0.8, color=OUTCOME_COLOURS["ok"], linewidth=0)
-        elif tried:
-            panel.axvspan(begin, end, 0.2, 0.8, facecolor="white", edgecolor=OUTAGE, hatch="xxxx", linewidth=0)
+    for row, found in enumerate(kinds.values()):
+        served = [(at * found.width_ns / 1e9, found.width_ns / 1e9) for at, ok in enumerate(found.succeeded) if ok]
+        outages = [(begin / 1e9, (end - begin) / 1e9) for begin, end in found.outages]
+        panel.broken_barh(served, (row + 0.12, 0.76), color=OUTCOME_COLOURS["ok"], linewidth=0)
+        panel.broken_barh(outages, (row + 0.12, 0.76), facecolor="white", edgecolor=OUTAGE, hatch="xxxx", linewidth=0)
     handles = [
-        Patch(color=OUTCOME_COLOURS["ok"], label="some operation succeeded"),
-        Patch(facecolor="white", edgecolor=OUTAGE, hatch="xxxx", label=f"outage ({len(found.outages)})"),
+        Patch(color=OUTCOME_COLOURS["ok"], label="available"),
+        Patch(facecolor="white", edgecolor=OUTAGE, hatch="xxxx", label="outage"),
     ]
-    _legend(panel, handles, f"{share(found.share)} of windows")
+    _legend(panel, handles, ", ".join(f"{kind} {share(found.share)}" for kind, found in kinds.items()))
 
 
 def _draw_quantiles(panel: Axes, model: RunModel) -> None:
@@ -359,14 +359,14 @@ def _draw_distribution(panel: Axes, model: RunModel) -> None:
     _legend(panel, [], f"distribution over the whole run: {count(len(values), 'successful operation')}")
 
 
-def _draw_success_share(panel: Axes, model: RunModel) -> None:
-    table = model.operations
-    panel.set_ylabel("operations that\nsucceeded (%)")
+def _draw_success_share(panel: Axes, model: RunModel, kind: str) -> None:
+    table = model.operations[model.operations["reads"] == (kind == "reads")]
+    panel.set_ylabel(f"{kind} that\nsucceeded (%)")
     panel.set_ylim(0, 105)
     if table.empty:
         _empty(panel, "no operations recorded")
         return
-    found = model.availability
+    found = model.availability_by_kind[kind]
     width = found.width_ns
     ended = table["end_ns"].to_numpy(np.int64)
     good = windowed_counts(ended[(table["outcome"] == "ok").to_numpy()], model.duration_ns, width)
@@ -376,14 +376,13 @@ def _draw_success_share(panel: Axes, model: RunModel) -> None:
     panel.stairs(part, edges, fill=True, color=OUTCOME_COLOURS["ok"], alpha=0.85, zorder=2)
     for begin, end in found.outages:
         panel.axvspan(begin / 1e9, end / 1e9, facecolor="white", edgecolor=OUTAGE, hatch="xxxx", linewidth=0, zorder=3)
-    down = sum(end - begin for begin, end in found.outages)
     handles = [
         Patch(color=OUTCOME_COLOURS["ok"], label="succeeded, of those that ended"),
         Patch(
             facecolor="white",
             edgecolor=OUTAGE,
             hatch="xxxx",
-            label=f"outage: none succeeded ({len(found.outages)}, {_ascii_span(down)} in all)",
+            label=f"outage: none succeeded ({len(found.outages)}, {_ascii_span(found.outage_ns)} in all)",
         ),
     ]
     _legend(panel, handles, f"available in {share(found.share)} of windows of {_ascii_span(width)}")

@@ -85,7 +85,6 @@ def timeline_data(model: RunModel, chosen: Sample) -> dict[str, Any]:
         width,
         (0.5, 0.95, 0.99),
     )
-    found = model.availability
     lanes = fault_lanes((*model.faults, *model.final_faults), model.duration_ns)
     unit_ns = 1000 * max(1, -(-model.duration_ns // (1000 * (2**32 - 1))))
     return {
@@ -112,9 +111,16 @@ def timeline_data(model: RunModel, chosen: Sample) -> dict[str, Any]:
             for name, row in zip(("p50", "p95", "p99"), quantiles, strict=True)
         },
         "throughput": {outcome: _rates(model, outcome, width) for outcome in OUTCOMES},
-        "available": [
-            1 if succeeded else 0 if tried else None
-            for tried, succeeded in zip(found.tried, found.succeeded, strict=True)
+        "windows": len(model.availability.tried),
+        "availability": [
+            {
+                "kind": kind,
+                "window_ms": one.width_ns / 1e6,
+                "windows": [
+                    1 if ok else 0 if tried else None for tried, ok in zip(one.tried, one.succeeded, strict=True)
+                ],
+            }
+            for kind, one in model.availability_by_kind.items()
         ],
         "lanes": [
             {

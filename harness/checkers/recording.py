@@ -109,6 +109,12 @@ class InjectedFault(msgspec.Struct, frozen=True):
     """The sides of a partition."""
     everywhere: bool = False
     """It hit every node of a cluster of several."""
+    action: str = ""
+    """The name of an operator action."""
+
+    @property
+    def label(self) -> str:
+        return f"action `{self.action}`" if self.action else self.kind
 
     @property
     def time_ns(self) -> int:
@@ -128,6 +134,8 @@ class InjectedFault(msgspec.Struct, frozen=True):
             small, *others = sorted(self.groups, key=len)
             rest = listed([node for group in others for node in group])
             return f"{listed(small)} {'was' if len(small) == 1 else 'were'} partitioned from {rest}"
+        if self.action:
+            return f"`{self.action}` was called for {who}"
         if self.kind == "partition":
             return f"{f'the links of {who}' if who else 'some links'} were partly cut"
         if self.kind in _HAPPENED and who:
@@ -196,7 +204,9 @@ class Recording:
             groups = self._sides(evidence.get("groups", ()))
             everywhere = len(self.nodes) > 1 and set(begin.targets) >= set(self.nodes)
             times = begin.time_ns - zero_ns, end_ns - zero_ns
-            found.append(InjectedFault(begin.kind, begin.targets, *times, begin.fault, groups, everywhere))
+            planned = self._case.plan.faults[begin.fault : begin.fault + 1] if begin.kind == "action" else ()
+            action = "".join(str(one.params.get("name", "")) for one in planned)
+            found.append(InjectedFault(begin.kind, begin.targets, *times, begin.fault, groups, everywhere, action))
         return found
 
     def _sides(self, groups: Sequence[Sequence[str]]) -> tuple[tuple[str, ...], ...]:

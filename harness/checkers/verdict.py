@@ -17,6 +17,7 @@ from harness.checkers import not_tested
 from harness.checkers.blackbox import failovers
 from harness.checkers.case import Call, Case
 from harness.checkers.recorded import evidence
+from harness.checkers.recorded.availability import NAME as AVAILABILITY
 from harness.checkers.recorded.availability import availability_of
 from harness.checkers.registry import check_case, guarded
 from harness.record.availability import Availability
@@ -49,6 +50,7 @@ FILES = {
     "logs": "what the processes printed",
     "assertions": "the assertions that the nodes evaluated, by incarnation",
     "data": "the nodes' disks at the end of the run",
+    "reruns.json": "which faults the violation needs",
     "report.html": "the report",
     "history.edn": "the history for Jepsen's tools",
 }
@@ -108,7 +110,12 @@ def assemble(
         faults=tuple(_fault_since(started, fault) for fault in faults),
         verifications=tuple(_fault_since(started, step) for step in verifications),
         counts=counts(case),
-        metrics=metrics(case.calls, faults, started, case.healed_ns or case.ended_ns, availability_of(case)),
+        metrics=metrics(case.calls, faults, started, case.healed_ns or case.ended_ns, availability_of(case))
+        | {
+            "availability_by_kind": next(
+                (check.stats.get("by_kind", {}) for check in checks if check.name == AVAILABILITY), {}
+            )
+        },
         environment=dict(environment),
         files={name: about for name, about in FILES.items() if (directory / name).exists()},
     )

@@ -1,19 +1,24 @@
 """The final reads of a run: the workload's last requests, sent to every node.
 
 Some losses show at one node only, so each node has its own client, which retries until it gets an answer. A node that declines,
-perhaps because it is not the leader, need not answer if others do.
+perhaps because it is not the leader, need not answer if others do. An answer that lacks an acknowledged write is
+asked for again, because the node may only lag.
 """
 
 from __future__ import annotations
 
 import threading
 import time
+from contextlib import suppress
+from typing import Any
 
-from harness.clients.black_box import BlackBoxClients, close
+from harness.clients.black_box import BlackBoxClients, Client, close
 from harness.systems.system import serves_cluster
 from harness.workloads.workload import Request
 
 AGAIN_S = 0.1
+CATCH_UP_S = 3.0
+"""How long a write that no node returns is waited for. One that another node returns gets half the system's recovery time."""
 ANSWERS = "answers"
 """The state of a node that has restarted but has not answered all final reads yet."""
 WHOLE_CLUSTER = "the cluster"
@@ -33,6 +38,8 @@ class LastReads:
         self._states = dict.fromkeys(names, "asked")
         self._whole: set[str] = set()
         """Nodes that returned everything that was acknowledged."""
+        self._current: set[int] = set()
+        """The requests, by index, to which some node gave an up-to-date answer."""
         for number, name in enumerate(names):
             threading.Thread(target=self._ask, args=(name, number), daemon=True).start()
 
@@ -61,7 +68,32 @@ class LastReads:
                 time.sleep(AGAIN_S)
             asked_before, empty = request, answer is None
             answers.append(answer)
+        if not (self.clients.system.quiet_s or self.clients.system.final_reads_once):  # else the run repeats all reads
+            self._await_catch_up(client, answers)
         if answers and self.clients.workload.whole(answers):
             self._whole.add(name)
         self._states[name] = "answered"
         close(client.connection)
+
+    def _await_catch_up(self, client: Client, answers: list[Any]) -> None:
+        behind = [index for index, answer in enumerate(answers) if self._is_behind(index, answer)]
+        began_s = time.monotonic()
+        while behind:
+            waited_s, recovery_s = time.monotonic() - began_s, self.clients.system.recovery_s
+            limit_s = recovery_s / 2 if self._current.issuperset(behind) else min(CATCH_UP_S, recovery_s / 2)
+            if waited_s >= limit_s:
+                return
+            time.sleep(min(max(2 * AGAIN_S, waited_s), limit_s - waited_s))
+            for index in list(behind):
+                type_, _, answer = self.clients.ask(client, self._requests[index], time.monotonic_ns())
+                if type_ != "ok":
+                    break
+                if not self._is_behind(index, answer):
+                    behind.remove(index)
+
+    def _is_behind(self, index: int, answer: Any) -> bool:
+        with suppress(TypeError, ValueError):  # the checkers report an answer of the wrong shape
+            if self.clients.workload.is_behind(self._requests[index], answer):
+                return True
+        self._current.add(index)
+        return False

@@ -6,6 +6,7 @@ from typing import cast
 
 from harness.paxos.backends.real.cluster import RealWorld
 from harness.paxos.system import make_parts
+from harness.record.availability import READS
 from harness.runs.run import Run
 from nemesis.plan import Plan
 from nemesis.port import Evidence
@@ -34,7 +35,16 @@ class PaxosProcedure:
         return False
 
     def verify(self) -> bool:
-        """The checkers read recovery from the nodes' own logs."""
+        """Reads under a lease succeed even if nothing can be decided, so wait until the log grows."""
+        run, before = self._run, max(self._backend.applied().values(), default=0)
+
+        def decided() -> bool:
+            spent = bool(run.plan.workload.operations) and run.nothing_in_flight()
+            return spent or max(self._backend.applied().values(), default=0) > before
+
+        writes = any(share for function, share in run.plan.workload.mix.items() if function not in READS)
+        if writes and not run.until(decided, run.plan.settle_ns):
+            run.note("nothing_decided", (), {})
         return True
 
     def under_load(self) -> None:

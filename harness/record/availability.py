@@ -8,12 +8,14 @@ of windows that count and are not available.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from itertools import accumulate
+from itertools import accumulate, pairwise
+from statistics import median_low
 from typing import Any
 
 import msgspec
 
 WINDOWS_AT_MOST = 120
+GAPS_PER_WINDOW = 7
 READ_ONLY_TXN = "read-only txn"
 READS = frozenset({"read", "local-read", "poll", READ_ONLY_TXN})
 """The kinds of operation that change nothing."""
@@ -49,6 +51,10 @@ class Availability(msgspec.Struct, frozen=True):
     """(begin, end) in ns."""
 
     @property
+    def outage_ns(self) -> int:
+        return sum(end - begin for begin, end in self.outages)
+
+    @property
     def longest_outage_ns(self) -> int:
         return max((end - begin for begin, end in self.outages), default=0)
 
@@ -79,6 +85,23 @@ def availability(
     counted = sum(tried)
     share = sum(map(all, zip(tried, succeeded, strict=True))) / counted if counted else None
     return Availability(width_ns, tuple(tried), tuple(succeeded), share, tuple(outages))
+
+
+def by_kind(
+    operations: Iterable[tuple[int, int, bool, bool]], duration_ns: int, until_ns: int | None = None
+) -> dict[str, Availability]:
+    """For ``reads`` and ``writes``, as far as there were any. ``operations``: as for ``availability``, and whether it is a
+    read. Under a light load the windows are wider, so that a healthy system rarely has one without a success."""
+    kinds: dict[str, list[tuple[int, int, bool]]] = {"reads": [], "writes": []}
+    for intended_ns, ended_ns, ok, reads in operations:
+        kinds["reads" if reads else "writes"].append((intended_ns, ended_ns, ok))
+    span_ns = duration_ns
+    for found in kinds.values():
+        served_ns = sorted(ended_ns for _, ended_ns, ok in found if ok and ended_ns <= (until_ns or duration_ns))
+        if gaps_ns := [after - before for before, after in pairwise(served_ns)]:
+            span_ns = max(span_ns, min(GAPS_PER_WINDOW * median_low(gaps_ns), duration_ns // 20) * WINDOWS_AT_MOST)
+    width_ns = window_width_ns(span_ns)
+    return {kind: availability(found, duration_ns, width_ns, until_ns) for kind, found in kinds.items() if found}
 
 
 def _window(time_ns: int, width_ns: int, windows: int) -> int:

@@ -55,7 +55,7 @@ class Violation(msgspec.Struct, frozen=True, omit_defaults=True):
     """The usual name of what went wrong, such as ``Lost write`` or ``Split brain``."""
     events: tuple[dict[str, Any], ...] = ()
     """What happened, in order: ``time_ns`` on the run's clock, ``kind`` (operation, log, exit, fault or leader), ``node`` and
-    ``text``. The faults that the sentence names have ``suspect``."""
+    ``text``. A fault has ``suspect`` if a rerun without it passed, or if the check cites it as evidence."""
 
 
 def times_ns(operation: dict[str, Any], started_ns: int) -> tuple[int | None, int | None]:
@@ -83,9 +83,9 @@ class CheckResult(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def leading_violation(checks: Iterable[CheckResult]) -> Violation | None:
-    """The violation that a summary starts with: the first of some check, preferably with a name and a clear cause."""
+    """The violation that a summary starts with: the first of some check, preferably one with a name."""
     firsts = (check.violations[0] for check in checks if check.violations)
-    return min(firsts, key=lambda one: (not one.anomaly, "cause_unclear" in one.details), default=None)
+    return min(firsts, key=lambda one: not one.anomaly, default=None)
 
 
 class FaultResult(msgspec.Struct, frozen=True):
@@ -141,6 +141,18 @@ class Results(msgspec.Struct, frozen=True):
     """Kinds of fault that the run would have used, but that were unavailable: kind -> why."""
     verifications: tuple[FaultResult, ...] = ()
     """The plan's `verify` steps. The evidence of each has its `outcome`: passed, failed or skipped."""
+
+
+RERUNS = "reruns.json"
+
+
+class Reruns(msgspec.Struct, frozen=True):
+    """``reruns.json``: what happened when the plan ran again without one fault. Index -1 is the final power cut."""
+
+    rule: str
+    needed: tuple[int, ...]
+    """Without any one of these, there was no violation."""
+    not_needed: tuple[int, ...]
 
 
 SHRUNK_RUN = "shrunk"

@@ -388,6 +388,8 @@ class Run:
             self.phase = "settle"
         converged = self.until(self._procedure.converged, self.plan.settle_ns)
         if self.complete:
+            if not converged:
+                self.note("not_converged", (), {})
             self._procedure.read_back()
         elif not converged:
             self.note("cut_short", (), {"error": "interrupted before the nodes had caught up"})

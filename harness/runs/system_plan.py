@@ -88,6 +88,7 @@ def base_plan(asked: Asked) -> Plan:
         settle_ns=int(system.recovery_s * SECOND),
         timing=replace(TIMING, operation_timeout_ns=int(system.operation_timeout_s * SECOND)),
         workload=workload,
+        final_power_cut="power" not in system.excluded_faults,
         system=used,
         virtual=Virtual(
             start_date=_start_date(system, used),
@@ -159,7 +160,7 @@ def _storm(plan: Plan, asked: Asked) -> Plan:
         ),
         workload=load,
         duration_ns=asked.duration_ns or (VIRTUAL_NS if asked.virtual else plan.duration_ns),
-        final_power_cut=asked.kinds is None or "power" in asked.kinds,
+        final_power_cut=plan.final_power_cut if asked.kinds is None else "power" in asked.kinds,
     )
 
 

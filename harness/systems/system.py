@@ -114,7 +114,8 @@ class System:
     failover_s: float = 45.0
     """Seconds that the default strategy waits for a new leader. Set it to 0 if the system never fails over."""
     excluded_faults: tuple[str, ...] = ()
-    """Fault kinds that the system does not claim to tolerate. The default strategy uses them only if ``--faults`` asks."""
+    """Fault kinds that the system does not claim to tolerate. The default strategy uses them only if ``--faults`` asks. With
+    ``power``, runs do not end with a power cut either."""
     start_date: str = "2026-01-01"
     """The date on which a run in virtual time begins: an ISO 8601 date or time, or ``"today"`` for certificates that you have
     just made. The plan stores the date.

@@ -20,7 +20,8 @@ class Logs(Workload):
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
         self._offset: dict[tuple[int, str], int] = {}
-        self._sent: set[Any] = set()
+        self._sent: dict[Any, str] = {}
+        """Acknowledged value -> its topic."""
         self._topics = [f"t{number}" for number in range(self.settings["keys"])]
         self._count_of = dict.fromkeys(self._topics, 0)
         """Topic -> values sent to it."""
@@ -44,7 +45,7 @@ class Logs(Workload):
 
     def answered(self, client: int, request: Request, answer: Any) -> None:
         if request.f == "send":
-            self._sent.add(request.arguments[0])
+            self._sent[request.arguments[0]] = request.key
         elif answer:
             self._offset[client, request.key] = answer[-1][0] + 1
 
@@ -52,5 +53,9 @@ class Logs(Workload):
         """From the beginning, so that each log is seen whole."""
         return [Request("poll", topic, (0,)) for topic in self._count_of]
 
+    def is_behind(self, request: Request, answer: Any) -> bool:
+        polled = {value for _, value in answer or ()}
+        return any(topic == request.key and value not in polled for value, topic in self._sent.items())
+
     def whole(self, answers: list[Any]) -> bool:
-        return self._sent <= {value for polled in answers for _, value in polled or ()}
+        return self._sent.keys() <= {value for polled in answers for _, value in polled or ()}

@@ -47,6 +47,8 @@ class Registers(Workload):
         """The key of each acknowledged change, in order."""
         self._once_newest: list[str] = []
         """The keys that were the newest at some probe. They sample the run's time evenly, even through a surge of writes."""
+        self._values: dict[str, dict[Any, tuple[int, int]]] = {}
+        """Key -> acknowledged value -> its serial number, and the number of values that existed when it was acknowledged."""
 
     def next(self, client: int) -> Request:
         place, function = int(self.draw() * self._places), self.function()
@@ -94,12 +96,23 @@ class Registers(Workload):
         elif request.f == "write" or swapped:
             self._seen[request.key] = request.arguments[-1]
             self._acknowledged.append(request.key)
+            if (
+                isinstance(value := request.arguments[-1], str)
+                and (serial := value.removeprefix(self.writer)).isdecimal()
+            ):
+                self._values.setdefault(request.key, {})[value] = int(serial), self._count
         elif found:
             self._seen[request.key] = found[0]
 
     def refused(self, client: int, request: Request) -> None:
         if request.f != "read" and request.key in self._writes_left:
             self._writes_left[request.key] += 1
+
+    def is_behind(self, request: Request, answer: Any) -> bool:
+        values = self._values.get(request.key, {})
+        if not isinstance(answer, str) or answer not in values:
+            return answer is None and bool(values)
+        return values[answer][1] < max(serial for serial, _ in values.values())
 
     def last(self, client: int) -> list[Request]:
         """Every key, the newest first."""

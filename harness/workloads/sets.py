@@ -35,6 +35,9 @@ class Sets(Workload):
         if request.f == "add":
             self._added.add(request.arguments[0])
 
+    def is_behind(self, request: Request, answer: Any) -> bool:
+        return not self.whole([answer])
+
     def whole(self, answers: list[Any]) -> bool:
         return self._added <= set(answers[0] or ())
 

@@ -152,6 +152,11 @@ class Workload:
         default nobody can tell."""
         return False
 
+    def is_behind(self, request: Request, answer: Any) -> bool:
+        """Whether this answer to one of ``last`` surely lacks an acknowledged write. It is then asked again for a while, to
+        tell a node that lags from one that lost the write."""
+        return False
+
     def unique(self) -> str:
         """A value that is written once in the whole run."""
         self._count += 1

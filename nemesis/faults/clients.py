@@ -12,7 +12,9 @@ from nemesis.faults.steps import Active, Nodes, Steps
 from nemesis.port import Evidence, LinkRule, NotSupported
 
 RUNNING, DONE = "running", "done"
-"""Outcomes of an action; any other is the error that it raised."""
+"""Outcomes of an action; any other is the error that it raised. Its effect is then unknown, like that of a timed-out write."""
+MISTAKES = ("NameError", "ImportError", "ModuleNotFoundError")
+"""Errors that show a mistake in the action's own code."""
 
 
 @runtime_checkable
@@ -47,7 +49,9 @@ class Act(Steps):
             for node, name in zip(active.targets, active.names, strict=True)
         }
         failed = {name: outcome for name, outcome in outcomes.items() if outcome not in (RUNNING, DONE)}
-        return {"outcomes": outcomes} | ({"given_up": failed} if failed else {})
+        wrong = {name: error for name, error in failed.items() if error.startswith(MISTAKES)}
+        found = {"outcomes": outcomes, "raised": failed, "given_up": wrong}
+        return {key: value for key, value in found.items() if value}
 
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
         return len(evidence.get("given_up", ())) < len(targets)

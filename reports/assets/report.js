@@ -143,7 +143,7 @@
     const pointSeq = unpack(points.seq, Uint32Array);
     const width = data.window_us / 1e6;
     const duration = data.duration_us / 1e6;
-    const windows = data.available.length;
+    const windows = data.windows;
     const begins = Array.from({ length: windows }, (_, place) => place * width);
     const edges = [...begins, duration];
     const middles = begins.map((begin) => Math.min(begin + width / 2, duration));
@@ -297,20 +297,24 @@
         }), [edges, ...sums.map((sum) => [...sum, sum[sum.length - 1]])], element);
       },
 
-      available: (element) => new uPlot(options(62, valueAxis(() => []), {
+      available: (element) => new uPlot(options(84, valueAxis(() => data.availability.map((one) => one.kind), {
+        grid: { show: false }, splits: () => data.availability.map((one, row) => 1 - (row + 0.5) / data.availability.length),
+      }), {
         showTime: true,
         scales: { y: { range: () => [0, 1] } },
         series: [{}, { paths: () => null, points: { show: false } }],
         plain: true,
         hooks: { draw: [(chart) => {
-          for (let at = 0; at < windows;) {
-            let end = at + 1;
-            while (end < windows && data.available[end] === data.available[at]) end += 1;
-            const rect = box(chart, at * width, Math.min(end * width, duration), 0.1, 0.9);
-            if (rect[2] > 0 && data.available[at] === 1) { chart.ctx.fillStyle = colours.ok; chart.ctx.fillRect(...rect); }
-            if (rect[2] > 0 && data.available[at] === 0) hatched(chart.ctx, rect, colours.alarm);
-            at = end;
-          }
+          data.availability.forEach(({ windows: states, window_ms: step }, row, rows) => {
+            for (let at = 0; at < states.length;) {
+              let end = at + 1;
+              while (end < states.length && states[end] === states[at]) end += 1;
+              const rect = box(chart, at * step, Math.min(end * step, duration), 1 - (row + 0.9) / rows.length, 1 - (row + 0.1) / rows.length);
+              if (rect[2] > 0 && states[at] === 1) { chart.ctx.fillStyle = colours.ok; chart.ctx.fillRect(...rect); }
+              if (rect[2] > 0 && states[at] === 0) hatched(chart.ctx, rect, colours.alarm);
+              at = end;
+            }
+          });
         }] },
       }), [[0, duration], [0, 0]], element),
     };
@@ -403,7 +407,9 @@
       if (marks.length) parts.push(["events", [...new Set(marks.map((bar) => `${bar.kind} ${bar.targets}`))].slice(0, 6).join(", ")]);
       parts.push(["p50 · p95 · p99", `${["p50", "p95", "p99"].map((name) => number(data.quantiles[name][at])).join(" · ")} ms`]);
       parts.push(["per second", ["ok", "fail", "info"].map((name) => `${number(data.throughput[name][at])} ${words[name]}`).join(" · ")]);
-      parts.push(["", ["outage", "available"][data.available[at]] || "no requests"]);
+      for (const one of data.availability) {
+        parts.push([one.kind, ["outage", "available"][one.windows[Math.floor(time / one.window_ms)]] || "no requests"]);
+      }
       if (near >= 0) {
         parts.push(["operation", `${points.functions[pointFunction[near]]} ${points.keys[pointKey[near]]}, ${number(pointLatency[near])} ms, `
           + `${words[points.outcomes[pointOutcome[near]]]} (client ${points.clients[pointClient[near]]}, operation ${pointSeq[near]})`]);

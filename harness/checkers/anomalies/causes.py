@@ -1,115 +1,65 @@
-"""Picks the faults that most likely led to a violation, by their time, their targets and how much they disturb.
-
-The choice is a heuristic, so the sentences only state what happened when. ``torture shrink`` shows which faults are needed.
-"""
+"""Says which faults surround a violation. A fault is called a cause only if a rerun without it passed."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
-from harness.checkers.anomalies.missed_writes import accesses
-from harness.checkers.recording import InjectedFault, Op, Recording, seconds
+from harness.checkers.recording import InjectedFault, Recording, listed, seconds
+from harness.record.results import Reruns
 
-CRASHES = {"wipe": 3, "corrupt": 3, "power": 3, "sync_error": 2, "io_error": 2, "kill": 1, "terminate": 1, "upgrade": 1}
-"""Faults that can destroy a write, by how likely they are to."""
+CRASHES = frozenset({"wipe", "corrupt", "power", "sync_error", "io_error", "kill", "terminate", "upgrade"})
+"""Faults that can destroy a write."""
 SEPARATES = ("partition", "pause")
-UNCLEAR = "No single fault explains it"
-RECENT_NS = 2_000_000_000
-"""The effects of a fault often show only while the cluster recovers from it."""
+MOST_DESCRIBED = 5
+"""Further faults are only counted, by kind."""
 
 
 def leader_at(run: Recording, time_ns: int) -> str | None:
     return next((node for since_ns, node in reversed(run.leaders) if since_ns <= time_ns), None)
 
 
-def of_lost_write(run: Recording, write: Op, since_ns: int, read: Op) -> tuple[list[InjectedFault], str]:
-    """The faults that explain why a write that was there at ``since_ns`` was gone for ``read``, and a sentence."""
-    holders = [node for node in (write.node, leader_at(run, write.start_ns)) if node]
-    overlapping = [one for one in run.faults if one.start_ns <= read.time_ns and one.end_ns >= write.start_ns]
-    separations = [one for one in overlapping if one.kind in SEPARATES]
-    during = [one for one in separations if one.start_ns <= write.time_ns]
-    cut_off = [one for one in during if any(map(one.hit, holders))]
-    later = [one for one in overlapping if one.kind in CRASHES and one.start_ns >= since_ns]
-    if cut_off:  # the write never left its side, so a crash after the heal is innocent
-        later = [one for one in later if one.start_ns <= max(cut.end_ns for cut in cut_off)]
-    survivor_ns = _next_survivor_ns(run, write, read)
-    deposing = [one for one in separations if one.start_ns >= since_ns and any(map(one.hit, holders))]
-    suspects = (
-        [one for one in later if one.start_ns <= survivor_ns]
-        or [one for one in deposing if one.start_ns <= survivor_ns and not cut_off]
-        or (later if cut_off else [])
-    )
-    if later and not suspects:
-        return (
-            [],
-            f"{UNCLEAR}: {_lasted(max(later, key=lambda one: CRASHES[one.kind]))}, but newer writes survived that.",
-        )
-    if not suspects:
-        until_ns = max((one.end_ns for one in cut_off), default=read.time_ns)
-        return around(run, holders, write.start_ns, min(until_ns, read.time_ns), cut_off)
-    fault = max(
-        suspects, key=lambda one: (CRASHES.get(one.kind, 0), one.everywhere, any(map(one.hit, holders)), -one.start_ns)
-    )
-    if not cut_off and not fault.everywhere:  # the reader may have missed the write, and then taken over
-        cut_off = [one for one in during if one.hit(read.node)]
-    delay_s = max(0, fault.start_ns - write.time_ns) / 1e9
-    wrote = any(one.writes for one in accesses(write))
-    after = "the write was sent" if write.type != "ok" else "the acknowledgement" if wrote else "the earlier read"
-    text = f"{_capital(fault)} {delay_s:.{2 if delay_s >= 0.01 else 3}f} s after {after}"
-    return [fault, *cut_off[:1]], text + "".join(f"; {_lasted(one)}" for one in cut_off[:1]) + "."
-
-
-def _next_survivor_ns(run: Recording, write: Op, read: Op) -> int:
-    """When the first later write was acknowledged that the reader's node still had, on any key.
-
-    A system loses the newest part of its log. So a fault after that time is unlikely to have destroyed the older write, however
-    long it took until somebody read its key.
-    """
-    # Reads just before ``read`` count too, unless a fault lies between.
-    since_ns = max([write.time_ns, *(one.start_ns for one in run.faults if one.start_ns <= read.start_ns)])
-    kept: set[tuple[str, Any]] = set()
-    for op in run.history:
-        if op.node == read.node and op.start_ns >= since_ns:
-            for one in (one for one in accesses(op) if not one.writes):
-                kept.update((one.key, value) for value in (one.value if isinstance(one.value, tuple) else [one.value]))
-    later = (op for op in run.history if op.type == "ok" and op.start_ns > write.time_ns)
-    survivors = (op for op in later if any(one.writes and (one.key, one.value) in kept for one in accesses(op)))
-    return next((op.time_ns for op in survivors), read.time_ns)
-
-
-def around(
-    run: Recording, nodes: Sequence[str], since_ns: int, until_ns: int, preferred: Sequence[InjectedFault] = ()
-) -> tuple[list[InjectedFault], str]:
-    """The one or two most disruptive faults in or shortly before this time, and a sentence."""
-
-    def weight(fault: InjectedFault) -> tuple[bool, bool, bool, bool, int]:
-        involved = not nodes or any(map(fault.hit, nodes))
-        severe = fault.kind in CRASHES or fault.kind in SEPARATES
-        return fault in preferred, involved and severe, severe, involved, min(fault.end_ns, until_ns)
-
+def describe(
+    run: Recording, since_ns: int, until_ns: int, reruns: Reruns | None, verified_ns: int = 0
+) -> tuple[list[InjectedFault], list[InjectedFault], str]:
+    """The faults that the violation needs, the others that are worth showing, and sentences about both. ``verified_ns``:
+    when the system was last verified to work."""
     begun = [one for one in run.faults if one.start_ns <= until_ns]
     if not begun:
-        return [], "No fault had been injected yet."
-    if near := sorted((one for one in begun if one.end_ns >= since_ns), key=weight, reverse=True):
-        chosen = [near[0], *(one for one in near[1:2] if weight(one)[2])]
-        text = "; ".join(_lasted(one) for one in chosen)
-        return chosen, f"{_capital(text)}."
-    recent = [one for one in begun if one.end_ns >= since_ns - RECENT_NS]
-    last = max(recent or begun, key=weight)
-    return (
-        [last] if recent else [],
-        f"No fault was active; earlier, {_lasted(last)}.",
-    )
+        return [], [], "No fault had been injected yet."
+    needed = [one for one in begun if reruns and one.index in reruns.needed]
+    harmless = [one for one in begun if reruns and one.index in reruns.not_needed]
+    others = [one for one in begun if one not in needed and one not in harmless]
+    active = [one for one in others if one.end_ns >= since_ns]
+    earlier = [one for one in others if one.end_ns < since_ns]
+    recent = [one for one in earlier if one.end_ns >= verified_ns] or earlier[-MOST_DESCRIBED:]
+    sentences = []
+    if needed:
+        which = "this fault" if len(needed) == 1 else "any one of these faults"
+        sentences.append(f"The violation disappears in a rerun without {which}: {_enumerated(needed, len(needed))}.")
+    if harmless:
+        sentences.append(f"It remains without {'any one of ' * (len(harmless) > 1)}{_kinds(harmless)}.")
+    if active:
+        sentences.append(f"Faults at that time: {_enumerated(active, MOST_DESCRIBED)}.")
+    room = max(0, MOST_DESCRIBED - len(active))
+    if recent:
+        opening = "Earlier" if active or needed or harmless else "No fault was active. Earlier"
+        sentences.append(f"{opening}: {_enumerated(recent[::-1], room)}.")
+    return needed, [*active[:MOST_DESCRIBED], *recent[::-1][:room]], " ".join(sentences)
+
+
+def _enumerated(faults: Sequence[InjectedFault], most: int) -> str:
+    parts = [_lasted(one) for one in faults[:most]]
+    return "; ".join([*parts, f"{'also ' * bool(parts)}{_kinds(faults[most:])}"] if faults[most:] else parts)
+
+
+def _kinds(faults: Sequence[InjectedFault]) -> str:
+    """``the kill, 2 × delay and the final power cut``"""
+    names = [f"final {one.kind}".replace("power", "power cut") if one.index < 0 else one.label for one in faults]
+    counts = {name: names.count(name) for name in names}
+    return listed([f"the {name}" if count == 1 else f"{count} × {name}" for name, count in counts.items()])
 
 
 def _lasted(fault: InjectedFault) -> str:
-    if fault.kind in CRASHES:
+    if fault.kind in ("power", "kill", "action") or fault.start_ns == fault.end_ns:
         return f"{fault} at {seconds(fault.start_ns)}"
     return f"{fault} from {seconds(fault.start_ns)} to {seconds(fault.end_ns)}"
-
-
-def _capital(words: object) -> str:
-    """Node names keep their case."""
-    text = str(words)
-    return text[0].upper() + text[1:] if text.partition(" ")[0] in ("all", "the", "some") else text

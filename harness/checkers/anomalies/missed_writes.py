@@ -101,12 +101,18 @@ class KeyHistory:
         last_seen = max(sightings, key=lambda one: one.op.time_ns, default=None)
         return Miss(read, newer, value, self.writes.get(value), last_seen)
 
-    def earlier(self, miss: Miss) -> Iterator[Miss]:
+    def caught_up(self, miss: Miss) -> bool:
+        """Whether the node that missed the value returned it later."""
+        missed = miss.read.op
+        later = (one for one in self.reads if one.op.node == missed.node and one.op.start_ns > missed.start_ns)
+        return any(self.shows(one, miss.value) or not self._missed_by(one) for one in later)
+
+    def lacking(self, miss: Miss) -> Iterator[Miss]:
         """The same miss with each read that lacked the value since it was last seen, in order."""
         since_ns = max(miss.newer.op.time_ns, miss.last_seen.op.time_ns if miss.last_seen else 0)
         for read in self.reads:
             lacks = not self.shows(read, miss.value) if self.grows else read.value == miss.read.value
-            if lacks and since_ns < read.op.start_ns <= miss.read.op.start_ns:
+            if lacks and since_ns < read.op.start_ns:
                 yield msgspec.structs.replace(miss, read=read)
 
     def _missed_by(self, read: Access) -> list[Access]:

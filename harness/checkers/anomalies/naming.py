@@ -1,4 +1,4 @@
-"""Rewrites the violations of a black-box run so that each names its anomaly, its operations and nodes, and the likely fault.
+"""Rewrites the violations of a black-box run so that each names its anomaly, operations and nodes, and the faults around it.
 
 Rule ids never change here. The checker's own sentence is kept in ``details["proof"]``.
 """
@@ -6,7 +6,8 @@ Rule ids never change here. The checker's own sentence is kept in ``details["pro
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from functools import cached_property
 from typing import Any
 
 import msgspec
@@ -14,11 +15,12 @@ from msgspec.structs import replace
 
 from harness.checkers.anomalies import causes
 from harness.checkers.anomalies.missed_writes import Access, KeyHistory, Miss, accesses
-from harness.checkers.blackbox.facts import notes
+from harness.checkers.blackbox.facts import notes, verifications
 from harness.checkers.case import Case
 from harness.checkers.linearizability.history import show_value
 from harness.checkers.recording import InjectedFault, Op, Recording, event_of, seconds, shortened
-from harness.record.results import CheckResult, Verdict, Violation
+from harness.record.results import RERUNS, CheckResult, Reruns, Verdict, Violation
+from nemesis.verification import PASSED
 
 LOST, STALE, DIRTY, DUPLICATE = "Lost write", "Stale read", "Dirty read", "Duplicate"
 DIVERGENCE, SPLIT_BRAIN, GARBAGE = "Divergence", "Split brain", "Garbage read"
@@ -46,11 +48,14 @@ _OTHERWISE = {
     **dict.fromkeys(("consumed-twice", "lost-update"), ("Lost update", "two operations replaced the same value")),
 }
 """The same, for rules where a missed write is the better explanation if there is one."""
-_WITHOUT_OPERATIONS = {"recovery/no-progress": "Outage", "recovery/node-lost": "Outage", "recovery/node-ended": "Crash"}
+_WITHOUT_OPERATIONS = {
+    **dict.fromkeys(("recovery/no-progress", "recovery/operation-stuck", "recovery/node-lost"), "Outage"),
+    "recovery/node-ended": "Crash",
+}
 _OF_HISTORY = ("durability/", "linearizability/")
-_NO_MOMENT = ("protocol/", "agreement/states-differ")
-"""Rules whose time says when the harness looked, not when it went wrong, so no fault is named."""
 _FAILOVER_NOTICED_NS = 1_000_000_000
+_CAUGHT_UP_NS = 1_000_000_000
+"""A read this soon after a crash or failover may come from a node that is still catching up."""
 MOST_EVENTS = 16
 
 
@@ -58,8 +63,6 @@ class Explanation(msgspec.Struct, frozen=True):
     anomaly: str
     text: str
     ops: Sequence[Op]
-    faults: Sequence[InjectedFault]
-    cause: str
 
 
 def explained(case: Case, checks: Sequence[CheckResult]) -> list[CheckResult]:
@@ -86,6 +89,11 @@ class Explainer:
         self._keys: dict[str, KeyHistory] = {}
         self._accesses: dict[str, list[Access]] = {}
 
+    @cached_property
+    def _reruns(self) -> Reruns | None:
+        path = self._run.directory / RERUNS
+        return msgspec.json.decode(path.read_bytes(), type=Reruns) if path.is_file() else None
+
     def explain(self, violation: Violation) -> Violation:
         """Never raises: an answer of an unexpected shape must not hide the violation that it caused."""
         try:
@@ -104,31 +112,35 @@ class Explainer:
             violation = replace(violation, sentence=f"{found.anomaly}: {found.text}", details=details, agents=nodes)
             violation = replace(violation, anomaly=found.anomaly, time_ns=self._shown_ns(found.ops))
             violation = replace(violation, because=tuple(map(_in_seconds, violation.because)))
-            return self._with_faults(violation, events, found.faults, found.cause)
+            return self._with_faults(violation, events, min(op.start_ns for op in found.ops))
         if anomaly := _WITHOUT_OPERATIONS.get(violation.rule, ""):
             violation = replace(violation, anomaly=anomaly, sentence=f"{anomaly}: {violation.sentence}")
-        if not violation.time_ns or violation.rule.startswith(_NO_MOMENT):
+        if not violation.time_ns or violation.rule.startswith("protocol/"):
             return violation
         at_ns = violation.time_ns - self._case.started_ns
-        since_ns = min((event["time_ns"] for event in violation.events), default=at_ns)
-        named = {event["fault"] for event in violation.events if event["kind"] == "fault"}
-        preferred = [fault for fault in self._run.faults if fault.index in named]
-        faults, cause = causes.around(self._run, violation.agents, since_ns, at_ns, preferred)
+        cited = {event["fault"] for event in violation.events if event["kind"] == "fault"}
         events = [event for event in violation.events if event["kind"] != "fault"]
-        return self._with_faults(violation, events, [*faults, *preferred], cause)
+        events += [event_of(op) for op in ops if not events]
+        return self._with_faults(violation, events, min((event["time_ns"] for event in events), default=at_ns), cited)
 
     def _shown_ns(self, ops: Sequence[Op]) -> int:
         return max(op.time_ns for op in ops) + self._case.started_ns
 
     def _with_faults(
-        self, violation: Violation, events: list[dict[str, Any]], faults: Sequence[InjectedFault], cause: str
+        self, violation: Violation, events: list[dict[str, Any]], since_ns: int, cited: Collection[int] = ()
     ) -> Violation:
-        """Add the likely faults, and the other faults and leader changes between the first event and the last."""
-        until_ns = violation.time_ns - self._case.started_ns
-        since_ns = min((event["time_ns"] for event in events), default=until_ns)
-        events = events + [event_of(one) | {"suspect": True} for one in dict.fromkeys(faults)]
+        """Add the faults and leader changes around the events. ``cited``: faults that the check gave as evidence."""
+        zero_ns = self._case.started_ns
+        until_ns = violation.time_ns - zero_ns
+        passed = (row.time_ns - zero_ns for row in verifications(self._case) if row.evidence["outcome"] == PASSED)
+        verified_ns = max((time_ns for time_ns in passed if time_ns <= since_ns), default=0)
+        reruns = self._reruns if self._reruns and self._reruns.rule == violation.rule else None
+        needed, shown, cause = causes.describe(self._run, since_ns, until_ns, reruns, verified_ns)
+        faults = [one for one in self._run.faults if one in needed or one.index in cited]
+        events = events + [event_of(one) | {"suspect": True} for one in faults]
         between = [one for one in self._run.faults if one.start_ns <= until_ns and one.end_ns >= since_ns]
-        context = [event_of(one) for one in between if one not in faults]
+        events += [event_of(one) for one in shown if one not in faults]
+        context = [event_of(one) for one in between if one not in faults and one not in shown]
         first_ns = min((event["time_ns"] for event in events), default=until_ns)
         context += [
             {"time_ns": time_ns, "kind": "leader", "node": node, "text": "is reported as the leader"}
@@ -140,8 +152,6 @@ class Explainer:
         if len(context) > room:
             violation = replace(violation, details=violation.details | {"events_left_out": len(context) - room})
         events.sort(key=lambda event: event["time_ns"])
-        if cause.startswith(causes.UNCLEAR):
-            violation = replace(violation, details=violation.details | {"cause_unclear": True})
         return replace(violation, sentence=f"{violation.sentence.rstrip('.')}. {cause}", events=tuple(events))
 
     def _of_history(self, violation: Violation, ops: list[Op]) -> Explanation:
@@ -154,14 +164,11 @@ class Explainer:
                     if key.usable and (miss := key.miss(read, ops[0] if final else None)):
                         return self._of_miss(key, miss)
         if final:
-            faults, cause = causes.of_lost_write(self._run, ops[0], ops[0].start_ns, ops[-1])
-            return Explanation(LOST, f"{_did(ops[0])}, but it was missing at the end", ops, faults, cause)
-        anomaly, meaning = _CERTAIN.get(rule) or _OTHERWISE.get(rule) or (_unnamed(rule, ops), violation.sentence)
+            return Explanation(LOST, f"{_did(ops[0])}, but it was missing at the end", ops)
+        anomaly, meaning = _CERTAIN.get(rule) or _OTHERWISE.get(rule) or (_unnamed(violation, ops), violation.sentence)
         ops = sorted(ops, key=lambda op: op.time_ns)
         shown = ops if len(ops) <= 3 else [ops[0], *ops[-2:]]
-        nodes = [op.node for op in ops if op.node]
-        faults, cause = causes.around(self._run, nodes, min(op.start_ns for op in ops), ops[-1].time_ns)
-        return Explanation(anomaly, f"{meaning.rstrip('.')}: {'; '.join(map(_did, shown))}", ops, faults, cause)
+        return Explanation(anomaly, f"{meaning.rstrip('.')}: {'; '.join(map(_did, shown))}", ops)
 
     def _key(self, key: str) -> KeyHistory:
         if not self._accesses:
@@ -173,38 +180,41 @@ class Explainer:
         return self._keys[key]
 
     def _of_miss(self, key: KeyHistory, miss: Miss) -> Explanation:
-        """Stale if the missed value shows up again, lost if it is gone for good and something could have destroyed it."""
-        run, newer, read, seen = self._run, miss.newer.op, miss.read.op, miss.last_seen
+        """Stale if the missed value shows up again, lost only if there is evidence that it is gone for good."""
+        newer, read, seen = miss.newer.op, miss.read.op, miss.last_seen
         split = self._split(newer, read)
-        if seen and self._is_final(seen.op) and self._is_final(read) and seen.op.node != read.node:
-            write = miss.write.op if miss.write else newer
-            if miss.write and write.type == "ok":
-                miss, newer = replace(miss, newer=miss.write), write
-            faults, cause = causes.of_lost_write(run, write, write.start_ns, read)
+        if seen and self._is_final(seen.op) and self._is_final(read) and not key.caught_up(miss):
+            if miss.write and miss.write.op.type == "ok":
+                miss = replace(miss, newer=miss.write)
             more = f", while {seen.op.node} had the newer value after all faults were healed"
-            return Explanation(
-                DIVERGENCE,
-                _told(key, miss) + more,
-                [newer, read, *([seen.op] if seen.op != newer else [])],
-                faults,
-                cause,
-            )
+            ops = [miss.newer.op, read, *([seen.op] if seen.op != miss.newer.op else [])]
+            if seen.op.node != read.node:
+                return Explanation(DIVERGENCE, _told(key, miss) + more, ops)
         if seen and seen.op.time_ns >= read.start_ns:
             anomaly, more = (SPLIT_BRAIN, "; both sides of a partition accepted writes") if split else (STALE, "")
-        elif self._is_final(read) or self._could_be_lost(miss):
-            miss = next(filter(self._could_be_lost, key.earlier(miss)), miss)
-            read, acknowledged = miss.read.op, miss.write is not None and miss.write.op.type == "ok"
-            since_ns = max(newer.start_ns, seen.op.start_ns if seen else 0)
-            faults, cause = causes.of_lost_write(run, newer, since_ns, read)
+        elif self._is_final(read) or (self._could_be_lost(miss) and self._stays_missing(key, miss)):
+            miss = next(filter(self._could_be_lost, key.lacking(miss)), miss)
+            acknowledged = miss.write is not None and miss.write.op.type == "ok"
             more = "; both sides of a partition accepted writes (split brain)" if split else ""
             more += "" if acknowledged else "; that value was never acknowledged and was rolled back"
-            return Explanation(LOST if acknowledged else DIRTY, _told(key, miss) + more, [newer, read], faults, cause)
+            return Explanation(LOST if acknowledged else DIRTY, _told(key, miss) + more, [newer, miss.read.op])
         else:
-            anomaly, more = STALE, ""
-        on = [one for one in run.faults if one.start_ns <= read.time_ns and one.end_ns >= read.start_ns]
-        preferred = [split] if split else [one for one in on if one.kind in causes.SEPARATES and one.hit(read.node)]
-        faults, cause = causes.around(run, [read.node or ""], newer.start_ns, read.time_ns, preferred)
-        return Explanation(anomaly, _told(key, miss) + more, [newer, read], faults, cause)
+            anomaly, more = (
+                STALE,
+                "; the newer value was not read again, so it may also be lost" * self._could_be_lost(miss),
+            )
+        return Explanation(anomaly, _told(key, miss) + more, [newer, read])
+
+    def _stays_missing(self, key: KeyHistory, miss: Miss) -> bool:
+        """Whether the system built on the older value, or still returned it when it had had time to catch up."""
+        run, newer_ns = self._run, miss.newer.op.start_ns
+        changes_ns = [one.end_ns for one in run.faults if one.kind in (*causes.CRASHES, *causes.SEPARATES)]
+        changes_ns += [time_ns for time_ns, _ in run.leaders]
+        for read in (one.read.op for one in key.lacking(miss)):
+            since_ns = max([newer_ns, *(time_ns for time_ns in changes_ns if time_ns <= read.start_ns)])
+            if _builds_on(read) or self._is_final(read) or read.start_ns >= since_ns + _CAUGHT_UP_NS:
+                return True
+        return False
 
     def _is_final(self, op: Op) -> bool:
         asked = notes(self._case, "last_questions")
@@ -213,8 +223,8 @@ class Explainer:
     def _could_be_lost(self, miss: Miss) -> bool:
         """A value that nobody read again may just have been overwritten. It counts as lost only after a crash or a failover."""
         run, newer, read = self._run, miss.newer.op, miss.read.op
-        if read.f == "cas" and any(one.writes for one in accesses(read)):
-            return True  # the system built on the older value
+        if _builds_on(read):
+            return True
         old, new = causes.leader_at(run, newer.start_ns), causes.leader_at(run, read.time_ns + _FAILOVER_NOTICED_NS)
         between = [one for one in run.faults if one.start_ns <= read.time_ns and one.end_ns >= newer.start_ns]
         crashes = [one for one in between if one.kind in causes.CRASHES and one.start_ns >= newer.start_ns]
@@ -244,13 +254,17 @@ class Explainer:
         return None
 
 
+def _builds_on(read: Op) -> bool:
+    return read.f == "cas" and any(one.writes for one in accesses(read))
+
+
 def _in_seconds(reason: str) -> str:
     """The proofs give times in milliseconds, which suits history files; a run's other times are in seconds."""
     return re.sub(r"\b(at|from) (\d+\.\d{3}) ms\b", lambda time: f"{time[1]} {float(time[2]) / 1e3:.6f} s", reason)
 
 
-def _unnamed(rule: str, ops: Sequence[Op]) -> str:
-    if rule.endswith("-realtime"):
+def _unnamed(violation: Violation, ops: Sequence[Op]) -> str:
+    if "stale read:" in violation.sentence:
         return STALE
     return "Mutual exclusion violation" if any(op.f == "acquire" for op in ops) else "Consistency violation"
 

@@ -1,4 +1,8 @@
-"""Counts the failovers of a system that names its leader. It never fails a run, but a PASS without a failover says so."""
+"""Counts failovers. It never fails a run, but a PASS without a failover says so.
+
+If the system names no leader, a failover is an outage of one node during which the other nodes first stop accepting writes,
+and then accept them again.
+"""
 
 from __future__ import annotations
 
@@ -9,19 +13,26 @@ from itertools import pairwise
 
 from harness.checkers.blackbox.facts import note, notes
 from harness.checkers.case import Case
+from harness.checkers.recording import InjectedFault, Op, Recording
+from harness.record.availability import READS, kind_of
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import FaultEvent
 from nemesis.faults import KINDS
+from nemesis.faults.verify import VERIFY
 
 NAME = "failover"
 ABOUT = "The faults made another node take over from the leader."
 NONE = "no failover happened"
+OUTAGES = ("kill", "power", "pause", "partition", "terminate")
+STALL_NS = 200_000_000
 
 
 def check(case: Case) -> CheckResult | None:
     leaders = [row for row in notes(case, "leader") if row.time_ns <= (case.healed_ns or case.ended_ns)]
-    if not leaders or not case.plan.faults or len(case.roster.names) < 2:
+    if all(fault.kind == VERIFY for fault in case.plan.faults) or len(case.roster.names) < 2:
         return None
+    if not leaders:
+        return _without_leader(case)
     changes = [
         (old, new)
         for old, new in pairwise(leaders)
@@ -35,6 +46,53 @@ def check(case: Case) -> CheckResult | None:
         return CheckResult(NAME, Verdict.PASS, f"{NONE}: {_advice(case, leaders[-1])}", (), stats, ABOUT)
     took = "" if median_ns is None else f", a median of {median_ns / 1e9:.2g} s after the fault"
     return CheckResult(NAME, Verdict.PASS, f"{_counted(len(changes))}{took}", (), stats, ABOUT)
+
+
+def _without_leader(case: Case) -> CheckResult:
+    run = Recording(case)
+    writes = [op for op in run.history if kind_of(op.f, op.value) not in READS]
+    outages = [one for one in run.faults if one.kind in OUTAGES and one.index >= 0 and not all(map(one.hit, run.nodes))]
+    stalls_ns = [_stall_ns(run, fault, writes) for fault in outages]
+    times_ns = [stall_ns for stall_ns in stalls_ns if stall_ns]
+    median_ns = int(statistics.median(times_ns)) if times_ns else None
+    reached = {"failover": len(times_ns), "restart during catch-up": _crashes_before_serving(case)}
+    stats = {"failovers": len(times_ns), "median_failover_ns": median_ns, "reached": reached}
+    longest_s = max((one.end_ns - one.start_ns for one in outages), default=0) / 1e9
+    if median_ns is not None:
+        summary = (
+            f"{_counted(len(times_ns))}: writes resumed during an outage, after a median of {median_ns / 1e9:.2g} s"
+        )
+    elif not outages:
+        summary = f"{NONE}: no fault took a node away from the others; use partition, kill or pause"
+    elif note(case, "workload").get("failover_s") == 0:
+        summary = f"{NONE}, as the system file expects (failover_s = 0)"
+    elif 0 in stalls_ns:
+        summary = (
+            f"no failover was seen: writes never paused and resumed in an outage (the longest took {longest_s:.3g} s); if "
+            "the system has a leader, define leader() so that faults can aim at it"
+        )
+    else:
+        summary = (
+            f"{NONE}: no write succeeded while a node was away, for up to {longest_s:.3g} s; if the system needs longer, "
+            "lengthen the faults or raise failover_s in its file, and if it never fails over, set failover_s = 0"
+        )
+    return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)
+
+
+def _stall_ns(run: Recording, fault: InjectedFault, writes: list[Op]) -> int | None:
+    """How long after the fault began the other nodes resumed writes. 0: they never stalled; None: they never resumed."""
+    during = [op for op in writes if fault.start_ns < op.start_ns < fault.end_ns and not fault.hit(op.node)]
+    served_ns = sorted(op.time_ns for op in during if op.type == "ok" and op.time_ns < fault.end_ns)
+    for before_ns, after_ns in pairwise([fault.start_ns, *served_ns]):
+        if after_ns - before_ns < STALL_NS or any(before_ns < other.end_ns <= after_ns for other in run.faults):
+            continue
+        inside = [op for op in during if before_ns <= op.start_ns < after_ns]
+        slow = any(min(op.time_ns, after_ns) - op.start_ns >= STALL_NS for op in inside)
+        if slow or {op.node for op in inside if op.type != "ok"} >= {
+            op.node for op in during if op.time_ns == after_ns
+        }:
+            return after_ns - fault.start_ns
+    return 0 if served_ns else None
 
 
 def mention(checks: Sequence[CheckResult]) -> str:

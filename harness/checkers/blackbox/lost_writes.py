@@ -1,8 +1,8 @@
 """Durability: every acknowledged write is still there when all nodes are read after the final power loss.
 
 Linearizability implies this, but this check lists each lost write. Every value is written once, so a value that is read
-identifies its write. A write is lost if a final read returns a value whose write had ended before it began. Writes with an
-unknown outcome and deleted keys are left to the linearizability check. For queues see ``lost_from_queues.py``.
+identifies its write. A write is lost if a node's last read of its key returns a value whose write had ended before it began.
+Writes with an unknown outcome and deleted keys are left to the linearizability check. For queues see ``lost_from_queues.py``.
 
 Rules
 -----
@@ -43,7 +43,7 @@ def check(case: Case) -> CheckResult:
     for call in case.calls:
         by_key.setdefault(call.key, []).append(call)
     last = [call for call in case.calls if call.type == "ok" and call.call_ns >= since_ns]
-    reads = [read for call in last for read in as_read(call)]
+    reads = list({(read.node, read.key): read for call in last for read in as_read(call)}.values())
     lost: dict[int, tuple[Call, Call]] = {}
     """Index of a change -> the change, and the read that misses it."""
     for read in reads:
@@ -55,13 +55,18 @@ def check(case: Case) -> CheckResult:
     stats: dict[str, Any] = {"acknowledged_changes": acknowledged, "last_reads": len(reads), "lost": len(lost)}
     if violations:
         stats["lost_share"] = len(lost) / acknowledged
+    counted = {call.key for call in case.calls if call.f == "add" and isinstance(call.value, int)}
+    if not any(changed_to(call) for call in case.calls) or (counted and reads and not violations):
+        summary = "this workload's writes cannot be traced one by one; linearizability checks its final reads"
+        summary = summary if last else "the workload writes nothing that can be read back"
+        return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)
     if not reads:
-        if not any(changed_to(call) for call in case.calls):
-            return CheckResult(
-                NAME, Verdict.PASS, "the workload writes nothing that can be read back", (), stats, ABOUT
-            )
         return CheckResult(NAME, Verdict.INCONCLUSIVE, "no final read was answered", (), stats, ABOUT)
-    summary = f"{len(reads)} final reads reflect all {acknowledged:,} acknowledged writes"
+    read_keys = {read.key for read in reads}
+    covered = sum(call.type == "ok" and changed_to(call) is not None and call.key in read_keys for call in case.calls)
+    share = "all" if covered == acknowledged else f"{covered:,} of"
+    summary = f"{len(reads)} final reads reflect {share} {acknowledged:,} acknowledged writes"
+    summary += "" if blow is not None else " (no final power cut)"
     return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats)
 
 

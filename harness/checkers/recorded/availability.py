@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from harness.checkers.case import Case
-from harness.record.availability import Availability, availability, window_width_ns
+from harness.record.availability import READS, Availability, availability, by_kind, kind_of, window_width_ns
 from harness.record.results import CheckResult, Verdict
 
 NAME = "availability"
-ABOUT = "The share of time windows with a successful operation, and the longest outage. It never fails a run."
+ABOUT = "The share of time windows with a successful read, and with a successful write. It never fails a run."
 NOT_SIMULATED = "it gives numbers and no verdict"
 
 
@@ -26,19 +28,33 @@ def availability_of(case: Case) -> Availability:
 
 
 def check(case: Case) -> CheckResult:
-    found = availability_of(case)
-    if found.share is None:
-        summary = "no operation was attempted"
-    else:
-        summary = (
-            f"available in {found.share:.1%} of {found.width_ns / 1e6:.0f} ms windows; "
-            f"longest outage {found.longest_outage_ns / 1e6:.0f} ms"
+    began, ended, healed = case.started_ns, case.ended_ns, case.healed_ns
+    operations = (
+        (
+            call.intended_ns - began,
+            (call.ret_ns or ended) - began,
+            call.type == "ok",
+            kind_of(call.f, call.value) in READS,
         )
-    stats = {
+        for call in case.calls
+    )
+    kinds = by_kind(operations, ended - began, None if healed is None else healed - began)
+    parts = [
+        f"{kind} in {found.share:.1%} of {found.width_ns / 1e6:.0f} ms windows, longest outage "
+        f"{found.longest_outage_ns / 1e6:.0f} ms"
+        for kind, found in kinds.items()
+        if found.share is not None
+    ]
+    summary = f"available for {'; '.join(parts)}" if parts else "no operation was attempted"
+    stats = _stats(availability_of(case)) | {"by_kind": {kind: _stats(found) for kind, found in kinds.items()}}
+    return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)
+
+
+def _stats(found: Availability) -> dict[str, Any]:
+    return {
         "share": found.share,
         "window_ns": found.width_ns,
         "windows": len(found.tried),
         "outages": [{"begin_ns": begin, "length_ns": end - begin} for begin, end in found.outages],
         "longest_outage_ns": found.longest_outage_ns,
     }
-    return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)

@@ -12,10 +12,13 @@ bug (``triggers.FORESEEN``).
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
+from collections import Counter
+from typing import Any
 
 from msgspec.structs import replace
 
 from harness.checkers.case import Case
+from harness.checkers.recording import Recording
 from harness.record.results import CheckResult, FaultResult, Verdict
 from harness.record.rows import FaultEvent, joint_evidence
 from nemesis.describe import describe
@@ -131,12 +134,25 @@ def _may_miss(fault: Fault, result: FaultResult) -> bool:
     return bool(fault.scenario) and not {"unsupported", "error"} & result.evidence.keys()
 
 
+def _by_role(run: Recording) -> dict[str, int]:
+    """``kind role`` -> how many faults took effect on nodes that had this role when the fault began."""
+    counts: Counter[str] = Counter()
+    for fault in run.faults:
+        leader = next((node for since_ns, node in reversed(run.leaders) if since_ns <= fault.start_ns), None)
+        hit = [node for node in run.nodes if fault.hit(node)]
+        role = "node" if leader is None else "leader" if leader in hit else "follower"
+        counts[f"{fault.kind} {'all' if len(hit) == len(run.nodes) else role}"] += fault.index >= 0
+    return dict(+counts)
+
+
 def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
-    stats = {
+    stats: dict[str, Any] = {
         "planned": len(faults),
         "landed": sum(fault.landed for fault in faults),
         "ok_inside": sum(fault.operations_ok_inside for fault in faults),
     }
+    if not case.plan.built_in:
+        stats["by_role"] = _by_role(Recording(case))
     waits = [fault for fault in faults if fault.begin_ns is None and _foresees(case.plan.faults[fault.index])]
     faults = tuple(fault for fault in faults if fault not in waits)
     if not faults:
@@ -165,5 +181,8 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     if shadowed:
         text = f"{stats['landed']} of {len(faults)} faults took effect; {shadowed} had nothing to affect"
         text += " or waited for an event that never happened" * any(fault.begin_ns is None for fault in faults)
+    if raised := [fault for fault in faults if fault.landed and "raised" in fault.evidence]:
+        actions = "1 action" if len(raised) == 1 else f"{len(raised)} actions"
+        text += f" ({actions} with an unknown outcome: {next(iter(raised[0].evidence['raised'].values()))})"
     summary = f"{text}; {stats['ok_inside']} operations succeeded during faults (summed per fault)"
     return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)

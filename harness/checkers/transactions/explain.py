@@ -33,11 +33,13 @@ MEANS = {
 """What each anomaly means. The suffix ``-process`` or ``-realtime`` marks a cycle that involves real-time order."""
 
 
-def meaning(name: str) -> str:
-    """What an anomaly means, in a sentence."""
+def meaning(name: str, edges: int = 2) -> str:
+    """What an anomaly means, in a sentence. ``edges``: the length of its cycle."""
     plain = name.removesuffix("-realtime").removesuffix("-process")
     if plain == name:
         return MEANS[name]
+    if edges > 2:  # then the transaction that missed a write may have begun before that write
+        return "the values that were read imply an order of transactions that contradicts real time"
     if plain == "G2-item" or plain.startswith("G-"):
         return "stale read: a transaction missed a write that had completed before it began"
     return "a transaction took effect before another one that had completed before it began"
@@ -165,5 +167,5 @@ def sentence(judgement: Judgement, level: Level) -> str:
     name = reason.name
     if isinstance(reason, Cycle):
         way = " → ".join(f"T{at + 1}" for at in (*range(len(reason.transactions)), 0))
-        return f"{levels_told(judgement)}: {meaning(name)} ({name}: {way})"
+        return f"{levels_told(judgement)}: {meaning(name, len(reason.kinds))} ({name}: {way})"
     return f"{levels_told(judgement)}: {meaning(name)} ({name}, {_value(reason.key)})"

@@ -17,7 +17,9 @@ of the plan damaged may refuse to start, and nobody waits for them.
 Rules
 -----
 * liveness/no-progress: after the heal every client gets an answer in time.
-* liveness/not-converged, liveness/down: every agent comes back, and every learner reaches what the others have.
+* liveness/writes-stuck: after the heal writes succeed again, not only reads.
+* liveness/not-converged, liveness/down: every agent comes back, and every learner reaches what the others have, before the
+  final power cut and after it.
 * liveness/unsettled: in the simulator, the leader does not change long after the heal.
 * liveness/given-up: in the simulator, no operation times out long after the heal, even if others succeed.
 * liveness/gap: in the simulator, every slot below a decided one is decided.
@@ -34,6 +36,7 @@ from harness.checkers.model import KNOWN
 from harness.checkers.roster import client_of
 from harness.paxos.checkers.crashes import excused, failed_disks, killed_by_others, lost_majority, without_memory
 from harness.paxos.checkers.positions import final_positions
+from harness.record.availability import READS
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.rows import TIMED_OUT, Operation, client_name
 from paxos_impl.client import OUTDATED
@@ -45,6 +48,8 @@ NOT_TAKEN = "no leader took it"
 """The error of an operation whose every attempt was refused."""
 EXPIRED = "session expired"
 """The error of an operation whose session the cluster no longer knew."""
+STUCK_WRITES = 3
+"""Fewer failed writes may each have a reason of their own."""
 SLOTS_ON_THE_WAY = 100
 """Slots that may be applied while a snapshot is written to disk."""
 LARGE_STATE_BYTES = 1 << 18
@@ -68,13 +73,14 @@ def check(case: Case) -> CheckResult:
     violations = [
         *_no_progress(case, asked, timeouts, healed, bound),
         *_not_settled(case, healed, bound),
+        *_writes_stuck(case, asked, timeouts, healed, bound),
         *_not_converged(case, healed),
+        *(_apart(case, healed) if case.deterministic or _noted(case, "not_converged") else ()),
         *(
             (
                 *_gap(case),
                 *_given_up(case, timeouts, healed),
                 *_unsettled(case, healed),
-                *_apart(case, healed),
                 *_not_cut(case, healed),
             )
             if case.deterministic
@@ -201,6 +207,32 @@ def _no_progress(
             time_ns=healed + bound,
             operations=tuple(call.as_dict() for call in calls[:3]),
         )
+
+
+def _writes_stuck(
+    case: Case, asked: dict[int, list[Call]], timeouts: list[Operation], healed: int, bound: int
+) -> Iterable[Violation]:
+    """Clients whose reads are answered count as making progress, so writes are checked on their own."""
+    calls = [call for own in asked.values() for call in own]
+    writes = [call for call in calls if call.f not in READS]
+    if any(map(_is_answered, writes)) or not any(map(_is_answered, calls)):
+        return
+    no_sign = _given_up_early(case, timeouts, healed, bound) | _expired(case)
+    failed = [
+        one for one in writes if not _too_late(case, one, healed + bound) and (one.process, one.seq) not in no_sign
+    ]
+    if len(failed) >= STUCK_WRITES and (case.deterministic or _noted(case, "nothing_decided")):
+        yield Violation(
+            "liveness/writes-stuck",
+            f"reads succeeded after the heal, but none of {len(writes)} writes did within {bound / 1e9:g} s; the first ended "
+            f"in `{failed[0].error or 'no answer'}`",
+            healed + bound,
+            operations=tuple(call.as_dict() for call in failed[:3]),
+        )
+
+
+def _noted(case: Case, kind: str) -> bool:
+    return any(event.fault == -1 and event.kind == kind for event in case.faults)
 
 
 def _too_late(case: Case, call: Call, deadline: int) -> bool:

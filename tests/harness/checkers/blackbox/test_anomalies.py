@@ -1,16 +1,23 @@
-"""A violation names its anomaly, the nodes that served its operations, and the likely fault."""
+"""A violation names its anomaly and its nodes. It lists the faults around it, and blames one only after a rerun."""
 
 from pathlib import Path
 
+import msgspec
 import pytest
 
-from harness.record.results import Verdict, Violation
+from harness.record.results import RERUNS, Reruns, Verdict, Violation
 from tests.harness.checkers.blackbox.recordings import NODES, Run
 
 
 def facts(violation: Violation) -> tuple[str, tuple[str, ...], list[int]]:
+    """The anomaly, the nodes, and the faults that are shown."""
     assert violation.sentence.startswith(violation.anomaly)
-    return violation.anomaly, violation.agents, [event["fault"] for event in violation.events if event.get("suspect")]
+    assert not blamed(violation)
+    return violation.anomaly, violation.agents, [one["fault"] for one in violation.events if one["kind"] == "fault"]
+
+
+def blamed(violation: Violation) -> list[int]:
+    return [event["fault"] for event in violation.events if event.get("suspect")]
 
 
 @pytest.fixture
@@ -26,64 +33,58 @@ def overwrite(run: Run) -> None:
     run.op(22, "n1", "read", result="last")
 
 
-def test_a_lost_write_blames_the_power_loss_and_not_a_later_partition(run: Run) -> None:
+def test_a_write_that_stays_missing_after_a_crash_is_lost(run: Run) -> None:
     run.fault("power", 4.2, 5, *NODES)
     run.fault("partition", 9, 11, "n1")
     run.op(10, "n1", "read", result="old")
     overwrite(run)
-    assert facts(run.violation()) == ("Lost write", ("n2", "n1"), [0])
+    assert facts(run.violation()) == ("Lost write", ("n2", "n1"), [0, 1])
     assert run.check("durability").verdict is Verdict.FAIL
     assert run.results().sentence == run.violation().sentence
     assert run.violation().details["proof"]
 
 
-@pytest.mark.parametrize("kind", ["kill", "partition"])
-def test_a_fault_that_later_writes_survived_is_not_blamed(run: Run, kind: str) -> None:
-    run.fault(kind, 4.2, 5, "n2")
-    run.op(6, "n1", "write", "kept", key="other")
-    run.fault("power", 19, 19.5, *NODES)
-    run.op(21.9, "n1", "read", result="kept", key="other")
+def test_a_write_that_a_restarted_node_misses_only_at_first_is_not_called_lost(run: Run) -> None:
+    run.fault("power", 4.2, 5, *NODES)
+    run.op(5.1, "n1", "read", result="old")
+    overwrite(run)
+    assert facts(run.violation()) == ("Stale read", ("n2", "n1"), [0])
+    assert run.check("durability").verdict is Verdict.PASS
+
+
+def test_a_replica_that_catches_up_during_the_final_reads_has_lost_nothing(run: Run) -> None:
+    run.op(22, "n2", "read", result="new")
+    run.op(22.1, "n1", "read", result="old")
+    run.op(22.4, "n1", "read", result="new")
+    run.op(22.5, "n3", "read", result="new")
+    assert run.violation().anomaly == "Stale read"
+    assert run.check("durability").verdict is Verdict.PASS
+
+
+def test_every_kind_of_fault_before_a_violation_is_listed(run: Run) -> None:
+    run.fault("clock_jump", 2, 2.5, "n1")
+    for start in range(5, 12):
+        run.fault("kill", start, start + 0.5, "n2")
+    run.fault("sync_error", 13, 14, "n3")
     run.op(22, "n1", "read", result="old")
-    assert facts(run.violation("durability")) == ("Lost write", ("n2", "n1"), [0])
+    sentence = run.violation("durability").sentence
+    assert all(word in sentence for word in ("clock_jump", "killed", "sync_error"))
 
 
-def test_no_fault_is_blamed_if_newer_writes_survived_them_all(run: Run) -> None:
-    run.op(6, "n1", "write", "kept", key="other")
-    run.fault("power", 19, 19.5, *NODES)
-    run.op(21.9, "n1", "read", result="kept", key="other")
-    run.op(22, "n1", "read", result="old")
-    assert facts(run.violation("durability")) == ("Lost write", ("n2", "n1"), [])
-
-
-def test_a_kill_is_not_blamed_if_everything_up_to_a_power_loss_is_gone(run: Run) -> None:
-    run.fault("kill", 4.2, 5, "n2")
-    run.op(6, "n1", "write", "gone", key="other")
-    run.fault("power", 7, 8, *NODES)
-    run.op(21.9, "n1", "read", key="other")
-    run.op(22, "n1", "read", result="old")
-    assert {facts(one)[2][0] for one in run.check("durability").violations} == {1}
-
-
-def test_a_stale_read_before_the_loss_does_not_hide_the_fault(run: Run) -> None:
-    run.op(4.1, "n3", "read", result="old")
+def test_only_a_rerun_blames_a_fault(run: Run) -> None:
+    run.fault("sync_error", 2, 3, "n1")
     run.fault("power", 4.2, 5, *NODES)
     run.op(22, "n1", "read", result="old")
-    assert facts(run.violation("durability")) == ("Lost write", ("n2", "n1"), [0])
+    assert blamed(run.violation("durability")) == []
+    (run.directory / RERUNS).write_bytes(msgspec.json.encode(Reruns("durability/lost-write", (0,), (1,))))
+    assert blamed(run.violation("durability")) == [0]
+    assert blamed(run.violation("linearizability")) == []
 
 
-def test_a_write_that_outlived_one_power_loss_was_lost_in_the_next(run: Run) -> None:
-    run.fault("power", 4.2, 5, *NODES)
-    run.op(6, "n3", "read", result="new")
-    run.fault("power", 7, 8, *NODES)
-    run.op(22, "n1", "read", result="old")
-    assert facts(run.violation("durability")) == ("Lost write", ("n2", "n1"), [1])
-
-
-def test_a_write_on_an_isolated_leader_is_lost_by_the_partition(run: Run) -> None:
+def test_a_write_on_an_isolated_leader_is_lost(run: Run) -> None:
     run.note(0, "leader", "n2")
     run.fault("partition", 3, 6, "n2")
     run.note(5, "leader", "n1")
-    run.fault("power", 8, 9, *NODES)
     run.op(10, "n1", "read", result="old")
     overwrite(run)
     assert facts(run.violation()) == ("Lost write", ("n2", "n1"), [0])
@@ -99,7 +100,7 @@ def test_a_deposed_leader_serves_a_stale_read(run: Run, read_again: bool) -> Non
     if read_again:
         run.op(7, "n3", "read", result="new")
     overwrite(run)
-    assert facts(run.violation()) == ("Stale read", ("n2", "n1"), [0])
+    assert facts(run.violation()) == ("Stale read", ("n2", "n1"), [0, 1])
     assert run.check("durability").verdict is Verdict.PASS
 
 

@@ -1,8 +1,10 @@
-"""The verdict counts failovers, and says so if a system that names its leader had none."""
+"""The verdict counts failovers, and says so if there was none."""
 
 from __future__ import annotations
 
 from pathlib import Path
+
+import pytest
 
 from harness.checkers.blackbox import failovers
 from harness.record.results import CheckResult, Verdict
@@ -34,10 +36,17 @@ def test_a_pass_without_a_failover_says_how_to_get_one(tmp_path: Path) -> None:
     assert "until" in failovers.mention([result])
 
 
-def test_a_system_that_names_no_leader_is_not_checked(tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    ("refused_until", "count", "words"), [(2, 0, "define leader()"), (4, 1, "1 failover"), (7, 0, failovers.NONE)]
+)
+def test_without_a_leader_a_failover_is_an_outage_in_which_writes_resume(tmp_path, refused_until, count, words):
     run = Run(tmp_path)
-    run.fault("kill", 2, 3, "n1")
-    assert failovers.check(run.case()) is None
+    run.fault("kill", 2, 6, "n1")
+    for tenth in range(10, 80):
+        run.op(tenth / 10, "n2", "write", f"v{tenth}", outcome="fail" if 2 <= tenth / 10 < refused_until else "ok")
+    result = checked(run)
+    assert result.stats["failovers"] == count
+    assert words in failovers.mention([result])
 
 
 def test_a_crash_counts_as_during_catch_up_only_before_the_node_has_served(tmp_path: Path) -> None:
