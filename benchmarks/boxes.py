@@ -31,7 +31,7 @@ from harness.backends.boxes.machine import why_no_boxes
 from harness.ipc.seq_queue import SeqQueue
 from harness.systems.etcd import CLIENTS, Etcd
 from harness.systems.system import Cluster, Node
-from nemesis.links import CLIENTS as CLIENTS_END
+from nemesis.faults.messages import CLIENTS as CLIENTS_END
 from nemesis.plan import Cluster as PlannedCluster
 from nemesis.plan import Plan
 from nemesis.port import LinkRule

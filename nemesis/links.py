@@ -24,7 +24,6 @@ from collections.abc import Sequence
 
 from nemesis.draws import Draw
 from nemesis.faults import KINDS, Parameter
-from nemesis.faults.messages import CLIENTS as CLIENTS
 from nemesis.faults.messages import Link, OnMessages, Tally
 from nemesis.port import AgentView, Evidence, LinkRule
 

@@ -8,6 +8,7 @@ from typing import TypeVar
 import click
 
 from harness.api.listener import Listener
+from harness.backends.boxes.private_files import boot_id, make_private
 from harness.checkers.roster import Roster
 from harness.checkers.transactions.dependencies import Dependencies
 from harness.checkers.transactions.witness import order_writes
@@ -73,3 +74,8 @@ def next_deadline_ns(self: Context) -> int | None:
 
 def evidence(self: Tally, kind: str) -> Evidence:
     return evidence_of(kind, self)
+
+
+def have_own_scratch(scratch: Path, folder: Path) -> None:
+    """The released form of ``make_private``. Raises OSError."""
+    make_private(scratch, [folder], boot_id(0, scratch.name, 0), isolated=False)

@@ -55,6 +55,7 @@ MODULES = {
     "harness.commands.system_plan": "harness._compat.system_plan",
     "harness.search.shrink_by_trying": "harness._compat.shrink_by_trying",
     "harness.pytest_plugin": "harness._compat.pytest_plugin",
+    "harness.moved": "harness._compat.moved",
     "harness.doctor": "harness.commands.machine",
     "harness.judgement": "harness.runs.checking",
     "harness.kill_matrix_page": "harness.paxos.mutation.page",
@@ -106,6 +107,7 @@ NAMES = {
     "harness.backends.boxes.backend": {"ServedWorld": "BoxesBackend"},
     "harness.backends.boxes.cluster": {"BoxedWorld": "BoxedCluster"},
     "harness.backends.boxes.node": {"SCRATCH_PLACES": "harness.backends.boxes.private_files:PRIVATE"}
+    | _now_in("harness._compat.retired", "have_own_scratch")
     | _now_in("harness.systems.incarnation", "PROXIES"),
     "harness.backends.boxes.supervisor": {"SCRATCH": "harness.backends.boxes.private_files:SCRATCH_OPTIONS"}
     | _now_in("harness.backends.boxes.orders", "FDS_MAX")
@@ -183,7 +185,7 @@ NAMES = {
     "nemesis.evidence": _now_in("nemesis.faults.messages", "NOBODY_TALKS"),
     "nemesis.faults.fault": _now_in("nemesis.faults.kind", "Kind"),
     "nemesis.links": _now_in("harness._compat.retired", "STAGES")
-    | _now_in("nemesis.faults.messages", "touched")
+    | _now_in("nemesis.faults.messages", "CLIENTS touched")
     | _now_in("nemesis.faults.partition", "holes partition")
     | _now_in("nemesis.faults.throttle", "fewer_than_heartbeats"),
     "nemesis.scheduler": {"Conductor": "Scheduler"} | _now_in("harness._compat.retired", "STAYS_BROKEN"),

@@ -18,10 +18,8 @@ import tty
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from harness.record.log_lines import COLOUR, LOAD_BEGINS, LONGEST_LINE, STAMP, last_lines
+from harness.record.log_lines import COLOUR, LOAD_BEGINS, LONGEST_LINE, STAMP
 from harness.record.log_lines import LEFT_OUT as LEFT_OUT_TEXT
-
-__all__ = ["FIRST_BYTES", "NodeOutput", "OutputLog", "last_lines", "open_streams"]
 
 FIRST_BYTES = 8 << 20
 """Kept from the beginning."""

@@ -16,9 +16,7 @@ from typing import Any, ClassVar, Generic, TypeVar
 
 import psutil
 
-from harness.backends.contract import BackendError
-from harness.backends.contract import Note as Note
-from harness.backends.contract import WatchedEvent as WatchedEvent
+from harness.backends.contract import BackendError, Note, WatchedEvent
 from harness.backends.link_proxy import Line
 from harness.errors import HarnessFault
 from nemesis.faults import Parameter, steps_as

@@ -38,11 +38,11 @@ from nemesis.faults import (
     wipe,
 )
 from nemesis.faults.disks import DiskCondition, DiskSteps
-from nemesis.faults.fault import Device, Fault, Parameter, ParameterSpec
+from nemesis.faults.fault import Device, Fault, ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.messages import ALL_CLIENTS
 from nemesis.faults.steps import Steps
-from nemesis.port import NotSupported
+from nemesis.port import NotSupported, Parameter
 
 __all__ = ["ALL_CLIENTS", "KINDS", "TARGETS", "Device", "Fault", "Kind", "Parameter", "ParameterSpec"]
 

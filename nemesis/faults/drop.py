@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from nemesis.faults.fault import Parameter
 from nemesis.faults.kind import Kind
 from nemesis.faults.messages import PROBABILITY, WHICH_MESSAGES, OnLinks, OnMessages
 from nemesis.faults.steps import Active, Nodes
+from nemesis.port import Parameter
 
 
 class Drop(OnMessages):

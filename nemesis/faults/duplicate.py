@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from nemesis.faults.fault import Parameter
 from nemesis.faults.kind import Kind
 from nemesis.faults.messages import JITTER, PROBABILITY, WHICH_MESSAGES, OnMessages
+from nemesis.port import Parameter
 
 
 class Duplicate(OnMessages):

@@ -6,7 +6,7 @@ from typing import Literal
 
 import msgspec
 
-from nemesis.port import Parameter as Parameter
+from nemesis.port import Parameter
 
 Device = Literal["process", "link", "disk", "clock", "members", "memory", "clients", "lifecycle", "simulation"]
 LONGEST_NS = 10_000_000_000

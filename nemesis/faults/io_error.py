@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from nemesis.faults.disks import DiskCondition
-from nemesis.faults.fault import Parameter, ParameterSpec
+from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind
+from nemesis.port import Parameter
 
 ALL_OPERATIONS = 10**12
 

@@ -6,10 +6,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from nemesis.draws import Draw, sample
-from nemesis.faults.fault import Parameter, ParameterSpec
+from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.steps import Active, Nodes, Steps
-from nemesis.port import AgentView, Evidence, MemberChange
+from nemesis.port import AgentView, Evidence, MemberChange, Parameter
 
 
 class ChangeMembers(Steps):

@@ -7,11 +7,11 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice, sample
-from nemesis.faults.fault import Fault, Parameter, ParameterSpec
+from nemesis.faults.fault import Fault, ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.messages import CLIENTS, Link, OnLinks, OnMessages
 from nemesis.faults.steps import Active, Nodes
-from nemesis.port import AgentView
+from nemesis.port import AgentView, Parameter
 from nemesis.targets import majority_size, minority_size, voters
 
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from nemesis.faults.fault import LONGEST_NS, Parameter, ParameterSpec
+from nemesis.faults.fault import LONGEST_NS, ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.messages import PROBABILITY, WHICH_MESSAGES, OnMessages
+from nemesis.port import Parameter
 
 
 class Reorder(OnMessages):

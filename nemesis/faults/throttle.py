@@ -6,9 +6,10 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from nemesis.faults.fault import LONGEST_NS, Fault, Parameter, ParameterSpec
+from nemesis.faults.fault import LONGEST_NS, Fault, ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.messages import WHICH_LINKS, OnLinks, OnMessages
+from nemesis.port import Parameter
 
 
 class Throttle(OnMessages):

@@ -39,7 +39,7 @@ LAYERS = (
     {"harness.own_files", "harness.lines", "harness.images"},
     {"harness.errors"},
     {"nemesis", "paxos_impl"},
-    {"harness.ipc", "harness.moved"},
+    {"harness.ipc"},
 )
 """From the top down. Packages in one layer do not import each other."""
 LAYER_OF = {package: layer for layer, packages in enumerate(LAYERS) for package in packages}

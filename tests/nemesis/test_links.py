@@ -11,9 +11,9 @@ import pytest
 
 from nemesis.draws import stream
 from nemesis.faults import KINDS, Fault, Parameter, fault_params
-from nemesis.faults.messages import touched
+from nemesis.faults.messages import CLIENTS, touched
 from nemesis.faults.partition import holes, partition
-from nemesis.links import CLIENTS, LOST, UNTOUCHED, Links, link_rules
+from nemesis.links import LOST, UNTOUCHED, Links, link_rules
 from nemesis.plan import MILLISECOND, SECOND, Cluster, members
 from nemesis.port import AgentView, LinkRule
 

@@ -53,15 +53,15 @@ from harness.backends.boxes.orders import (
     Watch,
 )
 from harness.backends.boxes.supervisor import Supervisor
-from harness.backends.contract import BackendError, CannotRun
+from harness.backends.contract import BackendError, CannotRun, Note, WatchedEvent
 from harness.backends.endings import BUG_LINES, SAID_LINES, exit_evidence
 from harness.backends.link_proxy import Line
-from harness.backends.output import last_lines
-from harness.backends.real_time import NO_MEMORY, NO_OPERATOR, Member, Note, RealTimeBackend, Step, WatchedEvent
+from harness.backends.real_time import NO_MEMORY, NO_OPERATOR, Member, RealTimeBackend, Step
 from harness.backends.with_load import Helper
 from harness.errors import UserError
 from harness.ipc.seq_queue import SeqQueue
 from harness.record import assertions
+from harness.record.log_lines import last_lines
 from harness.systems.container import containers, hostnames
 from harness.systems.hooks import images_of
 from harness.systems.incarnation import make_cluster, source_name
@@ -653,6 +653,3 @@ def unsupported() -> dict[str, str]:
     }
     kinds = {kind.name: missing.get(kind.device, "") for kind in KINDS.values()} | {"power": found.disks}
     return beyond_disks(OPERATIONS) | {kind: why for kind, why in kinds.items() if why}
-
-
-BoxedWorld = BoxedCluster  # its released name

@@ -36,10 +36,9 @@ from harness.backends.boxes.namespaces import (
     unshare,
 )
 from harness.backends.boxes.orders import Ended, Exited, Failed, Notice, Program, Revive, Setup, Start, Started
-from harness.backends.boxes.private_files import boot_id, make_private
+from harness.backends.boxes.private_files import make_private
 from harness.backends.boxes.sync_calls import forward_syncs, sync_disk
 from harness.backends.endings import CRASHES
-from harness.moved import keep_old_names
 from harness.record import assertions
 
 CANNOT_RUN = 127
@@ -167,11 +166,6 @@ def mount_processes() -> None:
             raise
 
 
-def have_own_scratch(scratch: Path, folder: Path) -> None:
-    """The released form of ``make_private``. Raises OSError."""
-    make_private(scratch, [folder], boot_id(0, scratch.name, 0), isolated=False)
-
-
 def close_all_but(keep: Collection[int]) -> None:
     """Close every descriptor that a fork brought along, or others would wait for their end in vain."""
     for name in os.listdir("/proc/self/fd"):  # noqa: PTH208 (names, not paths)
@@ -268,6 +262,3 @@ def _children() -> int:
         return 0
     listed = Path("/proc/thread-self/children")
     return max(1, len(listed.read_text().split())) if listed.exists() else 1
-
-
-keep_old_names(__name__)

@@ -72,10 +72,8 @@ from harness.backends.boxes.private_files import mount_scratch
 from harness.backends.output import NodeOutput, open_streams
 from harness.backends.same_code import python
 from harness.errors import HarnessFault
-from harness.ipc.children import EXIT_CRASHED as EXIT_CRASHED
 from harness.ipc.children import Children, print_to, wait_or_kill
 from harness.ipc.seq_queue import SeqQueue
-from harness.moved import keep_old_names
 from harness.record import assertions
 from nemesis.sites import SIGHTINGS_PER_MESSAGE, SiteWatcher
 
@@ -458,5 +456,3 @@ def main() -> None:
 
 if __name__ == "__main__":
     main()
-else:
-    keep_old_names(__name__)

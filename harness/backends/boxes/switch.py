@@ -21,7 +21,7 @@ from harness.backends.boxes.network import CLIENTS_ADDRESS, MTU_BYTES
 from harness.backends.link_proxy import LinkProxy, answer_frames
 from harness.ipc.frames import decode_control
 from harness.ipc.seq_queue import SeqQueue
-from nemesis.links import CLIENTS
+from nemesis.faults.messages import CLIENTS
 
 PACKETS_AT_ONCE = 64
 _ADDRESSES = struct.Struct("!12xII")

@@ -16,7 +16,8 @@ from collections import deque
 from pathlib import Path
 
 from harness.backends.boxes.namespaces import die_with_parent
-from harness.backends.output import NodeOutput, last_lines
+from harness.backends.output import NodeOutput
+from harness.record.log_lines import last_lines
 
 FAR_BEHIND = 1000
 """Lines."""

@@ -38,7 +38,7 @@ from harness.backends.virtual.tracee import Process
 from harness.ipc.seq_queue import SeqQueue
 from harness.record import assertions
 from nemesis.draws import stream
-from nemesis.links import CLIENTS
+from nemesis.faults.messages import CLIENTS
 from nemesis.port import Evidence, Parameter
 
 CALLS_PER_TURN = (10**9, 10**9, 40, 5)

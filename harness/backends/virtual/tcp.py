@@ -39,7 +39,7 @@ from harness.backends.virtual.network import (
 from harness.backends.virtual.socket_options import RECEIVE_BUFFER, SEND_BUFFER, Key
 from harness.backends.virtual.tracee import Spans, Thread, Waiting, signed
 from harness.backends.virtual.waiting import raise_sigpipe
-from nemesis.links import CLIENTS
+from nemesis.faults.messages import CLIENTS
 
 NEW, LISTENING, CONNECTING, ACCEPTING, OPEN, CLOSED = range(6)
 SYN, SYN_ACK, ACK, FIN, RESET, PROBE = range(6)

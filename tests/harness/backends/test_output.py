@@ -5,7 +5,8 @@ import time
 from pathlib import Path
 
 from harness.backends import output
-from harness.backends.output import NodeOutput, last_lines
+from harness.backends.output import NodeOutput
+from harness.record.log_lines import last_lines
 
 
 def opened(path: Path, **log_events: str) -> tuple[int, NodeOutput]:

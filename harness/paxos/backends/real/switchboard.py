@@ -23,7 +23,8 @@ from typing import Any
 from harness.backends.link_proxy import SWITCHBOARD_ADDRESS, LinkProxy, answer_frames
 from harness.ipc.frames import CONTROL_ADDRESS, HEAD, decode_control, targets_of
 from harness.ipc.seq_queue import SeqQueue
-from nemesis.links import CLIENTS, UNTOUCHED
+from nemesis.faults.messages import CLIENTS
+from nemesis.links import UNTOUCHED
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS
 
 FRAMES_AT_ONCE = 64

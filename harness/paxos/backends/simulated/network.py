@@ -16,8 +16,8 @@ from math import floor
 from random import Random
 
 from harness.paxos.backends.simulated.loop import Act, EventLoop
-from nemesis.faults.messages import Link
-from nemesis.links import CLIENTS, UNTOUCHED, Links
+from nemesis.faults.messages import CLIENTS, Link
+from nemesis.links import UNTOUCHED, Links
 from nemesis.plan import Plan
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, AnyMessage
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 
 from nemesis.faults import Fault, fault_params
-from nemesis.links import CLIENTS
+from nemesis.faults.messages import CLIENTS
 from nemesis.port import LinkRule
 from tests.harness.backends.boxes.conftest import Running
 

@@ -15,7 +15,7 @@ from harness.backends.boxes.switch import Switch
 from harness.backends.link_proxy import Line
 from harness.ipc.seq_queue import SeqQueue
 from nemesis.faults import Fault, fault_params
-from nemesis.links import CLIENTS
+from nemesis.faults.messages import CLIENTS
 from nemesis.port import Evidence, LinkRule
 
 WAIT_S = 30.0

@@ -45,7 +45,7 @@ def test_promises_that_were_durable_before_a_restart_count(trace: Trace) -> None
     assert trace.rules == []
 
 
-def test_forgotten_promise_passes_if_a_quorum_remains(trace: Trace) -> None:
+def test_uncounted_promise_may_be_forgotten(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1, 2, counted=[0, 2])
     trace.restart(1, None, [])
     assert trace.rules == []  # it may never have been told

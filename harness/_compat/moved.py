@@ -5,17 +5,13 @@ from functools import partial
 from importlib import import_module
 from typing import Any
 
-from harness import _compat
+from harness._compat.table import MODULES
 
-MOVED = _compat.table.MODULES
+MOVED = MODULES
 
 
 def keep_old_paths() -> None:
     """Does nothing: importing a package now installs the hook."""
-
-
-def keep_old_names(module: str) -> None:
-    """Does nothing: the hook adds old names without help from the module."""
 
 
 def names_of(module: str) -> Callable[[str], Any]:
