@@ -282,6 +282,8 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     storm: Storm | None = None
     """With `system`: generate faults during the run."""
     virtual: Virtual = Virtual()
+    durable_first_boot: bool = False
+    """With `system`: sync the nodes' disks before the load begins, so that no power cut loses files from their first start."""
 
     @property
     def built_in(self) -> bool:

@@ -160,6 +160,12 @@ class BlackBoxBackend(Backend, Protocol):
     def start_clients(self, workload: str) -> None:
         """Create the clients. They send nothing before the order ``start``."""
 
+    def client_report(self) -> dict[str, Any]:
+        """The latest report of the load, with its ``remarks``."""
+
+    def sync_disks(self) -> None:
+        """Make everything that the nodes have written so far durable."""
+
     def clients_are_there(self) -> bool:
         """Whether the clients have reported since ``start_clients``."""
 

@@ -22,7 +22,7 @@ from harness.backends.output import FIRST_BYTES
 from harness.errors import UserError
 from harness.record import assertions
 from harness.record.log_lines import last_lines
-from harness.systems.hooks import SETUP_IS_WRONG, images_of, near_misses
+from harness.systems.hooks import CLIENT_IS_WRONG, SETUP_IS_WRONG, images_of, near_misses
 from harness.systems.system import System
 from nemesis.dates import CERTIFICATE_DATE, certificate_advice
 from nemesis.port import Evidence
@@ -42,6 +42,8 @@ CHANGES_USER = re.compile(r"chown|setgroups|set(res|e)?[ug]id|switching to|su-ex
 ERROR_LINES = 200
 """How much of the end of a log is searched for an error."""
 REPORT_S = 5.0
+HOPELESS = (SETUP_IS_WRONG, CLIENT_IS_WRONG, NotImplementedError.__name__)
+"""Prefixes of the states of a node that waiting will not change."""
 
 
 class SetUp:
@@ -80,7 +82,7 @@ class SetUp:
     def settled(self) -> bool:
         """Whether start-up is over: all nodes are up and one serves clients, or it is clear that this will not happen."""
         self._report_errors()
-        wrong = any(state.startswith(SETUP_IS_WRONG) for state in self.world.nodes.values())
+        wrong = any(state.startswith(HOPELESS) for state in self.world.nodes.values())
         return bool(self.ended) or wrong or self._ready()
 
     def _ready(self) -> bool:
@@ -127,7 +129,7 @@ class SetUp:
             return self._how_it_ended(node, how)
         waited = f"not ready within {self.system.start_timeout_s:g} s (start_timeout_s)"
         for node, state in self.world.nodes.items():
-            if state.startswith(SETUP_IS_WRONG):
+            if state.startswith(HOPELESS):
                 return state
             if state not in ("ready", "refuses"):
                 more = self._look_at(node) if self.world.nodes_listen else f"; see {self.logs}"

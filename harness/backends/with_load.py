@@ -5,14 +5,22 @@ process.
 from __future__ import annotations
 
 import queue
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
 from harness.backends.contract import BackendError
+from harness.clients.context import Context
 from harness.ipc.seq_queue import SeqQueue
+from harness.systems.find import folder_of
+from harness.systems.hooks import has_hook
+from harness.systems.incarnation import PROXIES
+from harness.systems.programs import search_path
+from harness.systems.state import restore
+from harness.systems.system import Cluster, System
+from nemesis.port import Evidence
 
 FINISH_S = 5.0
 """Longest wait for the load's process to write down what it knows, and end."""
@@ -44,6 +52,8 @@ class WithLoad:
     """For a world: orders to the load's process, and what it reports."""
 
     directory: Path
+    system: System
+    cluster: Cluster
     _wait: Callable[..., bool]
     silent_probes: int
     start_date = ""
@@ -51,6 +61,28 @@ class WithLoad:
     _orders = 0
     _told: dict[str, Any] = {}  # noqa: RUF012 (it is replaced, never changed)
     """What it reported last."""
+    _state = b""
+    """What the system's ``setup`` has stored."""
+
+    def client_context(self, inherited: Mapping[str, str]) -> Context:
+        """``inherited``: the variables that client programs get."""
+        if not has_hook(self.system, "client_command"):
+            return Context(state=self._state)
+        environment = {name: value for name, value in inherited.items() if name.lower() not in PROXIES}
+        return Context(str(folder_of(self.system)), environment | {"PATH": search_path()}, self._state)
+
+    def keep_state(self, report: dict[str, Any]) -> None:
+        """Take the state from a report of the process that has called ``setup``."""
+        if not self._state and (state := report.get("state")):
+            restore(self.system, state, classes=False)
+            self._state = state
+
+    def after_restart(self, started: Evidence) -> Evidence:
+        """Have the system's hook called for the nodes that ``started`` names. Returns ``started``."""
+        for node in self.cluster.nodes if started and has_hook(self.system, "after_restart") else ():
+            if node.name in started:
+                self.order_clients(f"restarted {node.number}")
+        return started
 
     def clients_are_there(self) -> bool:
         """Whether it has reported in."""

@@ -1,7 +1,8 @@
 """The processes on the clients' machine: one generates the load, and one polls readiness and leadership.
 
 Commands to the load process are ``[word, number]``. The words are start, mark, stop, read_back, finish, ``pause NODE``,
-``resume NODE``, ``surge ID NODE CLIENTS RATE``, ``end_surge ID``, ``act ID ACTION NODE``, ``verify JSON`` and
+``resume NODE``, ``surge ID NODE CLIENTS RATE``, ``end_surge ID``, ``act ID ACTION NODE``, ``restarted NODE``,
+``verify JSON`` and
 ``end_verify``.
 
 Both processes report with a map when something has changed. Each node is asked by
@@ -10,7 +11,6 @@ its own thread, so that a node that hangs holds up no other.
 
 from __future__ import annotations
 
-import importlib
 import queue
 import sys
 import threading
@@ -24,20 +24,21 @@ import msgspec
 
 from harness.clients.actions import Operator
 from harness.clients.black_box import LOOK_S, BlackBoxClients, close, told
+from harness.clients.context import open_system
 from harness.clients.declining import declines
 from harness.clients.digests import compare
 from harness.clients.last_reads import LastReads
+from harness.clients.restarts import Restarts
 from harness.clients.verifier import Verifier
 from harness.ipc.seq_queue import SeqQueue
 from harness.record.rows import Operation, RowWriter
 from harness.systems.awaiting import awaited
 from harness.systems.find import describe_error, file_of
-from harness.systems.hooks import SETUP, SETUP_IS_WRONG, client_nodes, has_hook
-from harness.systems.resolve import system_of
+from harness.systems.hooks import CLIENT_IS_WRONG, SETUP, SETUP_IS_WRONG, client_nodes, has_hook
+from harness.systems.state import StateWatcher
 from harness.systems.system import Cluster, Node, System, asks_leader, functions_of
 from harness.workloads.catalogue import find_workload
 from nemesis.draws import stream
-from nemesis.plan import Plan, decode_plan
 
 REPORT_NS = 100_000_000
 ASK_S = 0.1
@@ -55,23 +56,16 @@ HANGS_S = 5.0
 _encode = msgspec.msgpack.Encoder().encode
 
 
-def opened(plan_text: bytes) -> tuple[Plan, System]:
-    plan = decode_plan(plan_text)
-    system = system_of(plan)
-    for package in system.packages:  # here, or the first operations would wait for it, each in its thread
-        importlib.import_module(package)
-    return plan, system
-
-
 def carry_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str, directory: str) -> None:
     """The load's process. It runs until it is told to finish, or its orders end."""
-    plan, system = opened(plan_text)
+    plan, system, programs = open_system(plan_text)
     writer = RowWriter(Path(directory) / "history" / "clients.rows")
     rows: list[Operation] = []
     asked = find_workload(workload)(stream(f"{plan.seed}/workload"), "v", plan.workload.clients)
     clients = BlackBoxClients(plan, system, cluster, asked, rows.append)
     operator = Operator(system, cluster)
     verifier = Verifier(clients, operator)
+    restarts = Restarts(system, cluster)
     orders: dict[str, Callable[..., None]] = {
         "start": clients.start,
         "mark": clients.mark,
@@ -81,6 +75,7 @@ def carry_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str
         "surge": lambda key, node, count, rate: clients.surge(key, int(node), int(count), float(rate)),
         "end_surge": clients.end_surge,
         "act": lambda key, action, node: operator.begin(key, action, cluster.nodes[int(node)]),
+        "restarted": restarts.begin,
         "verify": verifier.begin,
         "end_verify": verifier.end,
     }
@@ -105,6 +100,7 @@ def carry_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str
         reads = {} if last_reads is None else {"read_back": last_reads.states(), "whole": last_reads.whole()}
         report = {"order": obeyed, **clients.progress(), **reads, "actions": dict(operator.outcomes)}
         report["verification"] = verifier.report
+        report["remarks"] = [*restarts.remarks(), *(programs.remarks() if programs else ())]
         if report != reported:
             line.put(_encode(reported := report))
     writer.write(rows)
@@ -116,6 +112,7 @@ class _Asked:
     def __init__(self, system: System, node: Node, cluster: Cluster) -> None:
         self._state = "no client has tried it yet"
         self._file = file_of(system)
+        self.error = ""
         self.enough = False
         """Set when the cluster serves, so that a node that refuses is not asked for ever."""
         self._since_s = time.monotonic()
@@ -136,7 +133,8 @@ class _Asked:
             try:
                 self._state = "ready" if awaited(system.ready(node, cluster)) else "ready() says no"
             except BaseException as error:
-                self._state = "refuses" if declines(error) else told(error)
+                self.error = told(error)
+                self._state = "refuses" if declines(error) else self.error
             time.sleep(ASK_S)
 
 
@@ -213,13 +211,15 @@ class _SetUp:
 
 def ask_nodes(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
     """Report which nodes are ready, what a client offers and who leads, until the harness is gone."""
-    _, system = opened(plan_text)
-    asked = client_nodes(system, cluster)
+    _, system, programs = open_system(plan_text)
+    asked, stored = client_nodes(system, cluster), b""
     if has_hook(system, "setup"):
+        watcher = StateWatcher(system)
         set_up = _SetUp(system, cluster)
         while not set_up.done.wait(ASK_S):
             states = dict.fromkeys((node.name for node in asked), set_up.state())
             line.put(_encode({"nodes": states, "offered": (), "leader": None, "leaders": []}))
+        stored = watcher.changes()
     nodes = {node.name: _Asked(system, node, cluster) for node in asked}
     changed = threading.Event()
     leader = _Leader(system, cluster, changed) if asks_leader(system) else None
@@ -227,12 +227,16 @@ def ask_nodes(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
     while True:
         changed.clear()
         states = {name: node.state() for name, node in nodes.items()}
+        if programs and programs.broken:
+            states = dict.fromkeys(states, f"{CLIENT_IS_WRONG}: {programs.broken}")
+        elif set(states.values()) == {"refuses"}:
+            states = {name: f"every node refuses its clients, with {node.error}" for name, node in nodes.items()}
         if not offered:
             offered = _offered(system, cluster, [name for name, state in states.items() if state == "ready"])
         leaders = leader.names if leader else []
         report = {"nodes": states, "offered": offered, "leader": next(iter(leaders), None), "leaders": leaders}
         try:
-            line.put(_encode(report))
+            line.put(_encode(report | {"state": stored}))
         except EOFError:
             return
         serves = bool(offered) and set(states.values()) <= {"ready", "refuses"}
@@ -243,7 +247,7 @@ def ask_nodes(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
 
 def replace_node(line: SeqQueue, plan_text: bytes, cluster: Cluster, node: Node, within_s: float) -> None:
     """Call the system's ``replace`` for the node. Reports nothing on success, and otherwise the last exception."""
-    _, system = opened(plan_text)
+    system = open_system(plan_text)[1]
     until_s = time.monotonic() + within_s
     while True:
         try:
@@ -259,7 +263,7 @@ def replace_node(line: SeqQueue, plan_text: bytes, cluster: Cluster, node: Node,
 
 def report_digests(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
     """Report the nodes' state digests, once they agree or the time to recover is over."""
-    system = opened(plan_text)[1]
+    system = open_system(plan_text)[1]
     line.put(_encode(compare(system, cluster, system.recovery_s + system.quiet_s)))
 
 

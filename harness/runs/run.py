@@ -188,6 +188,8 @@ class Run:
         self.directory = directory
         self.adaptive = adaptive
         self.phase = "start"
+        self.abandoned = False
+        """Set by the procedure if waiting for the system to settle would be pointless."""
         self.errors: list[str] = []
         """Failures of the harness."""
         self.refusal: UserError | None = None
@@ -223,7 +225,7 @@ class Run:
                 if self.complete:
                     self._attempt(self._torture)
                     self._attempt(self._heal)
-                    if not self.errors:
+                    if not self.errors and not self.abandoned:
                         self._attempt(self._settle)
                     if self._broken:
                         self._attempt(self._heal_rest)

@@ -12,7 +12,7 @@ from harness.errors import UserError
 from harness.systems import resolve
 from harness.systems.container import image_digests
 from harness.systems.find import load, must_have_packages, named, parse_settings
-from harness.systems.hooks import default_nodes, node_roles
+from harness.systems.hooks import default_nodes, default_workload, node_roles
 from harness.systems.settings import drawn_settings
 from harness.systems.system import System
 from harness.workloads.catalogue import find_workload, with_options
@@ -34,6 +34,7 @@ LEAST_SCENARIOS, VIRTUAL_EPISODES = 6, 12
 SET_UP_NS = 5 * SECOND
 """The load of a run without faults, which checks the system file."""
 PROCESSORS = (1, 2, 4)
+FIRST_BOOT_SHARE = 1 / 3
 SPLIT_SHARES = (0.0, 0.01, 0.05, 0.2)
 SOCKET_BUFFERS = (0, 0, 0, 0, 32_768, 4096)
 
@@ -75,7 +76,9 @@ def base_plan(asked: Asked) -> Plan:
     system = load(used)
     must_have_packages(system)
     used = replace(used, images=image_digests(used, system))
-    if named_workload := with_options(asked.workload or used.workload, asked.keys, asked.mix):
+    name, at, options = (asked.workload or used.workload).partition("@")
+    name = name or default_workload(system)
+    if named_workload := with_options(f"{name}{',' if at and '@' in name else at}{options}", asked.keys, asked.mix):
         if not named_workload.startswith("@"):
             find_workload(named_workload)
         used = replace(used, workload=named_workload)
@@ -90,6 +93,7 @@ def base_plan(asked: Asked) -> Plan:
         workload=workload,
         final_power_cut="power" not in system.excluded_faults,
         system=used,
+        durable_first_boot=not system.test_first_boot,
         virtual=Virtual(
             start_date=_start_date(system, used),
             memory_mb=_size(system, used, "memory_mb"),
@@ -128,6 +132,8 @@ def plan_for(asked: Asked) -> Plan:
     seed = asked.seed if asked.seed is not None else int(time.time()) % 1_000_000
     frame = Frame(base, "system", base.cluster.nodes, asked.duration_ns, base.settle_ns, base.workload)
     plan = generate(asked.strategy, seed, frame)
+    tests_first_boot = not base.durable_first_boot and stream(f"{seed}/first boot")() < FIRST_BOOT_SHARE
+    plan = replace(plan, durable_first_boot=not tests_first_boot)
     if plan.storm is not None:
         plan = _storm(plan, asked)
     elif asked.kinds is not None:

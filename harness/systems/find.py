@@ -279,7 +279,10 @@ def _must_be_complete(class_: type[System], file: Path) -> None:
             raise SystemMistake(
                 f"{place}: {class_.__name__}.{name} is not a known attribute or method; did you mean {near[0]}?"
             )
-    replaced = {"command": has_hook(class_, "processes") or "image" in own, "connect": "connect_cluster" in own}
+    replaced = {
+        "command": has_hook(class_, "processes") or "image" in own,
+        "connect": "connect_cluster" in own or has_hook(class_, "client_command"),
+    }
     for name in MUST_SAY:
         if getattr(class_, name) is getattr(System, name) and not replaced[name]:
             what = {"command": "how a node starts", "connect": "how a client connects"}[name]

@@ -21,9 +21,16 @@ from harness.systems.system import Cluster, Node, System
 
 CALLED_ONCE = ("setup", "prepare")
 """If the class calls one of these itself, the harness does not."""
-PARAMETERS = {"setup": ("cluster",), "prepare": ("node", "cluster"), "processes": ("node", "cluster")}
+PARAMETERS = {
+    "setup": ("cluster",),
+    "prepare": ("node", "cluster"),
+    "processes": ("node", "cluster"),
+    "after_restart": ("node", "cluster"),
+    "client_command": ("node", "cluster"),
+}
 SYNONYMS = {
     "setup": ("init", "initialize", "initialise", "initiate", "bootstrap", "setup_cluster", "on_start"),
+    "after_restart": ("on_restart", "restarted", "post_restart", "after_start"),
     "environment": ("env", "environ"),
     "ready": ("is_ready", "wait_ready", "healthy"),
     "leader": ("leaders", "get_leader", "find_leader", "primary", "primaries"),
@@ -38,6 +45,8 @@ SETUP = "setup()"
 """The prefix of a node's state while ``setup`` has not returned."""
 SETUP_IS_WRONG = f"{SETUP} cannot work"
 """The same, if calling it again would not help."""
+CLIENT_IS_WRONG = "the client program cannot work"
+INSTEAD_OF = {"processes": "command", "client_command": "connect"}
 
 
 def has_hook(system: System | type[System], name: str) -> bool:
@@ -45,7 +54,7 @@ def has_hook(system: System | type[System], name: str) -> bool:
     class_ = system if isinstance(system, type) else type(system)
     if name not in _own(class_) or (name in CALLED_ONCE and name in _used(class_)):
         return False
-    if name == "processes" and "command" in _own(class_) and name in _used(class_):
+    if INSTEAD_OF.get(name) in _own(class_) and name in _used(class_):
         return False
     return _takes(class_, name)
 
@@ -65,6 +74,14 @@ def images_of(system: System) -> dict[str, Image]:
         for role, one in by_role.items()
         if one and isinstance(one, Image | str | os.PathLike)
     }
+
+
+def default_workload(system: System) -> str:
+    """The workload that the system names; empty if the methods of its clients decide."""
+    named: Any = system.workload
+    if has_hook(system, "client_command"):
+        return str(named or "plain-register")
+    return named if isinstance(named, str) and "workload" not in _used(type(system)) else ""
 
 
 def default_nodes(system: System) -> int:

@@ -104,6 +104,12 @@ def process_names(system: System, cluster: Cluster) -> dict[str, tuple[str, ...]
         }
 
 
+def client_command(system: System, node: Node, cluster: Cluster) -> tuple[str, ...]:
+    """Raises SystemMistake."""
+    with blamed(system):
+        return _words(system, "client_command()", system.client_command(node, cluster))
+
+
 def source_name(node: str, process: str) -> str:
     """What logs and notes call a process: ``n1.etcd``, or ``n1`` if it has no name."""
     return f"{node}.{process}" if process else node

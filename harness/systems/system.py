@@ -97,6 +97,14 @@ class System:
     """The container image that the nodes run in, or role -> image: a ``docker save`` archive, an OCI layout or a root
     directory, relative to the system file; or a name for docker, podman or skopeo to fetch.
     """
+    workload: ClassVar[str] = ""
+    """The workload, unless ``--workload`` is given. By default it is the first one that the clients' methods support, or
+    ``plain-register`` with ``client_command``.
+    """
+    test_first_boot: ClassVar[bool] = True
+    """In one of three generated runs, power cuts can lose the files that a node has not synced since its first start. In the
+    others, and always if this is False, those files are durable before the faults begin.
+    """
     isolated: ClassVar[bool] = False
     """Full isolation: a node can change nothing on the host. Otherwise only /tmp, /var, /run and /dev/shm are private."""
     refuses_root: ClassVar[bool] = False
@@ -206,9 +214,22 @@ class System:
 
     def setup(self, cluster: Cluster) -> object:
         """Initialise the cluster, for example by creating tables. It runs once, on the clients' machine, after all nodes
-        have started and before ``ready``. If it raises, it is retried until ``start_timeout_s`` is over.
+        have started and before ``ready``. If it raises, it is retried until ``start_timeout_s`` is over. The attributes
+        that it sets on ``self`` reach the clients, the actions and all later hooks.
         """
         return None
+
+    def after_restart(self, node: Node, cluster: Cluster) -> object:
+        """Do what an operator does after a node or one of its processes has restarted, such as unsealing it. It runs on the
+        clients' machine while the load goes on, and is retried while it raises, so make it idempotent.
+        """
+        return None
+
+    def client_command(self, node: Node, cluster: Cluster) -> list[str]:
+        """Instead of ``connect``: the command line of a client program in any language, which answers one JSON object per
+        line. It runs in the directory of the system file.
+        """
+        raise NotImplementedError
 
     def connect(self, node: Node, cluster: Cluster) -> object:
         """Return a client for this node. It may raise while the node is down."""
@@ -321,7 +342,7 @@ def offers(system: System) -> tuple[str, ...]:
 
 def serves_cluster(system: System) -> bool:
     """Whether its clients choose their node themselves."""
-    return type(system).connect is System.connect
+    return getattr(system.connect, "__func__", None) is System.connect
 
 
 def replaces_nodes(system: System) -> bool:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import queue
 import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Self
 
@@ -15,11 +17,12 @@ from harness.backends.contract import BlackBoxBackend, Note, WatchedEvent
 from harness.backends.leaders import Leaders
 from harness.backends.set_up import listening
 from harness.backends.with_load import Helper, WithLoad, reports_of
+from harness.clients.context import call_in_context
 from harness.clients.processes import ask_nodes, carry_load, replace_node
 from harness.systems.resolve import system_of
 from harness.systems.system import Node, System, replaces_nodes
 from nemesis.plan import Plan, encode_plan
-from nemesis.port import AgentView
+from nemesis.port import AgentView, Evidence
 
 REPLACE_S = 10.0
 """So long a system is asked again to replace a node."""
@@ -60,6 +63,20 @@ class BoxesBackend(WithLoad, BoxedCluster):
             if member.disk is not None:
                 member.disk.ping()
 
+    def run_in_clients_box(self, function: Callable[..., object], *arguments: object) -> Helper:
+        return super().run_in_clients_box(call_in_context, self.client_context(os.environ), function, *arguments)
+
+    def restart(self, agents: list[int]) -> Evidence:
+        return self.after_restart(super().restart(agents))
+
+    def restart_process(self, agents: list[int], process: str) -> Evidence:
+        return self.after_restart(super().restart_process(agents, process))
+
+    def sync_disks(self) -> None:
+        for member in self._members:
+            if member.disk is not None:
+                member.disk.ask("sync_all")
+
     def ask_nodes(self) -> None:
         """From now on ``nodes``, ``offered`` and ``leader()`` are kept up to date."""
         self._asker = self.run_in_clients_box(ask_nodes, encode_plan(self.plan), self.cluster)
@@ -77,6 +94,7 @@ class BoxesBackend(WithLoad, BoxedCluster):
 
     def _on_report(self, report: dict[str, Any]) -> None:
         self.nodes, self.offered = report["nodes"], tuple(report["offered"])
+        self.keep_state(report)
         for leader in self._leaders.update(report["leaders"]):
             if self._members[leader].up:
                 self.note("leader", (self.cluster.nodes[leader].name,), {"asked_ns": time.monotonic_ns()})

@@ -27,9 +27,10 @@ from harness.backends.virtual.fingerprint import hashes
 from harness.backends.virtual.inspection import INSPECTION, Frozen, describe_frozen
 from harness.backends.virtual.launcher import Tracer
 from harness.backends.virtual.messages import BOOT_NS, FOLDERS, SCRATCH, Setup
-from harness.backends.virtual.nodes import VirtualNode
+from harness.backends.virtual.nodes import VirtualNode, inherited_environment, padded
 from harness.backends.virtual.support import must_be_supported
 from harness.backends.with_load import Helper, WithLoad, reports_of
+from harness.clients.context import call_in_context
 from harness.clients.processes import ask_nodes, carry_load, replace_node
 from harness.errors import UserError
 from harness.ipc.seq_queue import SeqQueue
@@ -250,7 +251,10 @@ class VirtualBackend(WithLoad):
         helper = Helper(len(self._helpers), near)
         self._helpers.append(helper)
         try:
-            call = pickle.dumps((function, arguments))
+            context = self.client_context(inherited_environment())
+            if "PATH" in context.environment:
+                context.environment["PATH"] = padded(context.environment["PATH"])
+            call = pickle.dumps((call_in_context, (context, function, *arguments)))
             helper.pid = self._call("start_helper", f"clients-{helper.number}", call, descriptor=far.fileno())
         finally:
             far.close()
@@ -273,6 +277,7 @@ class VirtualBackend(WithLoad):
     def _hear_clients(self) -> None:
         for report in reports_of(self._asker):
             self.nodes, self.offered = report["nodes"], tuple(report["offered"])
+            self.keep_state(report)
             for leader in self._leaders.update(report["leaders"]):
                 if self._nodes[leader].up:
                     self.note("leader", (self._nodes[leader].name,), {"asked_ns": self._now_ns})
@@ -299,6 +304,9 @@ class VirtualBackend(WithLoad):
 
     def listening(self, name: str) -> list[tuple[str, int]]:
         return list(self._call("listening", list(self._roles).index(name)))
+
+    def sync_disks(self) -> None:
+        self._call("sync_disks")
 
     def disk_counts(self, name: str) -> dict[str, int] | None:
         return dict(self._call("change_disk", list(self._roles).index(name), "count"))
@@ -327,7 +335,7 @@ class VirtualBackend(WithLoad):
         for node in down:
             evidence[node.name] = node.start() | failures.get(node.name, {})
             self._report(node.number, "started")
-        return evidence
+        return self.after_restart(evidence)
 
     def _replace(self, lost: VirtualNode) -> Evidence:
         """A node with an empty disk becomes a new member of the cluster, if there still is one."""
@@ -346,7 +354,7 @@ class VirtualBackend(WithLoad):
         for node in self._having(agents, process):
             up, node.parts[process].kept_down = node.up and not node.stopping, False
             evidence |= {node.name: seen} if up and (seen := node.revive()) else {}
-        return evidence
+        return self.after_restart(evidence)
 
     def pause(self, agents: list[int]) -> Evidence:
         return self.pause_process(agents, "", True)

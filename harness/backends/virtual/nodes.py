@@ -41,7 +41,7 @@ def inherited_environment() -> dict[str, str]:
     return {name: value for name, value in sorted(os.environ.items()) if INHERITED.fullmatch(name)} | FIXED
 
 
-def _padded(path: str) -> str:
+def padded(path: str) -> str:
     """A longer PATH would move a program's memory, which can change the run. A directory that does not exist fills it up."""
     return f"{path}:/nonexistent".ljust((len(path) // PATH_STEP + 1) * PATH_STEP + 16, "/")
 
@@ -115,7 +115,7 @@ class VirtualNode:
             part.alive, part.expected_to_die, part.kept_down, part.exit_code = True, False, False, None
             file = Path(assertions.environment(self._directory, source, part.starts)[assertions.VARIABLE])
             environment = process.environment | {assertions.VARIABLE: str(FOLDERS / assertions.FOLDER / file.name)}
-            environment["PATH"] = _padded(environment["PATH"])
+            environment["PATH"] = padded(environment["PATH"])
             log = f"{source}.{part.starts}.log"
             if not self.container:
                 self.named_files |= dict.fromkeys(part for word in process.command for part in re.split("[=:]", word))

@@ -260,6 +260,11 @@ class Simulation:
         self.nodes[node].boots += 1
         self._boxes[node].reboot()
 
+    def sync_disks(self) -> None:
+        for disk in map(self.disk, range(len(self.nodes))):
+            disk.mappings.collect_all()
+            disk.volume.all_synced()
+
     def change_disk(self, node: int, operation: str, *arguments: Any) -> Any:
         if operation == "wipe":
             self._reboot(node)

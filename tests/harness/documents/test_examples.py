@@ -12,7 +12,7 @@ from harness.documents.pages import DOCS
 from tests.harness.documents.examples import check_examples, pattern
 
 ELSEWHERE = {"extending.md"}
-MARKS = {"tutorial.md": [pytest.mark.nightly], "paxos.md": [pytest.mark.slow]}
+MARKS = {"clients.md": [pytest.mark.slow], "tutorial.md": [pytest.mark.nightly], "paxos.md": [pytest.mark.slow]}
 PAGES = [path for path in sorted(DOCS.rglob("*.md")) if "<!-- tested -->" in path.read_text(encoding="utf-8")]
 
 
@@ -21,7 +21,7 @@ PAGES = [path for path in sorted(DOCS.rglob("*.md")) if "<!-- tested -->" in pat
     [pytest.param(path, id=path.stem, marks=MARKS.get(path.name, [])) for path in PAGES if path.name not in ELSEWHERE],
 )
 def test_examples_print_what_is_shown(page: Path, tmp_path: Path) -> None:
-    if page.name == "tutorial.md" and (why := why_not()):
+    if page.name in ("tutorial.md", "clients.md") and (why := why_not()):
         pytest.skip(why)
     check_examples(page.read_text(encoding="utf-8"), tmp_path, code=DOCS.parent)
 

@@ -428,6 +428,7 @@ class Server:
         "let_go": let_go,
         "power_off": power_off,
         "power_cut": power_cut,
+        "sync_all": lambda self: self.volume.all_synced(),
         "wipe": wipe,
         "corrupt": corrupt,
         "set_full": set_full,

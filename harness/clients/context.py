@@ -1,0 +1,52 @@
+"""What every process on the clients' machine needs besides the plan, and how it loads the system."""
+
+from __future__ import annotations
+
+import importlib
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+from harness.clients.external import ClientProcesses
+from harness.ipc.seq_queue import SeqQueue
+from harness.systems.hooks import has_hook
+from harness.systems.resolve import system_of, system_used
+from harness.systems.state import restore
+from harness.systems.system import System
+from harness.workloads.catalogue import find_workload
+from nemesis.plan import Plan, decode_plan
+
+
+class Context(NamedTuple):
+    folder: str = "."
+    """The working directory of client programs."""
+    environment: dict[str, str] = {}  # noqa: RUF012
+    """Their environment."""
+    state: bytes = b""
+    """What ``setup`` has stored."""
+
+
+_context = Context()
+
+
+def call_in_context(line: SeqQueue, context: Context, function: Callable[..., object], *arguments: Any) -> None:
+    """The entry point of a process."""
+    global _context
+    _context = context
+    function(line, *arguments)
+
+
+def open_system(plan_text: bytes) -> tuple[Plan, System, ClientProcesses | None]:
+    """If the system has ``client_command``, its ``connect`` now starts that program."""
+    plan = decode_plan(plan_text)
+    system = system_of(plan)
+    for package in system.packages:  # here, or the first operations would wait for it, each in its thread
+        importlib.import_module(package)
+    restore(system, _context.state, classes=True)
+    if not has_hook(system, "client_command"):
+        return plan, system, None
+    workload, timeout_s = find_workload(system_used(plan).workload), plan.timing.operation_timeout_ns / 1e9
+    programs = ClientProcesses(system, workload, timeout_s, _context.folder, _context.environment)
+    vars(system)["connect"] = programs.connect
+    if type(system).ready is System.ready:
+        vars(system)["ready"] = programs.ready
+    return plan, system, programs

@@ -1,0 +1,312 @@
+"""Clients in any language: processes that answer one JSON object per line. ``docs/clients.md`` defines the protocol.
+
+A process talks to one node and has one operation in flight. It is replaced after an ``info``, an exit, a timeout or output
+that is not an answer. After a ``fail`` it is kept for the next client of its node, unless it may hold state such as a lock:
+starting a runtime for each refused request would slow the load down.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import re
+import select
+import signal
+import subprocess
+import sys
+import termios
+import threading
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from functools import partial
+from typing import Any, Literal
+
+import msgspec
+
+from harness.systems.find import SystemMistake
+from harness.systems.incarnation import client_command
+from harness.systems.system import Cluster, Node, Refused, System
+from harness.workloads.workload import Workload
+
+LINE_BYTES_MAX = 16 << 20
+QUOTED_BYTES, LOGGED_BYTES = 600, 8 << 20
+NEW_PER_NODE = 6
+"""The limit on a node's processes that have not answered yet. Without it, a node that hangs would cause a storm of starts."""
+REFUSALS_MAX, CONNECTION_FAILURES_MAX = 32, 4
+"""A process is not reused after this many failures in a row, in case it is to blame itself."""
+START_TIMEOUTS = 3
+"""A process gets this many operation timeouts to read its first request."""
+EXIT_S = 0.2
+REPEATED, HOPELESS, HOPELESS_S = 3, 10, 3.0
+"""Misbehaviour is reported from this count on. It ends the start of a run at this count and after this time."""
+NOT_CONNECTED = re.compile(r"connect|\bECONN|\bdial\b|unreach|no route|timed? ?out", re.IGNORECASE)
+PROBES: dict[str, tuple[Any, ...]] = {
+    **dict.fromkeys(("read", "members", "count", "echo", "dequeue"), ("ready",)),
+    **dict.fromkeys(("balances", "generate"), ()),
+    "poll": ("ready", 0),
+    "txn": ([["r", 0, None]],),
+}
+"""Operations that show whether a node is ready, and change nothing before the load begins."""
+EXITED, HUNG, BABBLED = "exited", "did not answer in time", "printed something other than an answer"
+NOTHING = ", and printed nothing"
+
+
+class Answer(msgspec.Struct):
+    type: Literal["ok", "fail", "info"]
+    value: Any = None
+    error: Any = None
+
+
+class ClientError(Exception):
+    """The outcome is unknown."""
+
+
+class NotConnected(Refused, ConnectionError):
+    """A ``fail`` that does not come from the node, and so does not show that the node is up."""
+
+
+class ClientProcesses:
+    """All client processes of one harness process. ``folder``: their working directory."""
+
+    def __init__(
+        self, system: System, workload: type[Workload], timeout_s: float, folder: str, environment: dict[str, str]
+    ) -> None:
+        self.workload, self.timeout_s = workload, timeout_s
+        self._system, self._folder, self._environment = system, folder, environment
+        self._changed = threading.Condition()
+        self._idle: dict[str, list[_Process]] = {}
+        self._new: set[_Process] = set()
+        self._counts: Counter[str] = Counter()
+        self._examples: dict[str, str] = {}
+        self._first_s = 0.0
+        self._answered = False
+        self._log_bytes = LOGGED_BYTES
+        self.broken = ""
+        """Why the program cannot work, if that is clear."""
+
+    def connect(self, node: Node, cluster: Cluster) -> object:
+        def available() -> bool:
+            return bool(idle) or sum(one.node == node.name for one in self._new) < NEW_PER_NODE
+
+        with self._changed:
+            idle = self._idle.setdefault(node.name, [])
+            if not self._changed.wait_for(available, self.timeout_s / 2):
+                raise ConnectionError(f"{NEW_PER_NODE} client processes are already waiting for {node.name}")
+            return _Client(self, idle.pop() if idle else self._start(node, cluster))
+
+    def ready(self, node: Node, cluster: Cluster) -> bool:
+        client: Any = self.connect(node, cluster)
+        try:
+            for function in [one for one in self.workload.needs if one in PROBES][:1]:
+                getattr(client, function)(*PROBES[function])
+        finally:
+            client.close()
+        return True
+
+    def _start(self, node: Node, cluster: Cluster) -> _Process:
+        try:
+            command = client_command(self._system, node, cluster)
+            process = _Process(node.name, command, self._folder, self._environment, self._log)
+        except SystemMistake as error:
+            self.broken = str(error)
+            raise
+        except (FileNotFoundError, PermissionError) as error:
+            self.broken = f"{command[0]!r} cannot be run in {self._folder}: {error.strerror}"
+            raise
+        self._new.add(process)
+        return process
+
+    def _log(self, output: bytes) -> None:
+        if self._log_bytes > 0:
+            self._log_bytes -= os.write(sys.stderr.fileno(), output)
+
+    def ask(self, process: _Process, function: str, *arguments: Any) -> Any:
+        try:
+            answer = process.exchange(function, arguments, self.timeout_s)
+            self._answered = True
+        except _Misbehaved as error:
+            self._count(error, process)
+            raise ClientError(f"the client program {error}") from None
+        finally:
+            with self._changed:
+                if process in self._new:
+                    self._new.remove(process)
+                    self._changed.notify_all()
+        process.failures = process.failures + 1 if answer.type == "fail" else 0
+        process.has_state |= answer.type == "ok" and not self.workload.stateless_clients
+        text = str(answer.error or "the client gave no error")
+        limit = CONNECTION_FAILURES_MAX if NOT_CONNECTED.search(text) else REFUSALS_MAX
+        process.reusable = answer.type != "info" and process.failures < limit
+        if answer.type == "info":
+            raise ClientError(text)
+        if answer.type == "fail":
+            raise NotConnected(text) if NOT_CONNECTED.search(text) else Refused(text)
+        return answer.value
+
+    def _count(self, error: _Misbehaved, process: _Process) -> None:
+        self._counts[error.kind] += 1
+        if NOTHING in self._examples.get(error.kind, NOTHING):
+            self._examples[error.kind] = f"{process.command[0]} {error}"
+        self._first_s = self._first_s or time.monotonic()
+        lasting = self._counts[error.kind] >= HOPELESS and time.monotonic() > self._first_s + HOPELESS_S
+        if lasting and not self._answered and error.kind != HUNG and not NOT_CONNECTED.search(error.output):
+            self.broken = f"it has not answered once; {process.command[0]} {error}"
+
+    def release(self, process: _Process) -> None:
+        keep = process.reusable and not process.has_state
+        with self._changed:
+            self._new.discard(process)
+            if keep:
+                self._idle[process.node].append(process)
+            self._changed.notify_all()
+        if not keep:
+            process.end()
+
+    def remarks(self) -> Iterator[str]:
+        """Faults cause timeouts too, so these are reported only if the program has printed something."""
+        for kind, example in self._examples.copy().items():
+            if self._counts[kind] >= REPEATED and (kind != HUNG or NOTHING not in example):
+                yield f"the client program was restarted {self._counts[kind]} times; for example, {example}"
+
+
+class _Client:
+    """What ``connect`` returns. Any method is sent to the process, so that hooks can use operations of their own."""
+
+    def __init__(self, processes: ClientProcesses, process: _Process) -> None:
+        self._processes, self._process = processes, process
+        self._closed = False
+
+    def __dir__(self) -> tuple[str, ...]:
+        return self._processes.workload.needs
+
+    def __getattr__(self, name: str) -> Callable[..., Any]:
+        if name.startswith("_"):
+            raise AttributeError(name)
+        function = next((one for one in dir(self) if one.replace("-", "_") == name), name)
+        return partial(self._processes.ask, self._process, function)
+
+    def close(self) -> None:
+        if not self._closed:
+            self._closed = True
+            self._processes.release(self._process)
+
+
+class _Misbehaved(Exception):
+    def __init__(self, kind: str, detail: str, output: bytes) -> None:
+        self.kind, self.output = kind, output.decode(errors="replace").strip()
+        super().__init__(f"{kind}{detail}" + (f": {self.output!r}" if self.output else NOTHING))
+
+
+class _Process:
+    def __init__(
+        self,
+        node: str,
+        command: tuple[str, ...],
+        folder: str,
+        environment: dict[str, str],
+        log: Callable[[bytes], None],
+    ) -> None:
+        self.node, self.command, self._log = node, command, log
+        self.reusable, self.has_state, self.failures = True, False, 0
+        pipe = subprocess.PIPE
+        self._popen = subprocess.Popen(
+            command, stdin=pipe, stdout=pipe, stderr=pipe, cwd=folder, env=environment, bufsize=0, process_group=0
+        )
+        self._pipes = [one for one in (self._popen.stdin, self._popen.stdout, self._popen.stderr) if one is not None]
+        self._stdin, self._stdout, self._stderr = (one.fileno() for one in self._pipes)
+        os.set_blocking(self._stdin, False)
+        self._poll = select.poll()
+        self._open = {self._stdout, self._stderr}
+        for fd in self._open:
+            self._poll.register(fd, select.POLLIN)
+        self._unsent = self._errors = b""
+        self._output = bytearray()
+        self._has_answered = False
+
+    def exchange(self, function: str, arguments: tuple[Any, ...], timeout_s: float) -> Answer:
+        """Raises _Misbehaved, after which the process is gone."""
+        if self._popen.returncode is not None:
+            raise ClientError("the client program has been stopped")
+        self.reusable = False
+        try:
+            self._transfer(0)
+            if self._output.strip():  # a surplus line must never count as the answer to this request
+                raise self._babbled(" before a request")
+            self._send(msgspec.json.encode({"f": function, "args": arguments}) + b"\n")
+            self._await_line(function, timeout_s)
+            return self._answer(function)
+        except _Misbehaved:
+            self.end(0)
+            raise
+
+    def _await_line(self, function: str, timeout_s: float) -> None:
+        until_s, extensions = time.monotonic() + timeout_s, 0 if self._has_answered else START_TIMEOUTS - 1
+        while b"\n" not in self._output:
+            if len(self._output) > LINE_BYTES_MAX:
+                raise self._babbled(f" (a line of more than {LINE_BYTES_MAX >> 20} MB)")
+            if self._stdout not in self._open:
+                code = self.end()
+                raise _Misbehaved(EXITED, f" with code {code} at {function}", self._quote())
+            if time.monotonic() < until_s:
+                self._transfer(until_s - time.monotonic())
+            elif extensions and any(fcntl.ioctl(self._stdin, termios.FIONREAD, bytes(4))):
+                until_s, extensions = until_s + timeout_s, extensions - 1
+            else:
+                raise _Misbehaved(HUNG, f" at {function} (each answer must end a line and be flushed)", self._quote())
+
+    def _answer(self, function: str) -> Answer:
+        try:
+            answer = msgspec.json.decode(self._output, type=Answer)
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+            raise self._babbled(f" to {function} ({error!s:.100})") from None
+        applied = answer.value[0] if isinstance(answer.value, list) and answer.value else answer.value
+        if function == "cas" and answer.type == "ok" and not isinstance(applied, bool):
+            raise self._babbled(" to cas (its value must be true, false or [false, found])")
+        self._output.clear()
+        self._errors, self._has_answered = b"", True
+        return answer
+
+    def _babbled(self, detail: str) -> _Misbehaved:
+        return _Misbehaved(BABBLED, detail, bytes(self._output[:QUOTED_BYTES]))
+
+    def _quote(self) -> bytes:
+        return bytes(self._output[:QUOTED_BYTES]) + self._errors
+
+    def _send(self, data: bytes) -> None:
+        try:
+            self._unsent = data[os.write(self._stdin, data) :]
+        except BlockingIOError:
+            self._unsent = data
+        except BrokenPipeError:
+            self._unsent = b""
+
+    def _transfer(self, timeout_s: float) -> None:
+        """Wait for output, and take what is there."""
+        if self._unsent:
+            self._send(self._unsent)
+        for fd, _ in self._poll.poll(1 if self._unsent else max(0.0, timeout_s) * 1000):
+            if not (data := os.read(fd, 1 << 16)):
+                self._open.remove(fd)
+                self._poll.unregister(fd)
+            elif fd == self._stdout:
+                self._output += data if self._output else data.lstrip()
+            else:
+                self._log(data)
+                both, half = self._errors + data, QUOTED_BYTES // 2
+                self._errors = both if len(both) <= QUOTED_BYTES else both[:half] + b" ... " + both[-half:]
+
+    def end(self, patience_s: float = EXIT_S) -> int:
+        """Close its input, and kill it and its children after ``patience_s``. Returns its exit code."""
+        if self._popen.returncode is None:
+            self._unsent, until_s = b"", time.monotonic() + patience_s
+            self._pipes[0].close()
+            while self._open and time.monotonic() < until_s and len(self._output) < LINE_BYTES_MAX:
+                self._transfer(until_s - time.monotonic())
+            with suppress(ProcessLookupError):
+                os.killpg(self._popen.pid, signal.SIGKILL)
+            self._popen.kill()
+            for pipe in self._pipes:
+                pipe.close()
+        return self._popen.wait()

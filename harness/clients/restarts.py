@@ -1,0 +1,49 @@
+"""Calls the system's ``after_restart`` for each node that has restarted, in a thread of its own."""
+
+from __future__ import annotations
+
+import sys
+import threading
+import time
+from collections import Counter
+from collections.abc import Iterator
+
+from harness.systems.awaiting import awaited
+from harness.systems.find import describe_error
+from harness.systems.system import Cluster, Node, System
+
+FIRST_RETRY_S, LONGEST_RETRY_S = 0.05, 0.5
+
+
+class Restarts:
+    def __init__(self, system: System, cluster: Cluster) -> None:
+        self._system, self._cluster = system, cluster
+        self._counts: Counter[str] = Counter()
+        self._unfinished: dict[str, str] = {}
+        """Node -> why the hook has not succeeded since its last restart."""
+
+    def begin(self, number: str) -> None:
+        node = self._cluster.nodes[int(number)]
+        self._counts[node.name] += 1
+        self._unfinished[node.name] = "it has not returned"
+        threading.Thread(target=self._call, args=(node, self._counts[node.name]), daemon=True).start()
+
+    def _call(self, node: Node, restart: int) -> None:
+        """Until it returns, or the node restarts again."""
+        pause_s, logged = FIRST_RETRY_S, ""
+        while self._counts[node.name] == restart:
+            try:
+                awaited(self._system.after_restart(node, self._cluster))
+            except BaseException as error:
+                self._unfinished[node.name] = failure = describe_error(self._system, error)[:300]
+                if failure != logged:
+                    print(f"after_restart() of {node.name} is retried: {(logged := failure)}", file=sys.stderr)
+                time.sleep(pause_s := min(1.5 * pause_s, LONGEST_RETRY_S))
+            else:
+                if self._counts[node.name] == restart:
+                    self._unfinished.pop(node.name, None)
+                return
+
+    def remarks(self) -> Iterator[str]:
+        for node, why in sorted(self._unfinished.copy().items())[:1]:
+            yield f"after_restart() has not succeeded since the last restart of {node}: {why}"
