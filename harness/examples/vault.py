@@ -1,0 +1,60 @@
+"""HashiCorp Vault with Raft storage, as a register. To install it: `conda install -c conda-forge vault`."""
+
+import http.client
+import json
+from contextlib import closing
+
+from harness import System
+
+
+class Vault(System):
+    isolated = True
+    start_timeout_s, recovery_s = 120, 40
+
+    def files(self, node, cluster):
+        peers = [{"leader_api_addr": f"http://{one.name}:8200"} for one in cluster.nodes if one != node]
+        raft = {"path": str(node.folder), "node_id": node.name, "performance_multiplier": "1", "retry_join": peers}
+        urls = {"api_addr": f"http://{node.address}:8200", "cluster_addr": f"http://{node.address}:8201"}
+        listener = {"tcp": {"address": f"{node.address}:8200", "tls_disable": True}}
+        return {"vault.json": json.dumps(dict(storage={"raft": raft}, listener=listener, disable_mlock=True, **urls))}
+
+    def command(self, node, cluster):
+        return ["vault", "server", f"-config={node.folder}/vault.json"]
+
+    def setup(self, cluster):
+        first = Client(cluster.nodes[0])
+        if not first.call("GET", "sys/init")["initialized"]:
+            secrets = first.call("PUT", "sys/init", {"secret_shares": 1, "secret_threshold": 1})
+            self.key, self.token = secrets["keys"][0], secrets["root_token"]
+        for node in cluster.nodes:
+            self.after_restart(node, cluster)
+        first = self.connect(cluster.nodes[0], cluster)
+        if "kv/" not in first.call("GET", "sys/mounts"):
+            first.call("POST", "sys/mounts/kv", {"type": "kv"})
+        servers = first.call("GET", "sys/storage/raft/configuration")["data"]["config"]["servers"]
+        assert sum(server["voter"] for server in servers) == len(cluster.nodes), "not all nodes vote yet"
+
+    def after_restart(self, node, cluster):
+        assert not Client(node).call("PUT", "sys/unseal", {"key": self.key})["sealed"], f"{node.name} is still sealed"
+
+    def connect(self, node, cluster):
+        return Client(node, self.token)
+
+
+class Client:
+    def __init__(self, node, token=""):
+        self.address, self.token = node.address, token
+
+    def call(self, method, path, body=None):
+        with closing(http.client.HTTPConnection(self.address, 8200, timeout=30)) as connection:
+            connection.request(method, f"/v1/{path}", body and json.dumps(body), {"X-Vault-Token": self.token})
+            response = connection.getresponse()
+            answer = json.loads(response.read() or "{}")
+        assert response.status < 300 or (response.status, answer) == (404, {"errors": []}), (response.status, answer)
+        return answer
+
+    def read(self, key):
+        return self.call("GET", f"kv/{key}").get("data", {}).get("value")
+
+    def write(self, key, value):
+        self.call("PUT", f"kv/{key}", {"value": value})
