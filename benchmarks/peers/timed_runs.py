@@ -6,14 +6,16 @@ Arguments: the system and a store. For each seed on standard input it prints one
 import json
 import sys
 import time
+from functools import partial
+from importlib.util import find_spec
 from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.runs.execute import execute
+from harness.runs.execute import Execution, execute
 from harness.runs.system_plan import Asked, base_plan
 from nemesis.faults import Fault
-from nemesis.plan import SECOND
+from nemesis.plan import SECOND, Plan
 
 FAULTS = (
     Fault("partition", "agent:n3", at_ns=1 * SECOND, duration_ns=3 * SECOND // 2, params={"shape": "isolate"}),
@@ -22,12 +24,31 @@ FAULTS = (
 )
 
 
+class _Campaign:
+    """Measures line coverage as a campaign does: a run looks only for lines that the earlier ones have not reached."""
+
+    def __init__(self) -> None:
+        from harness.lines.coverage import Coverage
+
+        self._known = Coverage()
+
+    def run(self, plan: Plan, store: Path) -> Execution:
+        from harness.backends.virtual.code_sites import known_coverage
+        from harness.lines.coverage import read_coverage
+
+        with known_coverage(self._known):
+            done = execute(plan, store, backend="virtual", report=False)
+        self._known = self._known.merge(read_coverage(done.directory))
+        return done
+
+
 def serve(system: str, store: Path) -> None:
     plan = base_plan(Asked(system, rate=50.0))
     plan = replace(plan, duration_ns=10 * SECOND, faults=FAULTS, workload=replace(plan.workload, pinned=True))
+    run = _Campaign().run if find_spec("harness.lines") else partial(execute, backend="virtual", report=False)
     for seed in map(int, sys.stdin):
         began_s = time.process_time()
-        results = execute(replace(plan, seed=seed), store, backend="virtual", report=False).results
+        results = run(replace(plan, seed=seed), store).results
         facts = {"verdict": results.verdict, "sentence": results.sentence, "harness_s": time.process_time() - began_s}
         print(json.dumps(facts | dict(results.environment) | {"counts": results.counts["by_type"]}), flush=True)
 
