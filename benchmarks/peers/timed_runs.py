@@ -45,7 +45,11 @@ class _Campaign:
 def serve(system: str, store: Path) -> None:
     plan = base_plan(Asked(system, rate=50.0))
     plan = replace(plan, duration_ns=10 * SECOND, faults=FAULTS, workload=replace(plan.workload, pinned=True))
-    run = _Campaign().run if find_spec("harness.backends.virtual.code_sites") else partial(execute, backend="virtual", report=False)
+    run = (
+        _Campaign().run
+        if find_spec("harness.backends.virtual.code_sites")
+        else partial(execute, backend="virtual", report=False)
+    )
     for seed in map(int, sys.stdin):
         began_s = time.process_time()
         results = run(replace(plan, seed=seed), store).results
