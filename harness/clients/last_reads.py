@@ -14,6 +14,7 @@ from typing import Any
 
 from harness.clients.black_box import BlackBoxClients, Client, close
 from harness.systems.system import serves_cluster
+from harness.workloads.consistency import WEAK, level_of
 from harness.workloads.workload import Request
 
 AGAIN_S = 0.1
@@ -36,10 +37,10 @@ class LastReads:
         self._requests = per_client[0] if same else [one for requests in per_client for one in requests]
         names = [WHOLE_CLUSTER] if serves_cluster(clients.system) else [node.name for node in clients.nodes]
         self._states = dict.fromkeys(names, "asked")
-        self._whole: set[str] = set()
-        """Nodes that returned everything that was acknowledged."""
         self._current: set[int] = set()
         """The requests, by index, to which some node gave an up-to-date answer."""
+        self._whole: dict[str, list[Any]] = {}
+        """The answers of the nodes that returned everything that was acknowledged."""
         for number, name in enumerate(names):
             threading.Thread(target=self._ask, args=(name, number), daemon=True).start()
 
@@ -49,7 +50,9 @@ class LastReads:
 
     def whole(self) -> bool:
         """Whether every node holds everything, so that waiting would change nothing."""
-        return len(self._whole) == len(self._states)
+        answers = list(self._whole.values())
+        differ = self.clients.workload.final_reads_agree and any(one != answers[0] for one in answers)
+        return len(answers) == len(self._states) - list(self._states.values()).count("refuses") and not differ
 
     def _ask(self, name: str, number: int) -> None:
         client = self.clients.visitor(number)
@@ -68,10 +71,13 @@ class LastReads:
                 time.sleep(AGAIN_S)
             asked_before, empty = request, answer is None
             answers.append(answer)
-        if not (self.clients.system.quiet_s or self.clients.system.final_reads_once):  # else the run repeats all reads
+        system, workload = self.clients.system, self.clients.workload
+        weak = level_of(workload.model, workload.level, getattr(system, "consistency", None)) in WEAK
+        if not (system.quiet_s or system.final_reads_once or weak):  # else the run repeats all reads
             self._await_catch_up(client, answers)
-        if answers and self.clients.workload.whole(answers):
-            self._whole.add(name)
+        with suppress(TypeError, ValueError):  # the checkers report an answer of the wrong shape
+            if answers and workload.whole(answers):
+                self._whole[name] = answers
         self._states[name] = "answered"
         close(client.connection)
 

@@ -12,6 +12,7 @@ import click
 from harness.commands.control_characters import one_line
 from harness.commands.options import Choice, Name, emit, json_option
 from harness.errors import UserError
+from harness.workloads.consistency import ISOLATION, LEVELS
 
 if TYPE_CHECKING:
     from harness.record.results import CheckResult
@@ -55,8 +56,8 @@ class ModelName(Name):
 )
 @click.option(
     "--level",
-    type=Choice(["strict-serializable", "serializable", "snapshot-isolation", "read-committed", "read-uncommitted"]),
-    help="Isolation level that transactions must satisfy.  [default: strict-serializable]",
+    type=Choice([*ISOLATION, *LEVELS]),
+    help="Isolation level of transactions, or consistency level of registers and sets.  [default: the strictest]",
 )
 @click.option(
     "--init",
@@ -121,6 +122,7 @@ def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> i
     if path.suffix and not path.exists():
         raise UserError(f"no such file: {path}")
     from harness.commands.run import print_verdict, summary
+    from harness.histories.export import export_run
     from harness.record.store import find_run
     from harness.runs.checking import check_run, render
 
@@ -132,7 +134,7 @@ def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> i
             "how it is checked"
         )
     if export is not None:
-        _export(directory, export)
+        export_run(directory, export)
     warnings: list[str] = []
     results = check_run(directory, warnings)
     warnings += render(directory)
@@ -257,20 +259,3 @@ def _operation(operation: dict[str, Any]) -> str:
             answer = f"-> {show_value(freeze(result))}, {answer}"
     client = client_name(operation["process"])
     return f"[{operation['index']}] client {client}: {operation['f']}{key}{asked}  {answer}"
-
-
-def _export(directory: Path, target: Path) -> None:
-    from harness.checkers.model import LOCAL_READ
-    from harness.histories.export import write_edn, write_native
-    from harness.record.rows import RecordedRun
-
-    # Local reads may be old by design: a checker of linearizability has no use for them.
-    history = [operation for operation in RecordedRun(directory).history() if operation.f != LOCAL_READ]
-    writers = {".edn": write_edn, ".jsonl": write_native}
-    writer = writers.get(target.suffix)
-    if writer is None:
-        raise UserError(f"--export {target}: the name must end in .edn (for Jepsen's tools) or .jsonl (native)")
-    try:
-        writer(target, history)
-    except OSError as error:
-        raise UserError(f"cannot write {target}: {error.strerror}") from error

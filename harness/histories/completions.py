@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import itertools
-from collections import Counter
 from collections.abc import Iterable, Iterator
+from typing import Any
 
 from harness.histories.events import NEMESIS, Event
 from harness.histories.pairing import Block
@@ -12,8 +12,8 @@ from harness.histories.task import Task
 
 
 def with_invocations(blocks: Iterable[Block], task: Task) -> Iterator[Block]:
-    """The same events. If there are completions of transactions alone, each gets an invocation before all of them: nothing is
-    known of their order in time, nor of their clients."""
+    """The same events. If there are completions of transactions alone, each gets the earliest possible invocation: right
+    after its client's previous completion."""
     blocks = iter(blocks)
     for block in blocks:
         first = next((event for event in block.events if event.process != NEMESIS and event.f), None)
@@ -33,13 +33,25 @@ def _only_completions(events: list[Event]) -> bool:
 
 
 def _begun(events: list[Event], task: Task) -> list[Event]:
-    task.note("the history has no invocations, so all transactions are treated as concurrent")
     ended = [event for event in events if event.process != NEMESIS]
-    counts = Counter(event.process for event in ended)
+    clients = [event.process for event in ended if event.process is not None]
+    if all(event.time is not None for event in ended):
+        ended.sort(key=lambda event: event.time or 0)
+    elif 1 < len(list(itertools.groupby(clients))) == len(set(clients)) < len(clients):
+        task.clients_unordered = True  # the lines are grouped by client, and need not be in the order of time
+    task.only_completions, task.clock = True, "place"
+    task.note("the history has no invocations, so a transaction is concurrent with all since its client's previous one")
+    first: list[Event] = []
+    following: dict[int, Event] = {}
+    previous: dict[Any, int] = {}
     for place, event in enumerate(ended):
-        if event.process is None:
-            event.process = f"of transaction {place + 1}"
-        elif counts[event.process] > 1:  # a client has only one operation in flight, but these all overlap
-            event.process = f"{event.process} (transaction {place + 1})"
+        if event.process is None or task.clients_unordered:
+            event.process = f"{'of' if event.process is None else f'{event.process},'} transaction {place + 1}"
         event.time = event.index = None
-    return [Event("invoke", event.process, "txn", event.value, event.line) for event in ended] + ended
+        invocation = Event("invoke", event.process, "txn", event.value, event.line)
+        if event.process in previous:
+            following[previous[event.process]] = invocation
+        else:
+            first.append(invocation)
+        previous[event.process] = place
+    return first + [one for place, event in enumerate(ended) for one in (event, following.get(place)) if one]

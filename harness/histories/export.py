@@ -8,8 +8,18 @@ from typing import Any
 
 import msgspec
 
+from harness.checkers.blackbox.consistency import final_reads_ns
+from harness.checkers.blackbox.facts import note
+from harness.checkers.case import Case
+from harness.checkers.model import LOCAL_READ
+from harness.errors import UserError
 from harness.histories.native import NativeEvent
-from harness.record.rows import Operation
+from harness.histories.own_exports import BUILT_IN
+from harness.record.rows import Operation, RecordedRun
+from nemesis.plan import load_plan
+
+About = dict[str, Any]
+"""Fields for the first event that say how the run was checked: ``model``, ``level`` and ``final_reads_ns``."""
 
 
 def edn_value(value: Any) -> str:
@@ -28,19 +38,22 @@ def edn_value(value: Any) -> str:
     return "[" + " ".join(edn_value(item) for item in value) + "]"
 
 
-def edn_lines(history: Iterable[Operation], *, keyed: bool = True) -> Iterator[str]:
+def edn_lines(history: Iterable[Operation], *, keyed: bool = True, about: About | None = None) -> Iterator[str]:
     """One map a line, as Jepsen's checkers read them.
 
     ``keyed``: values are ``[key value]``, as of ``jepsen.independent``; else the key stands in ``:key`` alone. A
-    compare-and-set that found another value is ``:fail``, which for Jepsen means that it had no effect.
+    compare-and-set that found another value is ``:fail``, which for Jepsen means that it had no effect. What
+    Jepsen's format cannot say is added in fields of the namespace ``torture``.
     """
     for index, op in enumerate(history):
-        type_ = op.type
+        type_, fields = op.type, {} if op.seen is None else {"seen": op.seen}
         if op.f == "cas" and op.type == "ok" and op.applied is False:
-            type_ = "fail"
+            type_, fields = "fail", {"applied": False, "seen": op.seen}
         value = edn_value(op.value)
         shown = f"[{edn_value(op.key)} {value}]" if keyed else value
         extra = "" if keyed else f", :key {edn_value(op.key)}"
+        for name, one in (fields | (about if about and not index else {})).items():
+            extra += f", :torture/{name.replace('_', '-')} {edn_value(one)}"
         error = f", :error {edn_value(op.error)}" if op.error else ""
         yield (
             f"{{:type :{type_}, :f :{op.f}, :value {shown}, :process {op.process}, "
@@ -48,7 +61,7 @@ def edn_lines(history: Iterable[Operation], *, keyed: bool = True) -> Iterator[s
         )
 
 
-def native_lines(history: Iterable[Operation]) -> Iterator[bytes]:
+def native_lines(history: Iterable[Operation], about: About | None = None) -> Iterator[bytes]:
     """One JSON object a line, with everything the record knows."""
     encode = msgspec.json.Encoder().encode
     for index, op in enumerate(history):
@@ -66,15 +79,39 @@ def native_lines(history: Iterable[Operation]) -> Iterator[bytes]:
                 node=None if op.node < 0 else op.node,
                 applied=op.applied,
                 seen=msgspec.UNSET if op.seen is None and op.applied is not False else op.seen,
+                **(about if about and not index else {}),
             )
         )
 
 
-def write_edn(path: Path, history: Iterable[Operation], *, keyed: bool = True) -> None:
+def write_edn(path: Path, history: Iterable[Operation], *, keyed: bool = True, about: About | None = None) -> None:
     with path.open("w", encoding="utf-8") as file:
-        file.writelines(f"{line}\n" for line in edn_lines(history, keyed=keyed))
+        file.writelines(f"{line}\n" for line in edn_lines(history, keyed=keyed, about=about))
 
 
-def write_native(path: Path, history: Iterable[Operation]) -> None:
+def write_native(path: Path, history: Iterable[Operation], *, about: About | None = None) -> None:
     with path.open("wb") as file:
-        file.writelines(line + b"\n" for line in native_lines(history))
+        file.writelines(line + b"\n" for line in native_lines(history, about))
+
+
+def export_run(directory: Path, target: Path) -> None:
+    """Write a run's history in the format that the name of the target says. Raises UserError."""
+    case = Case(RecordedRun(directory), load_plan(directory / "plan.json"))
+    # Local reads may be old by design, and a result that a damaged entry explains counts as unknown.
+    excused = {(call.process, call.seq) for call in case.calls if call.index in case.misled}
+    history = [
+        msgspec.structs.replace(op, type="info") if op.type == "ok" and (op.process, op.seq) in excused else op
+        for op in case.operations
+        if op.f != LOCAL_READ
+    ]
+    workload, about = note(case, "workload"), dict[str, Any](model=BUILT_IN)
+    if not case.plan.built_in:
+        about = {"model": workload.get("model"), "level": workload.get("level"), "final_reads_ns": final_reads_ns(case)}
+    writers = {".edn": write_edn, ".jsonl": write_native}
+    writer = writers.get(target.suffix)
+    if writer is None:
+        raise UserError(f"--export {target}: the name must end in .edn (for Jepsen's tools) or .jsonl (native)")
+    try:
+        writer(target, history, about=about)
+    except OSError as error:
+        raise UserError(f"cannot write {target}: {error.strerror}") from error

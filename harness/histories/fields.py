@@ -85,7 +85,7 @@ _SEVERAL = ("result", "ok", "error", "applied")
 _CONTEXT = re.compile(
     r"(mod|create|raft|log|commit|cluster|member)?(node|server|host|hostname|replica|endpoint|addr|address|peer|leader|target|port|url|region|zone|dc|shard|partition"
     r"|attempt|retry|retries|redirect|term|epoch|revision|rev|version|lsn|offset|slot|ttl|size|bytes|seed|run|test|trace|span"
-    r"|level|logger|tag|label|comment|note|final|intended|consistency|debug|uuid|inreplyto)s?(id|name|count|no|index)?"
+    r"|level|model|logger|tag|label|comment|note|final|intended|consistency|debug|uuid|inreplyto)s?(id|name|count|no|index)?"
     r"|(cluster|member|msg|message|req|request|op|txn|tx|correlation|client|thread|session)?id|(log|commit|raft)index"
 )
 """Names of fields that say where and how an operation ran, and never what it returned."""

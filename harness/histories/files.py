@@ -6,10 +6,11 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from harness.checkers.consistency.check import HINT_OPERATIONS, weaker_levels
 from harness.checkers.linearizability.check import Engine, check, find_mistake
 from harness.checkers.linearizability.choice import ANY, guess_model, init_of, make_model, settle, strange_transaction
 from harness.checkers.linearizability.history import History, show
-from harness.checkers.linearizability.models import CasRegister, Model, MultiRegister, Register
+from harness.checkers.linearizability.models import MODELS, CasRegister, Model, MultiRegister, Register
 from harness.checkers.linearizability.outcome import to_check_result
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.search import DEFAULT_CONFIGURATIONS, DEFAULT_STEPS
@@ -20,9 +21,11 @@ from harness.histories.limits import refusing_excess
 from harness.histories.long_registers import Broken, judge_registers
 from harness.histories.meaning import loose_read, numbers_as_texts, other_readings
 from harness.histories.order import Order
+from harness.histories.own_exports import Export, read_export
 from harness.histories.reader import Format, Given, Stream
 from harness.histories.source import HEAD, Stored
-from harness.record.results import CheckResult, Verdict
+from harness.record.results import RANK, CheckResult, Verdict
+from harness.workloads.consistency import LEVELS, WEAK
 
 LOOK_INTO = HEAD
 _WITHOUT_INITIAL_VALUE = ("owned-lock", "log", "watch", "unique-ids", "echo", "leader")
@@ -50,12 +53,15 @@ def check_file(
 
     ``init``: the first value of every key; ``ANY``: not known. ``nothing``: what reading nothing means; None: what it means to
     the tools of the format. Raises FormatError or OSError for a file that cannot be read, ValueError for a model that is
-    unknown or does not know the history's functions. ``level``: the isolation level that transactions must keep.
+    unknown or does not know the history's functions. ``level``: an isolation level or a consistency level.
     """
     given = Given(format, key_field, fails, nothing or "strict", dict(fields or {}), dict(names or {}), order)
     asked = _Asked(model, init, nothing, engine, steps, configurations, level)
     with refusing_excess(path), Stored(Path(path), encoding) as stored:
         stream = Stream(stored, given)
+        plainly = not (key_field or fails or nothing or fields or names) and order == "auto" and len(stored.parts) == 1
+        if plainly and (export := read_export(stored.parts[0])) is not None:
+            return _judged_export(export, stream, asked._replace(nothing="strict"))
         if (
             model in ("auto", Register.name)
             and engine == "auto"
@@ -75,6 +81,21 @@ def check_file(
         if stream.task.unclear_cas and result.verdict is Verdict.PASS:
             _expect_same_verdict(Stream(stored, given._replace(fails="differed")), asked)
     return result
+
+
+def _judged_export(export: Export, stream: Stream, asked: _Asked) -> CheckResult:
+    """As its run was checked, unless the user chooses a model or a level."""
+    name = stream.stored.name
+    if asked.model == "auto" and export.model is not None:
+        if export.model not in MODELS:  # a history must not decide which code is run
+            how = f"the model {export.model}; name it with --model" if export.model else "no model: nothing was read"
+            raise ValueError(f"{name}: its run was checked against {how}")
+        asked = asked._replace(model=export.model, level=asked.level or export.level)
+    chosen = asked.model != "auto" or asked.level is not None or asked.init is not None
+    if chosen and len(export.parts) > 1:
+        raise ValueError(f"{name} has the operations of several models; leave out --model, --level and --init")
+    results = [_judged(history, stream, asked, None if chosen else model) for history, model in export.parts]
+    return max(results, key=lambda result: RANK[result.verdict])
 
 
 def _expect_same_verdict(stricter: Stream, asked: _Asked) -> None:
@@ -104,24 +125,30 @@ class _Asked(NamedTuple):
 def _told_by_part(broken: Broken, stream: Stream, asked: _Asked) -> CheckResult | None:
     """FAIL, if the part is judged without any assumption, which the rest of the history might contradict."""
     notes = list(broken.part.notes)
-    result = _judged(broken.part, stream, asked)
+    result = _judged(broken.part, stream, asked, whole=False)
     if result.verdict is not Verdict.FAIL or result.stats.get("notes", []) != notes:
         return None
     if any("legal_if" in violation.details for violation in result.violations):
         return None
     result.stats.update(broken.counts)
+    if broken.counts["operations"] <= HINT_OPERATIONS:
+        result.violations[0].details.update(weaker_levels(stream.history(), Register(asked.init)))
     return result
 
 
-def _judged(history: History, stream: Stream, asked: _Asked) -> CheckResult:
+def _judged(
+    history: History, stream: Stream, asked: _Asked, known: Model | None = None, *, whole: bool = True
+) -> CheckResult:
+    """``known``: the model, if the file determines it. ``whole``: the history is all that the file holds."""
     model, init, nothing, engine, steps, configurations, level = asked
+    model = known.name if known else model
     if not any(not op.pending for op in history.ops):
         return _nothing_to_judge(history, model)
     name = guess_model(history) if model == "auto" else model
-    chosen = make_model(name, init_of(name, init, history), level)
+    chosen = known or make_model(name, init_of(name, init, history), level)
     if init is not None and name in _WITHOUT_INITIAL_VALUE:
         raise ValueError(f"--init does not apply to the model {name}, which has no initial value")
-    if level is not None and type(chosen) is not MultiRegister and level != MultiRegister.level:
+    if level not in (None, MultiRegister.level, *LEVELS) and type(chosen) is not MultiRegister:
         raise ValueError(f"--level {level} applies only to the model multi-register, not to {chosen.name}")
     if chosen.functions:
         strange = {op.f for op in history.ops} - chosen.functions
@@ -145,8 +172,15 @@ def _judged(history: History, stream: Stream, asked: _Asked) -> CheckResult:
     if result.legal is False and (alike := numbers_as_texts(history)) is not None:
         again = check(alike, chosen, engine=engine, steps=steps, configurations=configurations)
         history, result = alike, again
-    if model == "auto":
+    if model == "auto" and chosen.consistency not in WEAK:
         result = settle(history, name, result)
+    if result.legal and stream.task.only_completions and level in (None, MultiRegister.level):
+        ordered = "" if stream.task.clients_unordered else " in the order of each client"
+        result.sentence = (
+            f"{len(history.ops)} transactions are serializable{ordered}; real time is unknown without invocations"
+        )
+        if level or not ordered:
+            result.legal, result.sentence = None, f"{result.sentence}. Record them, or pass --level serializable"
     details: dict[str, Any] = {}
     if result.legal is False:
         result = condensed(history, chosen, result)
@@ -154,6 +188,7 @@ def _judged(history: History, stream: Stream, asked: _Asked) -> CheckResult:
         readings = other_readings(history, chosen, result, init_given=init is not None)
         if readings:
             details["legal_if"] = readings
+        details |= weaker_levels(history, chosen) if whole else {}
     if model == "auto":
         result.stats["model_guessed"] = True
     during = faults.told(history.faults, history.ops)
@@ -178,7 +213,7 @@ def _as_not_known(
     history: History, model: Model, strict: Result, engine: Engine, steps: int, configurations: int
 ) -> tuple[History, Result]:
     """An illegal history of registers judged as Knossos does: who read nothing does not know the value."""
-    if type(model) not in (Register, CasRegister):
+    if type(model) not in (Register, CasRegister) or model.consistency in WEAK:
         return history, strict
     nothing = sum(op.f == "read" and op.result is None and not op.pending for op in history.ops)
     if not nothing:

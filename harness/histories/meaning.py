@@ -13,6 +13,7 @@ from harness.checkers.linearizability.history import UNKNOWN, History, Op, freez
 from harness.checkers.linearizability.models import Counter, Model, MultiRegister
 from harness.checkers.linearizability.result import Result
 from harness.histories import edn
+from harness.workloads.consistency import WEAK
 
 
 def parse_init(text: str | None) -> Any:
@@ -29,6 +30,8 @@ def other_readings(
     history: History, model: Model, result: Result, *, init_given: bool, steps: int = 200_000
 ) -> list[str]:
     """How else an illegal history could be meant so that it is legal: advice, no verdict."""
+    if model.consistency in WEAK:
+        return []
     part = history.only(result.key) if model.keyed else history
     if isinstance(model, Counter) and any(_answers_number(op) for op in part.ops):
         before = History([_answering_before(op) for op in part.ops])
@@ -104,7 +107,7 @@ def numbers_as_texts(history: History) -> History | None:
     if any(type(item) is str for op in ops for item in (*_items(op.value), *_items(op.result))):
         return None
     note = "numbers are written but strings are read, or the reverse; they count as the same"
-    return History(ops, history.failed, history.times_are_ns, [*history.notes, note], history.faults)
+    return msgspec.structs.replace(history, ops=ops, notes=[*history.notes, note])
 
 
 def _items(value: Any) -> tuple[Any, ...]:

@@ -55,6 +55,12 @@ class NativeEvent(msgspec.Struct, omit_defaults=True):
     """Of a completed cas: whether it took place. A failed one is ``ok`` with ``applied: false`` and ``seen``."""
     seen: Any = msgspec.UNSET
     """What a failed cas found; the length of the list after an append."""
+    model: str | None = None
+    """In the first event of an export: the model that the run was checked against."""
+    level: str | None = None
+    """There too: its consistency or isolation level."""
+    final_reads_ns: int | None = None
+    """There too: when its final reads began."""
 
 
 def schema() -> dict[str, Any]:

@@ -28,6 +28,10 @@ class Task(msgspec.Struct):
     """Read record by record, without the fast path for regular events."""
     unclear_cas: bool = False
     """Found out: a compare-and-set did not succeed, and the file does not say whether it may have taken effect."""
+    only_completions: bool = False
+    """Found out: the file does not say when transactions began."""
+    clients_unordered: bool = False
+    """Found out: nor in which order the transactions of different clients ended, so each client's order was not used."""
 
     def note(self, text: str) -> None:
         if text not in self.notes:

@@ -133,7 +133,7 @@ class _Flattener:
         """Whether a map in a reply describes the reply, as opposed to being the value that was returned."""
         if path in self.paths:
             return True
-        if frozenset(inner) in self.documents:
+        if frozenset(inner) in self.documents or inner.keys() == {"tombstone"}:  # what a delete leaves in a register
             return False
         parts = {plain(part) for part in inner}
         return bool(parts & (_STATUS | _CONTENTS)) or (self.registers and not self.documents)

@@ -21,11 +21,12 @@ from harness.systems import declared
 from harness.systems.container import image_digests
 from harness.systems.hooks import has_hook
 from harness.systems.resolve import system_of, system_used
-from harness.workloads.catalogue import choose_workload, find_workload
+from harness.workloads.catalogue import choose_workload, find_workload, with_options
+from harness.workloads.consistency import WEAK, level_of
 from nemesis.chained_scheduler import GRID_NS
 from nemesis.faults.clients import ClientHost
 from nemesis.faults.verify import VERIFY
-from nemesis.plan import SECOND, Plan
+from nemesis.plan import DEFAULT_MIX, SECOND, Plan, Workload
 from nemesis.port import Evidence
 
 CLIENTS_START_NS = 30 * SECOND
@@ -36,7 +37,7 @@ healthy one silent for longer than it needs without them."""
 LONGEST_READ_BACK = 10
 """The final reads may take this many times the recovery time, as long as answers keep coming."""
 LOOK_AGAIN_NS = SECOND // 2
-"""How often nodes that gossip are asked whether everything has arrived."""
+"""The first pause between rounds of final reads, for a system that is still converging."""
 
 
 class Silence:
@@ -63,6 +64,8 @@ class BlackBoxProcedure:
         self._set_up = SetUp(self._system, self._backend, run.directory)
         self._silence = Silence()
         self._final_fault = ""
+        self._quiet_s = self._system.quiet_s
+        """How long the final reads may take to converge."""
         run.scheduler.verification.default_limit_ns += int(self._system.quiet_s * SECOND)
 
     @staticmethod
@@ -100,13 +103,22 @@ class BlackBoxProcedure:
     def _workload(self) -> str:
         """The workload that the plan names, or else the first one that the system's clients support."""
         offered = set(self._backend.offered)
-        name = choose_workload(system_used(self._run.plan).workload, offered, self._system.name)
+        system, load, asked = self._system, self._run.plan.workload, system_used(self._run.plan).workload
+        mix = ",".join(f"{function}={share}" for function, share in load.mix.items() if load.mix != DEFAULT_MIX)
+        asked = with_options(asked, None if load.keys == Workload().keys else load.keys, mix)
+        own = declared.declared_by(system)
+        checks_itself = any(
+            (own.agreement, own.never_decreases, own.never_decreases_until_restart, own.digest, system.checkers)
+        )
+        name = choose_workload(asked, offered, system.name or type(system).__name__, checks_itself)
         workload = find_workload(name)
+        level = level_of(workload.model, workload.level, getattr(system, "consistency", None))
+        self._quiet_s = max(system.quiet_s, system.recovery_s if level in WEAK else 0)
         facts = {
             "name": name,
             "model": workload.model,
             "init": workload.init,
-            "level": workload.level,
+            "level": level,
             "offered": sorted(offered),
             "failover_s": self._system.failover_s,
             "start_date": self._backend.start_date,
@@ -177,7 +189,7 @@ class BlackBoxProcedure:
     def _final_reads(self) -> Evidence:
         """Send the workload's final reads to every node, and repeat them while the system may still be converging."""
         run, backend = self._run, self._backend
-        quiet_ends_ns = backend.now_ns() + int(self._system.quiet_s * SECOND)
+        quiet_ends_ns, pause_ns = backend.now_ns() + int(self._quiet_s * SECOND), LOOK_AGAIN_NS
         if self._system.final_reads_once:
             run.until(lambda: False, int(self._system.quiet_s * SECOND))
         while True:
@@ -187,7 +199,8 @@ class BlackBoxProcedure:
             answered = self._until_all_answered()
             if late or backend.all_is_there():
                 return {"read_back": answered, "last_reads": backend.last_reads()}
-            run.until(lambda: False, min(LOOK_AGAIN_NS, max(0, quiet_ends_ns - backend.now_ns())))
+            run.until(lambda: False, min(pause_ns, max(0, quiet_ends_ns - backend.now_ns())))
+            pause_ns += pause_ns // 2
 
     def _until_all_answered(self) -> bool:
         """A node that is back may need longer than its recovery time to answer everything, such as a long queue."""

@@ -21,7 +21,7 @@ from nemesis.plan import Plan, load_plan
 
 MISMATCH_TRIES = 3
 DATA, NO_RECOVERY = "lost or wrong data", "no recovery"
-KINDS = {"durability": (DATA,), "linearizability": (DATA,), "recovery": (NO_RECOVERY,)}
+KINDS = {"durability": (DATA,), "linearizability": (DATA,), "consistency": (DATA,), "recovery": (NO_RECOVERY,)}
 """First part of a rule -> kind of failure. One bug shows as different rules from run to run, but as one kind."""
 NO_DATA = ("recovery/node-lost", "recovery/node-ended")
 """A node cannot use what a power cut left on its disk. A missing sync shows as this or as lost writes, by chance."""

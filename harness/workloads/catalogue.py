@@ -9,6 +9,7 @@ from typing import Any
 
 from harness.errors import UserError
 from harness.own_files import is_own_file, load_class
+from harness.workloads import consistency
 from harness.workloads.bank import Bank
 from harness.workloads.counter import Counting, DownAndUp, StaleCounting
 from harness.workloads.decisions import Decisions
@@ -21,6 +22,7 @@ from harness.workloads.sets import Broadcast, Sets
 from harness.workloads.transactions import Appends, RegisterTransactions
 from harness.workloads.unique_ids import UniqueIds
 from harness.workloads.workload import Workload
+from harness.workloads.write_only import WriteOnly
 from nemesis.suggest import did_you_mean
 
 WORKLOADS: dict[str, type[Workload]] = {
@@ -44,6 +46,7 @@ WORKLOADS: dict[str, type[Workload]] = {
         Logs,
         UniqueIds,
         Echo,
+        WriteOnly,
     )
 }
 
@@ -62,9 +65,10 @@ def find_workload(name: str) -> type[Workload]:
     raise UserError(f"unknown workload {name!r}{did_you_mean(name, WORKLOADS)}; {there}")
 
 
-def choose_workload(asked: str, offered: Collection[str], system: str) -> str:
+def choose_workload(asked: str, offered: Collection[str], system: str, checks_itself: bool = False) -> str:
     """The full name of the workload for clients that offer these methods. If ``asked`` holds no name before its ``@``,
-    this is the first workload of the list that fits. Raises UserError."""
+    this is the first workload of the list that fits. One without a model fits only if the system ``checks_itself``, by its
+    logs or digests. Raises UserError."""
     name, at, options = asked.partition("@")
     methods = ", ".join(sorted(offered)) or "no method"
     if name:
@@ -74,11 +78,13 @@ def choose_workload(asked: str, offered: Collection[str], system: str) -> str:
                 "`torture list workloads` shows what each needs"
             )
         return asked
-    fitting = [f"{name}{at}{options}" for name, one in WORKLOADS.items() if set(one.needs) <= set(offered)]
+    able = {name: one for name, one in WORKLOADS.items() if set(one.needs) <= set(offered)}
+    fitting = [f"{name}{at}{options}" for name, one in able.items() if one.model or checks_itself]
     if not fitting:
+        unchecked = "".join(f". To check only logs and crashes, pass --workload {name}" for name in able)
         raise UserError(
-            f"{system}: its clients offer {methods}, which is not enough for any workload; `torture list workloads` "
-            "shows what each needs. Implementing read and write is enough"
+            f"{system}: its clients offer {methods}, which is not enough to check the results; `torture list workloads` "
+            f"shows what each workload needs. Implementing read and write is enough{unchecked}"
         )
     for candidate in fitting:
         with suppress(UserError):
@@ -106,14 +112,23 @@ def _share(text: str) -> float | None:
     return None
 
 
+def _level(workload: type[Workload], name: str) -> str:
+    levels = consistency.LEVELS if workload.model in (*consistency.MODELS, "stale-set") else consistency.ISOLATION
+    if name not in levels and (workload.model == "multi-register" or not is_own_file(workload.model)):
+        raise UserError(
+            f"workload {workload.name}: unknown level {name!r}{did_you_mean(name, levels)}; the levels are {', '.join(levels)}"
+        )
+    return name
+
+
 def _changed(found: type[Workload], words: list[str]) -> type[Workload]:
-    """The workload with another isolation level, other settings or another mix."""
+    """The workload with another level, other settings or another mix."""
     changes: dict[str, Any] = {"settings": dict(found.settings)}
     mixable = list(found(lambda: 0.0, "", 1).weights)
     for word in words:
         name, equals, number = (part.strip() for part in word.partition("="))
         if not equals:
-            changes["level"] = name
+            changes["level"] = _level(found, name)
         elif name in found.settings and number.isdecimal() and int(number):
             changes["settings"][name] = int(number)
         elif name in mixable and (share := _share(number)) is not None:

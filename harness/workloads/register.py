@@ -32,7 +32,7 @@ class Registers(Workload):
     model = "cas-register"
     settings: ClassVar[dict[str, int]] = {"keys": len(KEYS), "writes": 0}
     mix: ClassVar[dict[str, float]] = {"read": 0.5, "write": 0.3, "cas": 0.2}
-    stateless_clients = True
+    stateless_clients = final_reads_agree = True
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
@@ -117,6 +117,9 @@ class Registers(Workload):
     def last(self, client: int) -> list[Request]:
         """Every key, the newest first."""
         return [Request("read", key) for key in reversed(list(self._writes_left) or KEYS)]
+
+    def whole(self, answers: list[Any]) -> bool:
+        return not any(map(self.is_behind, self.last(0), answers))
 
 
 class PlainRegisters(Registers):

@@ -89,7 +89,9 @@ class Workload:
     settings: ClassVar[dict[str, int]] = {}
     """What ``NAME@setting=3`` can change, with what it is otherwise."""
     level: ClassVar[str | None] = None
-    """Of transactions: the isolation level that they must keep; None: the strictest."""
+    """The isolation level of transactions, or the consistency level of registers and sets; None: the system's."""
+    final_reads_agree: ClassVar[bool] = False
+    """A system has not converged before all nodes give equal answers to ``last``."""
     mix: ClassVar[dict[str, float]] = {}
     """Method -> its share of the requests, for ``function``. ``--mix`` replaces it."""
     stateless_clients: ClassVar[bool] = False

@@ -3,6 +3,7 @@
 Linearizability implies this, but this check lists each lost write. Every value is written once, so a value that is read
 identifies its write. A write is lost if a node's last read of its key returns a value whose write had ended before it began.
 Writes with an unknown outcome and deleted keys are left to the linearizability check. For queues see ``lost_from_queues.py``.
+At the consistency levels that ignore real time, any write to a register may be the one that remains.
 
 Rules
 -----
@@ -17,9 +18,10 @@ from typing import Any
 import msgspec
 
 from harness.checkers.blackbox import lost_from_queues
-from harness.checkers.blackbox.facts import last_blow, last_reads, notes
+from harness.checkers.blackbox.facts import last_blow, last_reads, note, notes
 from harness.checkers.case import Call, Case, conclude
 from harness.record.results import CheckResult, Verdict, Violation
+from harness.workloads.consistency import EVENTUAL, SEQUENTIAL, SESSION
 
 NAME = "durability"
 ABOUT = "Every acknowledged write is still there when all nodes are read after the final power loss."
@@ -31,7 +33,11 @@ GROWS = ("append", "add", "send")
 """Functions that put one more value into a container."""
 
 
-def check(case: Case) -> CheckResult:
+def check(case: Case) -> CheckResult | None:
+    workload = note(case, "workload")
+    if workload.get("model") == "":
+        return None
+    in_real_time = workload.get("level") not in (SEQUENTIAL, SESSION, EVENTUAL)
     blow = last_blow(case)
     asked = notes(case, "last_questions")
     since_ns = blow[0].time_ns if blow is not None else asked[-1].time_ns if asked else case.healed_ns
@@ -47,7 +53,8 @@ def check(case: Case) -> CheckResult:
     lost: dict[int, tuple[Call, Call]] = {}
     """Index of a change -> the change, and the read that misses it."""
     for read in reads:
-        for change in missing(by_key[read.key], read):
+        any_may_win = not in_real_time and not isinstance(read.result, list | tuple | None)
+        for change in () if any_may_win else missing(by_key[read.key], read):
             lost.setdefault(change.index, (change, read))
     violations = [_violation(case, change, read, since_ns, blow is not None) for change, read in lost.values()]
     violations.sort(key=lambda one: -one.time_ns)

@@ -62,6 +62,8 @@ def _never_served(case: Case) -> Iterator[tuple[str, dict[str, int]]]:
 
 
 def _remarks(case: Case) -> Iterable[str]:
+    if note(case, "workload").get("model") == "":
+        yield "the clients only write, so consistency and durability were not checked"
     background = {name for row in notes(case, "background") for name in row.targets}
     if background:
         yield f"{', '.join(sorted(background))} went into the background; start the program in the foreground"

@@ -1,6 +1,6 @@
 """Decide whether a history is linearizable: ``check(history, model)`` picks the fastest engine that applies.
 
-* A model may have its own check (``Model.judge``).
+* A model may have its own check (``Model.judge``), or a weaker consistency level (``harness.checkers.consistency``).
 * *zones* checks registers, compare-and-set chains, lists and texts whose values are unique, all keys in one pass.
 * *levels* checks grow-only sets, and *dependencies* checks transactions.
 * *search* takes the rest key by key, smallest first, until a key has no legal order or the budget runs out.
@@ -12,6 +12,9 @@ from __future__ import annotations
 
 from typing import Any, Literal
 
+from msgspec.structs import replace
+
+from harness.checkers.consistency.check import check_consistency
 from harness.checkers.linearizability import explain
 from harness.checkers.linearizability.encode import Direct, Encoded, encode
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, by_key, show
@@ -31,6 +34,7 @@ from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.search import DEFAULT_CONFIGURATIONS, DEFAULT_STEPS, SearchResult, search
 from harness.checkers.linearizability.zones import Zones, check_columns
 from harness.checkers.transactions.check import check_level
+from harness.workloads.consistency import WEAK
 
 Engine = Literal["auto", "zones", "search"]
 
@@ -52,7 +56,10 @@ def check(
     rest = history.ops
     certificate: list[Op] | None = None
     engines: list[str] = []
-    own = model.judge(history) if engine == "auto" else None
+    if model.consistency in WEAK:
+        own: Result | None = check_consistency(history, model, model.consistency, steps)
+    else:
+        own = model.judge(history) if engine == "auto" else None
     if own is not None:
         own.stats = stats | own.stats
         return own
@@ -259,9 +266,7 @@ def relaxed(history: History, *, only: Op | None = None) -> History:
     back = history.failed if only is None else [only]
     ops = [Op(op.index, op.process, op.f, op.key, op.value, UNKNOWN, op.call, NEVER) for op in back if op.f != "read"]
     failed = [] if only is None else [op for op in history.failed if op is not only]
-    return History(
-        sorted([*history.ops, *ops], key=lambda op: (op.call, op.index)), failed, history.times_are_ns, history.notes
-    )
+    return replace(history, ops=sorted([*history.ops, *ops], key=lambda op: (op.call, op.index)), failed=failed)
 
 
 def find_mistake(history: History, model: Model, result: Result, *, steps: int = 200_000) -> str:
@@ -270,6 +275,8 @@ def find_mistake(history: History, model: Model, result: Result, *, steps: int =
     "" if not. Only the failures on the violated key are tried one by one, the last before the violation first, at most 50.
     ``steps`` bounds all searches together.
     """
+    if model.consistency in WEAK and result.rule != "garbage-read":
+        return ""
     part = history.only(result.key) if model.keyed else history
     last = max((op.ret for op in result.ops if not op.pending), default=NEVER)
     changing = [op for op in part.failed if op.f not in model.queries and op.call < last]

@@ -16,6 +16,7 @@ from harness.checkers.linearizability.models.semaphore import permits
 from harness.checkers.linearizability.registers import STEPS_THAT_READ, STEPS_THAT_WRITE
 from harness.checkers.linearizability.result import Result
 from harness.own_files import is_own_file, load_class
+from harness.workloads import consistency
 from nemesis.suggest import did_you_mean
 
 ANY = "any"
@@ -158,9 +159,11 @@ def _begins_as_empty_text(every: list[Op]) -> bool:
 def make_model(name: str, init: Any = None, level: str | None = None) -> Model:
     """A model of the list or of a user's ``FILE.py:Class``, with a first value.
 
-    ``level``: of transactions, the isolation level that they must keep. Raises ValueError naming the models there are, and
-    UserError for a file that does not fit.
+    ``level``: the isolation level of transactions, or the consistency level of a register or a set. Raises ValueError
+    naming the models there are, and UserError for a file that does not fit.
     """
+    if name == "stale-set" and level in consistency.LEVELS:
+        name = "set"
     if is_own_file(name):
         model: type[Model] = load_class(name, Model, "a model")
         model.name = model.name or model.__name__
@@ -173,7 +176,13 @@ def make_model(name: str, init: Any = None, level: str | None = None) -> Model:
         takers = ", ".join(name for name, model in MODELS.items() if model.takes_any_first)
         raise ValueError(f"the model {name} needs a known initial value; --init any works with {takers}")
     made = model() if init is None else model(UNKNOWN if init == ANY else init)
-    if level is not None:
+    if level in consistency.LEVELS:
+        made.consistency = consistency.LEVELS[level]
+        if made.consistency in consistency.WEAK and name not in consistency.MODELS:
+            raise ValueError(
+                f"the level {level} applies only to the models {', '.join(consistency.MODELS)}, not to {name}"
+            )
+    elif level is not None:
         if not hasattr(made, "level"):
             raise ValueError(
                 f"an isolation level applies only to transactions (multi-register), not to the model {name}"

@@ -71,14 +71,15 @@ class History(msgspec.Struct):
     """From when to when a fault was on, by the clock of ``call`` and ``ret``, and which."""
     told_model: str = ""
     """The model that the name of a function tells, if it does: a broadcast may come late."""
+    final_from: int | None = None
+    """When the final reads began, if that is known. The system has had time to converge by then."""
+    reconnects: bool = False
+    """Clients may reconnect after a failure, which ends their session."""
 
     def only(self, key: Any) -> History:
         """The part that concerns one key."""
-        return History(
-            [op for op in self.ops if op.key == key],
-            [op for op in self.failed if op.key == key],
-            self.times_are_ns,
-        )
+        ops, failed = ([op for op in some if op.key == key] for some in (self.ops, self.failed))
+        return History(ops, failed, self.times_are_ns, final_from=self.final_from, reconnects=self.reconnects)
 
 
 class Truth(Enum):

@@ -6,11 +6,13 @@ from typing import Any
 
 import msgspec
 
+from harness.checkers.consistency import check as consistency
 from harness.checkers.linearizability.explain import assumed
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, show_value
 from harness.checkers.linearizability.models import Model
 from harness.checkers.linearizability.result import Result
 from harness.record.results import CheckResult, Verdict, Violation
+from harness.workloads.consistency import WEAK
 
 NAME = "linearizability"
 ABOUT = "Some order of the operations that respects real time explains every result."
@@ -22,10 +24,13 @@ def to_check_result(
     stats = {"engine": result.engine, "model": model.name, **result.stats}
     if history.notes:
         stats["notes"] = history.notes
-    if result.legal:
-        return CheckResult(NAME, Verdict.PASS, result.sentence, (), stats, ABOUT)
-    if result.legal is None:
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, result.sentence, (), stats, ABOUT)
+    name, about = NAME, ABOUT
+    if model.consistency in WEAK:
+        name, about, stats["level"] = consistency.NAME, consistency.ABOUT, model.consistency
+    if result.legal is not False:
+        return CheckResult(
+            name, Verdict.PASS if result.legal else Verdict.INCONCLUSIVE, result.sentence, (), stats, about
+        )
     more: dict[str, Any] = dict(details or {})
     if result.states:
         more["possible_states"] = list(result.states)
@@ -37,7 +42,7 @@ def to_check_result(
     if result.mistake:
         more["probable_client_mistake"] = result.mistake
     violation = Violation(
-        rule=f"linearizability/{result.rule}",
+        rule=f"{name}/{result.rule}",
         sentence=result.sentence,
         time_ns=_time(result, history),
         key=None if result.key is None else str(result.key),
@@ -46,7 +51,7 @@ def to_check_result(
         because=result.because + ((result.mistake,) if result.mistake else ()),
         details=more,
     )
-    return CheckResult(NAME, Verdict.FAIL, result.sentence, (violation,), stats, ABOUT)
+    return CheckResult(name, Verdict.FAIL, result.sentence, (violation,), stats, about)
 
 
 def _time(result: Result, history: History) -> int:

@@ -16,7 +16,7 @@ def history_of(rows: Iterable[Operation]) -> History:
     """Operations of one history, paired by (process, seq). ``value`` of an invocation is what was asked, of an ``ok`` the
     answer."""
     in_flight: dict[tuple[int, int], Op] = {}
-    history = History([], [], times_are_ns=True)
+    history = History([], [], times_are_ns=True, reconnects=True)
     for index, row in enumerate(rows):
         if row.type == "invoke":
             op = Op(index, row.process, row.f, row.key or None, freeze(row.value), UNKNOWN, row.time_ns, NEVER)

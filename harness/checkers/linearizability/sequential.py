@@ -7,6 +7,7 @@ from typing import Any, ClassVar
 
 from harness.checkers.linearizability.history import History, Op, show_value
 from harness.checkers.linearizability.result import Result
+from harness.workloads.consistency import LINEARIZABLE
 
 State = Hashable
 
@@ -35,6 +36,8 @@ class Model:
     asks_who: ClassVar[bool] = True
     """Whether ``step`` may look at ``op.process``; if not, equal questions of several clients are one to the search."""
     init: State = None
+    consistency: str = LINEARIZABLE
+    """The level that a register or a set must satisfy."""
 
     def __init__(self, init: Any = None) -> None:
         if init is not None:

@@ -19,6 +19,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from harness.checkers.case import Call, Case
+from harness.checkers.consistency.check import weaker_levels
 from harness.checkers.linearizability.check import check as judge
 from harness.checkers.linearizability.check import find_mistake
 from harness.checkers.linearizability.containers import FifoQueue, UnorderedQueue
@@ -34,6 +35,7 @@ from harness.record.results import RANK, CheckResult, Verdict
 from harness.workloads.guarded import GUARDED, group_of
 from harness.workloads.multi_op import as_operation
 
+__all__ = ["ABOUT", "NAME", "check", "histories_of", "judge_history"]
 STEPS = 2_000_000
 NOT_SIMULATED = "``witness`` compares the same results with the agreed log, in a fraction of the time"
 
@@ -83,17 +85,20 @@ def judge_history(case: Case, history: History, model: Model) -> CheckResult:
         op.call -= began_ns
         if not op.pending:
             op.ret -= began_ns
+    if history.final_from is not None:
+        history.final_from -= began_ns
     result = judge(history, model, steps=STEPS)
     if result.legal is not False:
         return to_check_result(result, history, model)
     result = condensed(history, model, result)
     result.mistake = find_mistake(history, model, result)
     window = _window(result.ops)
-    details = around(case, window[0] + began_ns, window[1] + began_ns) if window else None
+    details = around(case, window[0] + began_ns, window[1] + began_ns) if window else {}
+    details |= weaker_levels(history, model)
     told = _as_recorded(case, to_check_result(result, history, model, details))
     if case.problems["history"]:
         text = f"the record is incomplete ({case.problems['history'][0]}); in the recorded part: {result.sentence}"
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), told.stats, ABOUT)
+        return replace(told, verdict=Verdict.INCONCLUSIVE, summary=text, violations=())
     return told
 
 

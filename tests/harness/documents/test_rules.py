@@ -12,17 +12,13 @@ ROOT = Path(__file__).parents[3]
 
 def test_every_rule_in_the_code_is_documented() -> None:
     told = {name for _, _, rules in judges() for rule in rules for name in rule.names}
-    folders = (
-        "checkers",
-        "checkers/recorded",
-        "checkers/outside",
-        "paxos/oracles",
-        "paxos/checkers",
-        "paxos/backends/simulated",
-    )
-    sources = [path for folder in folders for path in (ROOT / "harness" / folder).glob("*.py")]
+    folders = [
+        ROOT / "harness" / name for name in ("checkers", "paxos/oracles", "paxos/checkers", "paxos/backends/simulated")
+    ]
+    assert all(folder.is_dir() for folder in folders)
+    sources = [path for folder in folders for path in folder.rglob("*.py")]
     named = {name for path in sources for name in re.findall(r'"([a-z0-9-]+/[a-z0-9-]+)"', path.read_text())}
-    assert len(named) > 50
+    assert len(named) > 50 and "crash/unprovoked" in named
     assert named - told == set()
 
 

@@ -17,6 +17,7 @@ from harness.workloads.workload import Request, Workload, ask
 from tests.harness.workloads.memory_system import MemorySystem
 
 CLIENTS = 4
+CHECKED = [name for name, workload in WORKLOADS.items() if workload.model]
 
 
 def run(name: str, count: int, *, forgets_at: int = -1) -> list[Operation]:
@@ -70,12 +71,12 @@ def verdict(name: str, rows: list[Operation]) -> bool | None:
     return check(history_of(rows), make_model(WORKLOADS[name].model, WORKLOADS[name].init)).legal
 
 
-@pytest.mark.parametrize("name", WORKLOADS)
+@pytest.mark.parametrize("name", CHECKED)
 def test_a_right_system_passes(name: str) -> None:
     assert verdict(name, run(name, 400)) is True
 
 
-@pytest.mark.parametrize("name", [name for name in WORKLOADS if name not in ("bank", "lock", "echo")])
+@pytest.mark.parametrize("name", [name for name in CHECKED if name not in ("bank", "lock", "echo")])
 def test_a_system_that_forgets_is_found(name: str) -> None:
     """Of a bank the total stays; a lock that is always wanted is held before and after; an echo needs no memory."""
     assert any(verdict(name, run(name, count, forgets_at=count // 2)) is False for count in (400, 404, 408, 412))

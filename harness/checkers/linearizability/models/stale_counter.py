@@ -37,7 +37,7 @@ class StaleCounter(OwnCheck):
             possible = sums(total, pending)
             last = {op.process: op for op in sorted(ops, key=lambda op: op.call) if op.f == "read" and not op.pending}
             for op in last.values():
-                if op.result is UNKNOWN or op.call <= ended:
+                if op.result is UNKNOWN or op.call <= ended or op.call < (history.final_from or op.call):
                     continue
                 last_reads += 1
                 if op.result not in possible:

@@ -1,0 +1,136 @@
+"""Registers and sets at a level below linearizability. docs/consistency.md defines the levels.
+
+Rules
+-----
+* consistency/garbage-read: a read returns only values that were written, by writes that did not fail.
+* consistency/future-read: no read returns the value of a write that comes after it.
+* consistency/stale-read (read-after-write): a read reflects every write that ended before it began.
+* consistency/read-your-writes, consistency/monotonic-reads (sequential, session): a client never reads an older state than
+  it has written or read before.
+* consistency/causality (sequential, session): a read that reflects an add also reflects what its client had added or read.
+* consistency/lost-update (sequential): no two compare-and-sets replace the same write.
+* consistency/no-order (sequential, session): an order of the writes explains the results of all clients.
+* consistency/lost-write, consistency/not-converged: the final reads reflect the acknowledged writes, and agree.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from msgspec.structs import replace
+
+from harness.checkers.consistency.registers import OutOfSteps, RegisterHistory
+from harness.checkers.consistency.sets import SetHistory
+from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, by_key
+from harness.checkers.linearizability.models import CasRegister, Model, SetModel
+from harness.checkers.linearizability.models.own_check import Broken
+from harness.checkers.linearizability.result import Result
+from harness.checkers.linearizability.search import search
+from harness.workloads.consistency import EVENTUAL, MODELS, READ_AFTER_WRITE, SEQUENTIAL, SESSION, WEAKER
+
+NAME = "consistency"
+ABOUT = "The results satisfy the declared consistency level, and the final reads have converged."
+HINT_STEPS, HINT_OPERATIONS = 300_000, 200_000
+"""Limits of the search for weaker levels that a failing history satisfies."""
+
+
+def check_consistency(history: History, model: Model, level: str, steps: int) -> Result:
+    """``steps`` bounds the work on each key."""
+    undecided, final_reads = None, 0
+    session_of = _session_names(history.ops, history.failed if history.reconnects else [])
+    for key, unordered in by_key(history.ops).items():
+        ops = sorted(unordered, key=lambda op: op.call)
+        final = _final_reads(ops, history.final_from) if history.final_from is not None or level == EVENTUAL else []
+        final_reads += len(final)
+        try:
+            _check_key(ops, session_of, final, model, level, steps)
+        except Broken as broken:
+            return Result(False, f"not {_title(level)}: {broken.why}", NAME, broken.rule, key, broken.ops)
+        except OutOfSteps:
+            why = "the search used up its budget; write each value only once, or raise --steps"
+            undecided = Result(None, f"cannot decide whether key {key} is {_title(level)}: {why}", NAME, "budget", key)
+    if level == EVENTUAL and not final_reads and history.final_from != NEVER:
+        return Result(None, "no read began after the last write, so convergence was not checked", NAME)
+    agree = f", and {final_reads:,} final reads have converged" if final_reads else ""
+    return undecided or Result(True, f"{len(history.ops):,} operations are {_title(level)}{agree}", NAME)
+
+
+def _title(level: str) -> str:
+    return {SEQUENTIAL: "sequentially", EVENTUAL: "eventually"}.get(level, level) + " consistent"
+
+
+def _session_names(ops: list[Op], breaks: list[Op]) -> dict[int, tuple[Any, int]]:
+    """The id of an operation -> its session. An unknown outcome ends a session, and so does each of ``breaks``."""
+    names, count, broken = {}, dict[Any, int](), set(map(id, breaks))
+    for op in sorted([*ops, *breaks], key=lambda op: (op.call, op.index)):
+        names[id(op)] = (op.process, count.setdefault(op.process, 0))
+        count[op.process] += op.pending or id(op) in broken
+    return names
+
+
+def _final_reads(ops: list[Op], since: int | None) -> list[Op]:
+    """If the history does not say when they began: the last read of each client, if it began after the last write ended."""
+    reads = [op for op in ops if op.f == "read" and op.result is not UNKNOWN]
+    if since is None:
+        since = max((op.ret + 1 for op in ops if op.f != "read" and not op.pending), default=-NEVER)
+        reads = list({op.process: op for op in reads}.values())
+    return [op for op in reads if op.call >= since]
+
+
+def _check_key(
+    ops: list[Op], session_of: dict[int, tuple[Any, int]], final: list[Op], model: Model, level: str, steps: int
+) -> None:
+    by_name: dict[tuple[Any, int], list[int]] = {}
+    for place, op in enumerate(ops):
+        by_name.setdefault(session_of[id(op)], []).append(place)
+    sessions = list(by_name.values())
+    if isinstance(model, SetModel):
+        held = SetHistory(ops, sessions, model.init)
+        held.each_read(fresh=level == READ_AFTER_WRITE)
+        held.converged(final)
+        return held.sequential() if level == SEQUENTIAL else held.session() if level == SESSION else None
+    if len({read.result for read in final}) == 1:  # every client would now read this value
+        last = ops.index(final[0])
+        sessions += [[*(one for one in session if ops[one].ret < final[0].call), last] for session in sessions]
+    first: Broken | None = None
+    for init in [model.init] if model.init is not UNKNOWN else _initial_values(ops):
+        try:
+            return _check_register(RegisterHistory(ops, sessions, init, steps), final, level)
+        except Broken as broken:
+            first = first or broken
+    assert first is not None
+    raise first
+
+
+def _initial_values(ops: list[Op]) -> list[Any]:
+    """What the register may have held at first, if that is not known: a value that was read, or one that nobody saw."""
+    read = (op.result if op.f == "read" else op.value[0] for op in ops if op.f in ("read", "cas"))
+    found = (op.result[1] for op in ops if op.f == "cas" and op.result is not UNKNOWN and not op.result[0])
+    return list(dict.fromkeys([*read, *found, UNKNOWN]))
+
+
+def _check_register(register: RegisterHistory, final: list[Op], level: str) -> None:
+    register.each_read(fresh=level == READ_AFTER_WRITE)
+    if final:
+        register.converged(final)
+    if level in (SEQUENTIAL, SESSION) and not (
+        register.is_ambiguous() and search(register.ops, CasRegister(register.init), steps=register.steps // 4).legal
+    ):
+        register.search(register.sequential if level == SEQUENTIAL else register.session)
+
+
+def weaker_levels(history: History, model: Model) -> dict[str, Any]:
+    """For the details of a violation: a sentence that names the weaker levels that the history satisfies."""
+    levels = WEAKER[model.consistency]
+    if model.name not in MODELS or not levels or len(history.ops) > HINT_OPERATIONS:
+        return {}
+    attempts = {"the history": history}
+    if history.final_from is not None:
+        attempts["apart from its final reads, the history"] = replace(history, final_from=NEVER)
+    for subject, tried in attempts.items():
+        legal = {level: check_consistency(tried, model, level, HINT_STEPS).legal for level in levels}
+        held = [level for level in levels if legal[level] and (tried is history or level != EVENTUAL)]
+        if held:
+            return {"weaker_levels": f"{subject} satisfies {', '.join(held)}"}
+    undecided = ", ".join(level for level in levels if legal[level] is None)
+    return {"weaker_levels": f"the history satisfies none{undecided and f'; undecided: {undecided}'}"}

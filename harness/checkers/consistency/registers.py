@@ -1,0 +1,238 @@
+"""One register at a weak consistency level.
+
+Every read has a *source*: the write whose value it returned. A compare-and-set is a read and, if it succeeded, a write; only
+`sequential` makes the two atomic. A write with an unknown outcome counts only if it is the source of a read. Given the sources,
+each level is checked in polynomial time. Where equal values leave a choice of sources, a backtracking search tries them.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterator
+from graphlib import CycleError, TopologicalSorter
+from itertools import accumulate, chain, islice, pairwise
+from typing import Any
+
+from harness.checkers.linearizability.history import UNKNOWN, Op, show, show_value
+from harness.checkers.linearizability.models.own_check import Broken
+from harness.checkers.linearizability.registers import Not, tombstone
+
+INITIAL = -1
+"""The source of reads of the initial value."""
+Sources = dict[int, int]
+"""The position of a read -> the position of its source."""
+
+
+class OutOfSteps(Exception):
+    pass
+
+
+class RegisterHistory:
+    """``ops``: ordered by their calls. ``sessions``: positions in ``ops``. The checks raise Broken or OutOfSteps."""
+
+    def __init__(self, ops: list[Op], sessions: list[list[int]], init: Any, steps: int) -> None:
+        self.ops, self.sessions, self.init, self.steps = ops, sessions, init, steps
+        self.wrote: dict[int, Any] = {INITIAL: init}
+        self.read: dict[int, Any] = {}
+        """``Not`` for a failed compare-and-set that did not return the value that it found."""
+        for place, op in enumerate(ops):
+            if op.f == "cas":
+                (expected, new), (applied, found) = op.value, (True, None) if op.result is UNKNOWN else op.result
+                self.read[place] = expected if applied else Not(frozenset({expected})) if found is UNKNOWN else found
+                self.wrote |= {place: new} if applied else {}
+                if not applied and found == expected:
+                    raise Broken("garbage-read", f"{show(op)} failed although it found the expected value", op)
+            elif op.f != "read":
+                self.wrote[place] = op.value if op.f == "write" else tombstone(op.value)
+            elif op.result is not UNKNOWN:
+                self.read[place] = op.result
+        self._writes, self._calls = list(self.wrote), [op.call for op in ops]
+        self._writers: dict[Any, list[int]] = {}
+        for place, value in self.wrote.items():
+            self._writers.setdefault(value, []).append(place)
+        for place in (place for place, value in self.read.items() if value == () and () not in self._writers):
+            self.read[place] = None  # as the linearizable model reads an empty list
+
+    def sources(self, read: int) -> Iterator[int]:
+        """The writes that match the read: those that began before it ended, latest first, and then the others."""
+        value = self.read[read]
+        writes = self._writes if isinstance(value, Not) else self._writers.get(value, [])
+        split = bisect_left(writes, bisect_right(self._calls, self.ops[read].ret))
+        for write in (writes[place] for place in chain(reversed(range(split)), range(split, len(writes)))):
+            if write != read and not (isinstance(value, Not) and self.wrote[write] in value.values):
+                yield write
+
+    def is_ambiguous(self) -> bool:
+        return any(len(list(islice(self.sources(read), 2))) > 1 for read in self.read)
+
+    def _spend(self, steps: int) -> None:
+        self.steps -= steps
+        if self.steps < 0:
+            raise OutOfSteps
+
+    def _garbage(self, read: int) -> Broken:
+        return Broken("garbage-read", f"no write explains {show(self.ops[read])}", self.ops[read])
+
+    def each_read(self, *, fresh: bool) -> None:
+        """Every read has a source. ``fresh``: one that began before the read ended, and that no write had replaced when
+        the read began."""
+        ops = self.ops
+        done = sorted((ops[one] for one in self._writes[1:] if not ops[one].pending), key=lambda op: op.ret)
+        returns, newest = [op.ret for op in done], [None, *accumulate(done, lambda a, b: a if a.call > b.call else b)]
+        impossible: set[int] = set()
+        """Compare-and-sets with an unknown outcome that cannot have found the expected value."""
+
+        def missed(read: int) -> Op | None:
+            return newest[bisect_left(returns, ops[read].call)] if fresh else None
+
+        def fits(read: int, write: int) -> bool:
+            newer = missed(read)
+            if write == INITIAL or write in impossible:
+                return write == INITIAL and newer is None
+            return (not fresh or ops[write].call <= ops[read].ret) and (newer is None or ops[write].ret >= newer.call)
+
+        unknown = [read for read in self.read if ops[read].pending]
+        while more := {one for one in unknown if not any(fits(one, write) for write in self.sources(one))} - impossible:
+            impossible |= more
+        for read in (read for read in self.read if not ops[read].pending):
+            if any(fits(read, write) for write in self.sources(read)):
+                continue
+            op, write = ops[read], next((one for one in self.sources(read) if one not in impossible), None)
+            if write is None:
+                raise self._garbage(read)
+            if (newer := missed(read)) is None or (write != INITIAL and ops[write].call > op.ret):
+                raise Broken("future-read", f"{show(op)} ended before {show(ops[write])} began", op, ops[write])
+            why = f"{show(op)} began after {show(newer)} had replaced {show_value(self.wrote[write])}"
+            raise Broken("stale-read", why, *([] if write == INITIAL else [ops[write]]), newer, op)
+
+    def search(self, test: Callable[[Sources], None]) -> None:
+        """Find sources that pass the test, which must hold for every part of a solution."""
+        choices: list[Iterator[Sources]] = [iter([{}])]
+        first: Broken | None = None
+        while choices:
+            if (sources := next(choices[-1], None)) is None:
+                choices.pop()
+                continue
+            try:
+                undecided = self._add_forced(sources)
+                test(sources)
+            except Broken as broken:
+                if len(choices) == 1:
+                    raise
+                first = first or broken
+            else:
+                if not undecided:
+                    return
+                choices.append(self._choices(sources, min(undecided)))
+            self._spend(len(self.ops))
+        assert first is not None
+        raise Broken(
+            "no-order", f"every way to match the reads with writes fails; for example, {first.why}", *first.ops
+        )
+
+    def _add_forced(self, sources: Sources) -> list[int]:
+        """Add the reads that match only one write. Returns the other reads that need a source."""
+        waiting, undecided = [*(read for read in self.read if not self.ops[read].pending), *sources.values()], []
+        while waiting:
+            if (read := waiting.pop()) in self.read and read not in sources:
+                match list(islice(self.sources(read), 2)):
+                    case []:
+                        raise self._garbage(read)
+                    case [write]:
+                        sources[read] = write
+                        waiting.append(write)
+                    case _:
+                        undecided.append(read)
+        return undecided
+
+    def _choices(self, sources: Sources, read: int) -> Iterator[Sources]:
+        """First the write that its client saw or wrote last, since that contradicts nothing."""
+        session = next(one for one in self.sessions if read in one)
+        seen = (one if one in self.wrote else sources.get(one) for one in reversed(session[: session.index(read)]))
+        last = next((one for one in seen if one is not None), INITIAL)
+        return (sources | {read: write} for write in sorted(self.sources(read), key=lambda one: one != last))
+
+    def _sessions(self, sources: Sources) -> list[list[int]]:
+        """Without the reads that have no source yet, and the writes that need not have happened."""
+        writes = {one for one in self._writes[1:] if not self.ops[one].pending}
+        kept = writes.union(sources, sources.values())
+        return [[one for one in session if one in kept] for session in self.sessions]
+
+    def _went_back(self, earlier: int, later: int) -> Broken:
+        first, second = self.ops[earlier], self.ops[later]
+        rule = "read-your-writes" if earlier in self.wrote else "monotonic-reads"
+        if later in self.wrote and later not in self.read:
+            return Broken("future-read", f"{show(first)} depends on the later {show(second)}", first, second)
+        return Broken(rule, f"{show(second)} saw an older value than the earlier {show(first)}", first, second)
+
+    def sequential(self, sources: Sources) -> None:
+        """Compare-and-sets join writes into chains. All sessions must agree on one order of the chains."""
+        successor: dict[int, int] = {}
+        for swap, write in sources.items():
+            if swap in self.wrote and (other := successor.setdefault(write, swap)) != swap:
+                first, second = self.ops[min(other, swap)], self.ops[max(other, swap)]
+                raise Broken("lost-update", f"{show(first)} and {show(second)} replaced the same write", first, second)
+        rank: dict[int, tuple[int, int]] = {}
+        for head in (write for write in self._writes if write not in sources):
+            link, length = head, 0
+            while link not in rank:
+                rank[link], link, length = (head, length), successor.get(link, link), length + 1
+        if circle := [self.ops[swap] for swap in successor.values() if swap not in rank][:6]:
+            raise Broken(
+                "no-order", f"{show(circle[0])} depends on compare-and-sets that depend on each other", *circle
+            )
+        before: dict[int, dict[int, tuple[int, int]]] = {}
+        for earlier, later in chain.from_iterable(map(pairwise, self._sessions(sources))):
+            one, two = rank[earlier if earlier in self.wrote else sources[earlier]], rank[sources.get(later, later)]
+            if one[0] != two[0] != INITIAL:
+                before.setdefault(two[0], {})[one[0]] = (earlier, later)
+            elif one[0] != two[0] or one > two or later not in sources:
+                raise self._went_back(earlier, later)
+        if cycle := _cycle(before):
+            pairs = [[self.ops[place] for place in before[two][one]] for one, two in pairwise(cycle)][:3]
+            orders = "; ".join(f"{show(first)} came before {show(second)}" for first, second in pairs)
+            raise Broken("no-order", f"no single order of the writes fits all clients: {orders}", *chain(*pairs))
+
+    def session(self, sources: Sources) -> None:
+        """Each session has its own order of the writes. A write enters it as late as possible, after all that it depends on."""
+        sessions = self._sessions(sources)
+        causes = {read: {write} for read, write in sources.items()}
+        for earlier, later in chain.from_iterable(map(pairwise, sessions)):
+            causes.setdefault(later, set()).add(earlier)
+        if cycle := [self.ops[place] for place in _cycle(causes)[1:7]]:
+            raise Broken("future-read", f"{show(cycle[0])} depends on itself through {show(cycle[-1])}", *cycle)
+        for session in sessions:
+            past, current, previous = {INITIAL}, INITIAL, INITIAL
+            for place in session:
+                if (write := sources.get(place, current)) != current and write in past:
+                    raise self._went_back(previous, place)
+                waiting = {write} - past
+                while waiting:
+                    past.add(cause := waiting.pop())
+                    waiting |= causes.get(cause, set()) - past
+                past.add(place)
+                current, previous = place if place in self.wrote else write, place
+            self._spend(len(past) // 8)
+
+    def converged(self, final: list[Op]) -> None:
+        """The final reads agree, and none returns the initial value after an acknowledged write. A write that was still open
+        may appear between them."""
+        writes, began = [self.ops[one] for one in self._writes[1:]], min(read.call for read in final)
+        open_values = {self.wrote[one] for one in self._writes[1:] if self.ops[one].ret >= began}
+        reads = {self.read[self.ops.index(read)]: read for read in final}
+        done = [write for write in writes if write.ret < began]
+        if done and self.init in reads and self._writers[self.init] == [INITIAL]:
+            read = reads[self.init]
+            raise Broken("lost-write", f"{show(done[-1])} is missing from the final {show(read)}", done[-1], read)
+        if len(differing := [read for value, read in reads.items() if value not in open_values]) > 1:
+            why = f"the final reads disagree: {show(differing[0])}, but {show(differing[1])}"
+            raise Broken("not-converged", why, *differing[:2])
+
+
+def _cycle(predecessors: dict[int, Any]) -> list[int]:
+    """Each element precedes the next, and the last is the first again. Empty if there is no cycle."""
+    try:
+        TopologicalSorter(predecessors).prepare()
+    except CycleError as error:
+        return list(error.args[1])
+    return []

@@ -1,0 +1,92 @@
+"""Read what ``torture check RUN --export`` wrote, in any release, and interpret it exactly as the run's checker did.
+
+Other files are read by rules that must guess what a field means. An export is recognised by its client numbers and by having
+exactly the exported fields. Since it names its model in the first event, nothing is guessed; older exports do not name it.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Any, NamedTuple
+
+import msgspec
+
+from harness.checkers.case import pair
+from harness.checkers.linearizability.history import UNKNOWN, History
+from harness.checkers.linearizability.models import Model
+from harness.checkers.linearizability.recorded import history_of
+from harness.checkers.model import KNOWN
+from harness.checkers.recorded.linearizable import histories_of
+from harness.histories import edn
+from harness.histories.native import NativeEvent
+from harness.histories.source import Part
+from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, Operation
+
+BUILT_IN = "multi-paxos"
+"""In place of a model: the history is of the built-in Paxos, whose operations belong to several models."""
+_START = re.compile(rb'\{"type":"invoke","process":\d{13}|\{:type :invoke, :f :\S+, :value \[".*, :process \d{13}')
+
+
+class _Exported(NativeEvent, forbid_unknown_fields=True):
+    pass
+
+
+class Export(NamedTuple):
+    parts: list[tuple[History, Model | None]]
+    """The history, split by model if it is of the built-in Paxos."""
+    model: str | None
+    level: str | None
+
+
+def read_export(part: Part) -> Export | None:
+    """None if the file is no export, or has been edited so that it is no longer a regular one."""
+    if not _START.match(part.head):
+        return None
+    decode = msgspec.json.Decoder(_Exported).decode if part.head.startswith(b'{"') else _from_edn
+    try:
+        with part.open() as file:
+            events = [decode(line) for line in file if line.strip()]
+        rows = _rows(events)
+    except (msgspec.DecodeError, ValueError, TypeError, KeyError, AttributeError):
+        return None
+    calls, problems = pair(rows)
+    if problems:
+        return None
+    first = events[0]
+    swaps = (call for call in calls.values() if call.f == "cas" and call.type == "ok")
+    functions = {call.f for call in calls.values()}
+    built_in = functions <= {*KNOWN, "multi"} and (
+        not functions <= {"read", "write", "cas"} or any(call.result == call.value for call in swaps)
+    )
+    if first.model == BUILT_IN or (first.model is None and built_in):
+        return Export(list(histories_of(calls.values())), None, None)
+    history = history_of(rows)
+    history.final_from = first.final_reads_ns
+    return Export([(history, None)], first.model, first.level)
+
+
+def _from_edn(line: bytes) -> _Exported:
+    fields: dict[str, Any] = {
+        name[1:].removeprefix("torture/").replace("-", "_"): one for name, one in edn.read_value(line.decode()).items()
+    }
+    fields["key"], fields["value"] = fields["value"]
+    if fields.get("applied") is not None:
+        fields["type"], fields["applied"] = ":ok", False
+    named = {"type": fields["type"][1:], "f": fields["f"][1:], "time_ns": fields.pop("time")}
+    return msgspec.convert(fields | named, _Exported)
+
+
+def _rows(events: list[_Exported]) -> list[Operation]:
+    rows, seq = [], dict[int, int]()
+    for event in events:
+        process, time_ns = event.process, event.time_ns
+        if not isinstance(process, int) or process >> CLIENT_SERIAL_BITS < FIRST_CLIENT_ADDRESS or time_ns is None:
+            raise ValueError("not an exported event")
+        seq[process] = seq.get(process, 0) + (event.type == "invoke")
+        seen = event.seen if event.seen is not msgspec.UNSET else UNKNOWN if event.applied is False else None
+        rows.append(
+            Operation(
+                event.type, time_ns, process, seq[process], event.f, event.key, event.value, 0, -1, event.applied, seen
+            )
+        )
+    return rows

@@ -1,0 +1,30 @@
+"""The consistency levels of registers and sets. ``harness/checkers/consistency/`` checks them."""
+
+from __future__ import annotations
+
+LINEARIZABLE, SEQUENTIAL, READ_AFTER_WRITE = "linearizable", "sequential", "read-after-write"
+SESSION, EVENTUAL = "session", "eventual"
+WEAKER = {
+    LINEARIZABLE: (SEQUENTIAL, READ_AFTER_WRITE, SESSION, EVENTUAL),
+    SEQUENTIAL: (SESSION, EVENTUAL),
+    READ_AFTER_WRITE: (SESSION, EVENTUAL),
+    SESSION: (EVENTUAL,),
+    EVENTUAL: (),
+}
+"""Level -> the levels that are tried when it is violated."""
+LEVELS = {level: level for level in WEAKER} | {"regular": READ_AFTER_WRITE}
+"""Every accepted name -> its level."""
+WEAK = WEAKER[LINEARIZABLE]
+MODELS = ("register", "cas-register", "set")
+"""The models that have these levels."""
+ISOLATION = ("strict-serializable", "serializable", "snapshot-isolation", "read-committed", "read-uncommitted")
+"""The levels of transactions, which ``harness/checkers/transactions/`` checks."""
+
+
+def level_of(model: str, asked: str | None, declared: object) -> str | None:
+    """The level of a run: the one that its workload asks for, or else the system's, if the model has that level."""
+    known = LEVELS if model in MODELS else ISOLATION if model == "multi-register" else ()
+    level = asked or (
+        declared if isinstance(declared, str) and declared in known and declared != LINEARIZABLE else None
+    )
+    return level and LEVELS.get(level, level)

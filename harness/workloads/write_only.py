@@ -1,0 +1,21 @@
+"""A load for systems whose clients cannot read. Only the logs, digests, assertions, crashes and recovery are checked."""
+
+from __future__ import annotations
+
+from harness.workloads.register import KEYS
+from harness.workloads.workload import Request, Workload
+
+
+class WriteOnly(Workload):
+    name = "write-only"
+    about = "writes that are never read, so that only logs, digests and crashes are checked"
+    needs = ("write",)
+    model = ""
+    stateless_clients = True
+
+    def next(self, client: int) -> Request:
+        return Request("write", self.choose(*KEYS), (self.unique(),))
+
+    def last(self, client: int) -> list[Request]:
+        """One write to each node, which shows that the node is back."""
+        return [Request("write", KEYS[0], ("last",))]

@@ -1,0 +1,78 @@
+"""An export reads back with the verdict of its run, for every workload, in both formats, also from earlier releases."""
+
+import re
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from harness.checkers.linearizability.check import check
+from harness.checkers.linearizability.choice import make_model
+from harness.checkers.linearizability.recorded import history_of
+from harness.histories.export import export_run, write_edn, write_native
+from harness.histories.files import check_file
+from harness.histories.reader import read_history
+from harness.paxos.workload import MIXES
+from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS
+from harness.runs.execute import execute
+from harness.workloads.catalogue import WORKLOADS
+from nemesis.plan import DEFAULT_MIX, MILLISECOND, Fault, Plan, Workload
+from tests.harness.workloads.test_judged import run
+
+WRITERS = {".jsonl": write_native, ".edn": write_edn}
+VERDICTS = {True: "PASS", False: "FAIL"}
+NEW_FIELDS = re.compile(r',"(model|level|final_reads_ns)":[^,}]+|, :torture/\S+ .*?(?=, :|\}$)', re.M)
+
+
+def as_released(path: Path) -> Path:
+    """The releases up to 0bcf380 wrote the same lines without these fields."""
+    old = path.with_stem("released")
+    old.write_text(NEW_FIELDS.sub("", path.read_text()))
+    return old
+
+
+def as_recorded(row):
+    swapped = row.value if row.f == "cas" and row.type == "ok" else None
+    applied, seen = swapped if isinstance(swapped, tuple) else (swapped, None)
+    process = FIRST_CLIENT_ADDRESS << CLIENT_SERIAL_BITS | row.process
+    return msgspec.structs.replace(row, process=process, applied=applied, seen=seen)
+
+
+@pytest.mark.parametrize("suffix", WRITERS)
+@pytest.mark.parametrize("name", [name for name, workload in WORKLOADS.items() if workload.model])
+def test_an_export_of_each_workload_keeps_its_verdict(tmp_path, name, suffix):
+    path, model = tmp_path / f"history{suffix}", WORKLOADS[name].model
+    for forgets_at in (100, -1):
+        rows = [as_recorded(row) for row in run(name, 120, forgets_at=forgets_at)]
+        expected = VERDICTS[check(history_of(rows), make_model(model)).legal]
+        WRITERS[suffix](path, rows, about={"model": model})
+        assert check_file(path).verdict == expected
+        assert check_file(as_released(path), model=model).verdict == expected
+    assert expected == "PASS"
+    assert check_file(as_released(path)).verdict == "PASS" or name == "queue"
+
+
+@pytest.mark.parametrize(
+    "mix", [DEFAULT_MIX, {f: 1.0 for mix in MIXES.values() for f in mix}], ids=["default", "multi-key"]
+)
+def test_an_export_of_the_built_in_paxos_reads_back(tmp_path, mix):
+    faults = (Fault("kill", "leader", at_ns=400 * MILLISECOND, duration_ns=100 * MILLISECOND),)
+    plan = Plan(duration_ns=800 * MILLISECOND, faults=faults, workload=Workload(mix=mix, keys=2))
+    directory = execute(plan, tmp_path, backend="simulator", report=False).directory
+    for suffix in WRITERS:
+        path = tmp_path / f"history{suffix}"
+        export_run(directory, path)
+        assert check_file(path).verdict == check_file(as_released(path)).verdict == "PASS"
+        if mix is DEFAULT_MIX:
+            assert "tombstone" in path.read_text()
+            assert read_history(path).ops and check_file(path, fails="unknown").verdict == "PASS"
+            path.write_text(
+                re.sub(r'("ok".*"read".*"value":|:ok, :f :read, :value \[\S+ )"', r'\1"x', path.read_text())
+            )
+            assert check_file(path).verdict == "FAIL"
+
+
+def test_an_export_cannot_name_a_file_to_run(tmp_path):
+    write_native(tmp_path / "h.jsonl", map(as_recorded, run("set", 20)), about={"model": "mine.py:Model"})
+    with pytest.raises(ValueError, match="--model"):
+        check_file(tmp_path / "h.jsonl")
