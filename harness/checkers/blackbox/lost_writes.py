@@ -73,6 +73,8 @@ def check(case: Case) -> CheckResult | None:
     covered = sum(call.type == "ok" and changed_to(call) is not None and call.key in read_keys for call in case.calls)
     share = "all" if covered == acknowledged else f"{covered:,} of"
     summary = f"{len(reads)} final reads reflect {share} {acknowledged:,} acknowledged writes"
+    if not in_real_time and not any(call.f in GROWS for call in case.calls):
+        summary = f"none of {len(reads)} final reads finds a written key empty; this level lets any of its writes win"
     summary += "" if blow is not None else " (no final power cut)"
     return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats)
 
