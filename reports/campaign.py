@@ -63,6 +63,7 @@ class Campaign(msgspec.Struct, frozen=True):
     mismatches: tuple[str, ...] = ()
     untested: tuple[str, ...] = ()
     coverage_points: dict[str, str] = {}
+    processor_s: float = 0.0
 
     @property
     def verdict(self) -> str:

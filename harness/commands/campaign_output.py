@@ -31,6 +31,7 @@ def campaign_summary(result: CampaignResult) -> dict[str, Any]:
         **{
             name: getattr(result, name) for name in (*same, "situations", "system", "backend", "mismatches", "untested")
         },
+        "processor_s": result.processor_s,
         "reruns_equal": result.reruns - len(result.mismatches),
         "clusters": [
             {"rule": one.rule, "count": one.count, "sentence": one.first.sentence, "run_directory": one.directory}
@@ -51,7 +52,8 @@ def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
     click.secho(f"{mark} {result.verdict}  {result.sentence}", fg=colour, bold=True)
     click.echo(
         f"  {result.system} on backend {result.backend}: {counted(result.commands, 'successful operation')} in "
-        f"{result.wall_s:.1f} s, runs: {pace(result.runs, result.wall_s)}"
+        f"{result.wall_s:.1f} s, runs: {pace(result.runs, result.wall_s)}, processor time: {result.processor_s:.1f} s"
+        f" ({result.processor_s / max(1, result.runs + result.reruns):.2f} s a run)"
     )
     untested = (f"not tested: {one}" for one in result.untested)
     for line in (*_determinism(result), *_coverage(result), *reach_lines(Path(result.directory)), *untested):

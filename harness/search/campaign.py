@@ -179,6 +179,7 @@ class _Campaign:
             self._explained_mismatches(),
             tuple(sorted(state.untested)),
             self._runner.coverage_points,
+            round(state.processor_s, 3),
         )
 
     def _clusters(self, counts: Counter[str]) -> list[FailureCluster]:
@@ -275,6 +276,7 @@ class _Campaign:
     def _compare(self, task: Task, digest: str, row: RunRow) -> None:
         discard(row)
         self.state.reruns += 1
+        self.state.processor_s += row.processor_s
         which = f"strategy {task.strategy} seed {task.seed}"
         if row.rule.startswith("harness/"):
             raise HarnessFault(f"{which} finished once but not when it was repeated: {row.sentence}")

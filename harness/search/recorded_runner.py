@@ -83,6 +83,7 @@ class RecordedRunner:
             cause_ns=min(_ends_ns(found[0], results.started_ns), default=first.time_ns) if found else 0,
             reached=_reached(results),
             untested=tuple(f"{kind}: {why}" for kind, why in results.not_tested.items()),
+            backend_processor_s=results.environment.get("processor_s", 0.0),
         )
 
     def keep(self, plan: Plan, attempt: Attempt, directory: Path) -> None:

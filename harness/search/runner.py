@@ -68,6 +68,8 @@ class Attempt(msgspec.Struct, frozen=True):
     """The plan as it was run, if the run can add to it."""
     directory: str = ""
     """The run's record, if there is one. The caller keeps or discards it."""
+    backend_processor_s: float = 0.0
+    """The processor time of the run's processes that are not children of the caller."""
 
     @property
     def rules(self) -> tuple[str, ...]:

@@ -62,6 +62,8 @@ class CampaignResult(msgspec.Struct):
     untested: tuple[str, ...] = ()
     """What the backend could not test."""
     coverage_points: dict[str, str] = {}
+    processor_s: float = 0.0
+    """The processor time of all runs, including the repeated ones."""
 
     @property
     def verdict(self) -> Verdict:
@@ -101,6 +103,7 @@ class CampaignState:
         self.started_s = time.monotonic()
         """Moved forward by the time for which the process was stopped."""
         self.runs = self.events = self.commands = self.failures = self.reruns = 0
+        self.processor_s = 0.0
         self.by_rule: Counter[str] = Counter()
         self.undecided: Counter[str] = Counter()
         self.by_strategy: Counter[str] = Counter()
@@ -122,6 +125,7 @@ class CampaignState:
 
     def add(self, task: Task, row: RunRow) -> None:
         self.runs += 1
+        self.processor_s += row.processor_s
         self.events += row.events
         self.commands += row.commands
         self.by_strategy[row.strategy] += 1

@@ -9,10 +9,12 @@ from __future__ import annotations
 import functools
 import hashlib
 import io
+import os
 import shutil
 import tarfile
 import tempfile
 import threading
+import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor
@@ -85,6 +87,8 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     """The same from a worker on another machine, without the nodes' disks."""
     learned: bytes = b""
     """What the run adds to the campaign's memory."""
+    processor_s: float = 0.0
+    """The processor time of the run and its checks, in all processes."""
 
     def stored(self) -> RunRow:
         return replace(
@@ -111,13 +115,21 @@ def run_task(task: Task, hang_s: float = HANG_S, runner: Runner | None = None, s
         with tempfile.TemporaryDirectory(prefix="torture-") as temporary:
             row = run_task(task, hang_s, runner, Path(temporary))
             return replace(row, directory="", archive=_archive(Path(row.directory))) if row.directory else row
+    began_s = _processor_s()
     with nullcontext() if runner.in_memory else remembering(task.memory):
         attempt = runner.attempt(plan, scratch, generated=task.generated, limit_s=hang_s)
     learned = learned_in(Path(attempt.directory)) if task.memory and attempt.directory else b""
     if attempt.directory and attempt.verdict is Verdict.PASS:
         shutil.rmtree(attempt.directory, ignore_errors=True)
         attempt = replace(attempt, directory="")
-    return replace(_row(task, plan, attempt), learned=learned)
+    used_s = _processor_s() - began_s + attempt.backend_processor_s
+    return replace(_row(task, plan, attempt), learned=learned, processor_s=round(used_s, 4))
+
+
+def _processor_s() -> float:
+    """The processor time of this thread, and of the child processes that have ended."""
+    times = os.times()
+    return time.thread_time() + times.children_user + times.children_system
 
 
 def _row(task: Task, plan: Plan, attempt: Attempt) -> RunRow:

@@ -149,7 +149,11 @@ def test_a_campaign_counts_in_how_many_schedules_a_situation_came_up(tmp_path: P
 @pytest.mark.slow
 def test_rows_and_digest_do_not_depend_on_the_number_of_jobs(tmp_path: Path) -> None:
     alone, together = (run_campaign(seeds("calm", 0, 4), store=tmp_path, jobs=jobs) for jobs in (1, 2))
-    rows = [sorted(rows_of(one.directory), key=lambda row: row.seed) for one in (alone, together)]
+    assert alone.processor_s >= sum(row.processor_s for row in rows_of(alone.directory)) - 0.001 > 0
+    rows = [
+        {row.seed: msgspec.structs.replace(row, processor_s=0) for row in rows_of(one.directory)}
+        for one in (alone, together)
+    ]
     assert rows[0] == rows[1]
     assert alone.digest == together.digest
     other = run_campaign(seeds("calm", 1, 4), store=tmp_path, jobs=1)

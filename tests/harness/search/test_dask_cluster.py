@@ -94,7 +94,8 @@ def address(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 
 def rows_of(directory: str) -> list[RunRow]:
     lines = Path(directory, "rows.jsonl").read_bytes().splitlines()
-    return sorted((msgspec.json.decode(line, type=RunRow) for line in lines), key=lambda row: row.seed)
+    rows = (msgspec.structs.replace(msgspec.json.decode(line, type=RunRow), processor_s=0) for line in lines)
+    return sorted(rows, key=lambda row: row.seed)
 
 
 @pytest.mark.slow
