@@ -9,6 +9,7 @@ import re
 import struct
 import zlib
 from collections import defaultdict
+from collections.abc import Container
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
@@ -16,6 +17,7 @@ from pathlib import Path
 import msgspec
 from elftools.common.exceptions import DWARFError, ELFError
 from elftools.elf.elffile import ELFFile
+from elftools.elf.sections import Section
 
 from harness.lines import dwarf
 from harness.lines.go import go_routines
@@ -31,12 +33,25 @@ CACHED_FROM_LINES, CACHED_MAX = 1000, 100
 DEBUG_FILES = "usr/lib/debug"
 
 
+class _Elf(ELFFile):
+    """Tolerates a section with a wrong link, as patchelf leaves them."""
+
+    def __init__(self, image: bytes) -> None:
+        super().__init__(io.BytesIO(image))
+
+    def get_section(self, n: int, type: Container[str] | None = None) -> Section:
+        try:
+            return super().get_section(n, type)
+        except ELFError:
+            return Section(self._get_section_header(n), "", self)
+
+
 def read_table(file: Path, path: str, root: Path, own: OwnCode, needs_debug: bool = False) -> LineTable:
     """The table of ``file``, which a process with that root directory knows as ``path``. It is empty if the file cannot be
     parsed, or if ``needs_debug`` and it has no debug information. Raises OSError."""
     image, name = file.read_bytes(), "_".join(path.rpartition("/")[2].split())
     try:
-        elf = ELFFile(io.BytesIO(image))
+        elf = _Elf(image)
         debug = _debug_file(elf, path, root)
         if elf.elfclass != 64 or (needs_debug and debug is None):
             return EMPTY
@@ -58,7 +73,7 @@ def loader_table(file: Path) -> LineTable:
     """The dynamic loader has one place of interest: the empty function that it calls for debuggers. Raises OSError."""
     image = file.read_bytes()
     with suppress(*UNREADABLE):
-        elf = ELFFile(io.BytesIO(image))
+        elf = _Elf(image)
         for name, address, _ in function_symbols(elf, ".dynsym"):
             if name == "_dl_debug_state":
                 offset = next(elf.address_offsets(address))
@@ -76,15 +91,13 @@ def _debug_file(elf: ELFFile, path: str, root: Path) -> ELFFile | None:
         build = note.data()[16:].hex()
         for place in (root, Path("/")):
             with suppress(OSError):
-                return ELFFile(
-                    io.BytesIO((place / DEBUG_FILES / ".build-id" / build[:2] / f"{build[2:]}.debug").read_bytes())
-                )
+                return _Elf((place / DEBUG_FILES / ".build-id" / build[:2] / f"{build[2:]}.debug").read_bytes())
     if (link := elf.get_dwarf_link()) is not None:
         directory = Path(path.lstrip("/")).parent
         for place in (directory, directory / ".debug", DEBUG_FILES / directory):
             with suppress(OSError):
                 if zlib.crc32(data := (root / place / os.fsdecode(link.filename)).read_bytes()) == link.checksum:
-                    return ELFFile(io.BytesIO(data))
+                    return _Elf(data)
     return None
 
 
@@ -141,7 +154,7 @@ def _authors(found: list[Routine]) -> dict[tuple[str, int], str]:
         for line in routine.lines:
             containers[line].add(routine.name)
     starts = {one.name: next(iter(one.lines)) for one in found if one.is_entry}
-    authors = {}
+    authors: dict[tuple[str, int], str] = {}
     for routine in sorted((one for one in found if one.name in starts), key=lambda one: starts[one.name]):
         home, first = starts[routine.name]
         body = sorted(line for line in routine.lines if line[0] == home and line[1] >= first > 0)

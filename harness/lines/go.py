@@ -42,6 +42,8 @@ def go_routines(elf: ELFFile, image: bytes, own: OwnCode) -> list[Routine] | Non
 
 def _relocated(elf: ELFFile, image: bytes, segments: list[tuple[int, int, int]]) -> bytes:
     """The pointers of a position-independent program may be only in its relocations."""
+    if elf["e_type"] != "ET_DYN":
+        return image
     data = bytearray(image)
     for section in elf.iter_sections("SHT_RELA"):
         for address, kind, value in struct.iter_unpack("<QQq", section.data()):

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from harness.backends.virtual.code_sites import known_coverage
 from harness.search.runner import Attempt, Begun, Best, Move, Moves, Runner
 from harness.search.tactics import FEW_FAULTS, in_order, simpler_faults, without_one_fault
 from nemesis.draws import Draw, below, between, sample
@@ -48,7 +49,8 @@ class BlackBoxTactics:
         self.leave_out_replays = 60 if deterministic else UNLIMITED
 
     def attempt(self, runner: Runner, plan: Plan, scratch: Path) -> Attempt:
-        return runner.attempt(plan, scratch)
+        with known_coverage(None):  # nobody reads the coverage of a candidate
+            return runner.attempt(plan, scratch)
 
     def confirms(self, best: Best, candidate: Plan) -> bool:
         return True
