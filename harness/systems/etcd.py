@@ -7,11 +7,10 @@ import http.client
 import json
 import random
 import zlib
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from typing import Any, ClassVar
 
-from harness.systems.settings import Between, OneOf
+from harness.systems.settings import Between
 from harness.systems.system import Cluster, Node, System
 
 PEERS, CLIENTS = 2380, 2379
@@ -26,9 +25,8 @@ ACTIONS = {
 LEARNER_ACTIONS = ("add_learner", "remove_learner")
 LEARNER = "http://127.0.0.1:2390"
 """The peer address of a learner that never starts."""
-CATCH_UP_ENTRIES, SEGMENT_BYTES = 5000, 64_000_000
-"""Constants of etcd: how many entries it keeps behind a snapshot, and the size at which it cuts its log."""
-WRITERS, LARGE_VALUE_BYTES = 16, 1_000_000
+SEGMENT_BYTES, LARGE_VALUE_BYTES = 64_000_000, 1_000_000
+"""The first is a constant of etcd: the size at which it cuts its log."""
 
 
 class Etcd(System):
@@ -42,20 +40,18 @@ class Etcd(System):
     version_command = ("etcd", "--version")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {
         "reads": ("linearizable", "serializable"),
-        "actions": ("all", "none", *ACTIONS, "learners"),
-        "snapshot_count": Between(10, 2000, default=100_000),
-        "bulk": OneOf("no", "no", "no", "no", "many_writes", "large_writes"),
+        "actions": ("all", "none", *ACTIONS, "large_writes", "learners"),
+        "snapshot_count": Between(10, 500, default=100_000),
+        "padding": Between(300, 3000, default=0),
     }
-    """``bulk``: a further action, which writes enough to reach a constant of etcd. It takes seconds, so few runs have it."""
+    """``padding``: blanks after each value, so that a log record spans several sectors and a power cut can tear it."""
     undoes: ClassVar[dict[str, str]] = {"remove_learner": "add_learner"}
     exclude_code = r"/(proxy|client|clientv3|v2\w+)/(?!pkg/)"
 
     @property
     def actions(self) -> tuple[str, ...]:  # type: ignore[override]
-        chosen, bulk = self.setting("actions"), self.setting("bulk")
-        if chosen == "all":
-            return (*ACTIONS, *LEARNER_ACTIONS, *(() if bulk == "no" else (bulk,)))
-        return {"none": (), "learners": LEARNER_ACTIONS}.get(chosen, (chosen,))
+        groups = {"all": (*ACTIONS, "large_writes", *LEARNER_ACTIONS), "none": (), "learners": LEARNER_ACTIONS}
+        return groups.get(self.setting("actions"), (self.setting("actions"),))
 
     @property
     def log_events(self) -> dict[str, str]:  # type: ignore[override]
@@ -79,7 +75,8 @@ class Etcd(System):
         ]
 
     def connect(self, node: Node, cluster: Cluster) -> Client:
-        return Client(node.address, serializable=self.setting("reads") == "serializable")
+        serializable = self.setting("reads") == "serializable"
+        return Client(node.address, serializable=serializable, padding=int(self.setting("padding")))
 
     def replace(self, node: Node, cluster: Cluster) -> None:
         others = [one.address for one in cluster.nodes if one.name != node.name]
@@ -127,16 +124,13 @@ class Etcd(System):
                 if LEARNER in member["peerURLs"]:
                     _ask(line, "cluster/member/remove", {"ID": member["ID"]})
 
-    def many_writes(self, node: Node, cluster: Cluster) -> None:
-        """So many that a member which misses them needs a snapshot to catch up."""
-        leader = next(one for one in cluster.nodes if one.name == self.leader(cluster))
-        entries = CATCH_UP_ENTRIES + min(int(self.setting("snapshot_count")), CATCH_UP_ENTRIES)
-        with ThreadPoolExecutor(WRITERS) as pool:
-            list(pool.map(lambda _: _fill_log(leader.address, entries // WRITERS + 1, 0), range(WRITERS)))
-
     def large_writes(self, node: Node, cluster: Cluster) -> None:
-        """So much that each member begins a new log file."""
-        _fill_log(node.address, SEGMENT_BYTES // LARGE_VALUE_BYTES, LARGE_VALUE_BYTES)
+        """So much that each member begins a new log file. The condition always fails, so the database does not grow."""
+        put = {"request_put": {"key": _coded("scratch"), "value": _coded("x" * LARGE_VALUE_BYTES)}}
+        never = {"key": _coded("scratch"), "result": "LESS", "target": "VERSION", "version": "0"}
+        with closing(_connected(node.address)) as line:
+            for _ in range(SEGMENT_BYTES // LARGE_VALUE_BYTES):
+                _ask(line, "kv/txn", {"compare": [never], "success": [put]})
 
     def digest(self, node: Node, cluster: Cluster) -> object:
         """The member's own revision and all of its keys, each with its revisions."""
@@ -159,9 +153,10 @@ class Etcd(System):
 class Client:
     """Reads are linearizable unless they are to be ``serializable``. A list is a JSON text, changed by compare-and-set."""
 
-    def __init__(self, address: str, *, serializable: bool = False) -> None:
+    def __init__(self, address: str, *, serializable: bool = False, padding: int = 0) -> None:
         self._line = _connected(address)
         self._serializable = serializable
+        self._padding = " " * padding
 
     def close(self) -> None:
         self._line.close()
@@ -170,7 +165,7 @@ class Client:
         return self._held(key, serializable=self._serializable)[0]
 
     def write(self, key: str, value: str) -> None:
-        _ask(self._line, "kv/put", {"key": _coded(key), "value": _coded(json.dumps(value))})
+        _ask(self._line, "kv/put", {"key": _coded(key), "value": self._stored(value)})
 
     def delete(self, key: str) -> None:
         _ask(self._line, "kv/deleterange", {"key": _coded(key)})
@@ -179,7 +174,7 @@ class Client:
         """Whether it took place, and the value found otherwise. A key that was never written, or is deleted, holds None."""
         if expected is None:
             return self._put_if(key, new, {"target": "VERSION", "version": "0"})
-        return self._put_if(key, new, {"target": "VALUE", "value": _coded(json.dumps(expected))})
+        return self._put_if(key, new, {"target": "VALUE", "value": self._stored(expected)})
 
     def append(self, key: str, value: str) -> int:
         """The length of the list with it."""
@@ -189,13 +184,16 @@ class Client:
             if self._put_if(key, new, {"target": "MOD", "mod_revision": revision})[0]:
                 return len(new)
 
+    def _stored(self, value: Any) -> str:
+        return _coded(json.dumps(value) + self._padding)
+
     def _held(self, key: str, *, serializable: bool = False) -> tuple[Any, str]:
         return _value(_ask(self._line, "kv/range", {"key": _coded(key), "serializable": serializable}))
 
     def _put_if(self, key: str, value: Any, condition: dict[str, str]) -> tuple[bool, Any]:
         transaction = {
             "compare": [{"key": _coded(key), "result": "EQUAL", **condition}],
-            "success": [{"request_put": {"key": _coded(key), "value": _coded(json.dumps(value))}}],
+            "success": [{"request_put": {"key": _coded(key), "value": self._stored(value)}}],
             "failure": [{"request_range": {"key": _coded(key)}}],
         }
         answer = _ask(self._line, "kv/txn", transaction)
@@ -209,15 +207,6 @@ def text_at(address: str, key: str) -> str | None:
     with closing(_connected(address, timeout_s=0.5)) as line:
         pairs = _ask(line, "kv/range", {"key": _coded(key)}).get("kvs", ())
     return next((base64.b64decode(pair["value"]).decode() for pair in pairs), None)
-
-
-def _fill_log(address: str, entries: int, size: int) -> None:
-    """With transactions whose condition fails, so that the database does not grow."""
-    put = {"request_put": {"key": _coded("scratch"), "value": _coded("x" * size)}}
-    never = {"key": _coded("scratch"), "result": "LESS", "target": "VERSION", "version": "0"}
-    with closing(_connected(address)) as line:
-        for _ in range(entries):
-            _ask(line, "kv/txn", {"compare": [never], "success": [put]})
 
 
 def _value(found: dict[str, Any]) -> tuple[Any, str]:

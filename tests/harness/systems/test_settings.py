@@ -23,7 +23,7 @@ def test_generated_plans_store_their_values_and_set_fixes_one():
 
 def test_a_plan_without_a_value_gets_the_default():
     system = system_of(Plan(system=SystemUsed("etcd")))
-    assert (system.setting("snapshot_count"), system.setting("bulk")) == ("100000", "no")
+    assert (system.setting("snapshot_count"), system.setting("padding")) == ("100000", "0")
 
 
 def test_every_value_of_a_range_or_choice_is_drawn():
