@@ -12,8 +12,10 @@ from harness.backends.boxes.private_files import boot_id, make_private
 from harness.checkers.roster import Roster
 from harness.checkers.transactions.dependencies import Dependencies
 from harness.checkers.transactions.witness import order_writes
+from harness.clients.context import open_system
 from harness.histories.events import TYPES, FormatError
 from harness.paxos.planning import with_planted_bug
+from harness.systems.system import System
 from nemesis.faults.messages import Tally
 from nemesis.links import _ON_MESSAGES, evidence_of
 from nemesis.plan import Plan
@@ -34,6 +36,10 @@ STAGES = tuple(sorted(_ON_MESSAGES, key=lambda name: _ON_MESSAGES[name].stage))
 STAYS_BROKEN = frozenset({"kill", "power", "pause", "partition"})
 """Kinds that always disable their targets; see ``Steps.disables``."""
 LONGEST_LOG = 4 << 20
+
+
+def opened(plan_text: bytes) -> tuple[Plan, System]:
+    return open_system(plan_text)[:2]
 
 
 def has_legal_order(found: Dependencies, kinds: int) -> bool:

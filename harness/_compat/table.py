@@ -125,6 +125,7 @@ NAMES = {
     "harness.checkers.transactions.levels": _now_in("harness._compat.retired", "ONLY_DIRTY"),
     "harness.checkers.transactions.witness": _now_in("harness._compat.retired", "ROUNDS has_legal_order"),
     "harness.clients.black_box": {"ForeignClients": "BlackBoxClients"},
+    "harness.clients.processes": _now_in("harness._compat.retired", "opened"),
     "harness.commands.matrix": _now_in("harness.commands.matrix_output", "FEW PLAIN_EVERY_S SLIPS"),
     "harness.commands.options": _now_in("harness._compat.retired", "deployment_for note_changes")
     | _now_in("harness.search.time_limit", "LOAD_S loading"),
