@@ -72,6 +72,8 @@ trust, as you would any Python file.
 CLASSES = {
     "System": "How your nodes start and how clients talk to them. See [your system](../your-system.md).",
     "Image": "A container image, with the options that `docker run` would get.",
+    "Between": "`Between(lowest, highest, default=None)`: a setting whose number [varies between runs](../coverage.md).",
+    "OneOf": "`OneOf(*values)`: a setting whose choice varies between runs.",
     "Refused": "Raise it in a client if the operation certainly had no effect.",
     "Workload": "What clients do, and the model that checks it. See [workloads](../workloads.md).",
     "Checker": "Your own check of a run. Its method `check(run)` gets a `Recording`, described below.",
