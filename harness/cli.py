@@ -178,7 +178,6 @@ def _code_of(error: BaseException) -> int:
 
 
 def _explain(error: BaseException, code: int) -> None:
-    """Say on standard error what went wrong."""
     if isinstance(error, click.ClickException):
         error.show()
     elif code == EXIT_INTERRUPTED:

@@ -237,7 +237,6 @@ def _members(plan: Plan) -> Iterator[str]:
 
 
 def is_name(text: str) -> bool:
-    """Whether runs may be kept under that name."""
     return _NAME.fullmatch(text) is not None
 
 

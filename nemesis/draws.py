@@ -30,7 +30,6 @@ def between(draw: Draw, lowest: int, highest: int) -> int:
 
 
 def choice(draw: Draw, items: Sequence[T]) -> T:
-    """One of the items (at least one)."""
     return items[below(draw, len(items))]
 
 

@@ -24,8 +24,6 @@ class EndsTheRun(Exception):
 
 
 class AgentView(msgspec.Struct, frozen=True):
-    """What the nemesis knows about a node."""
-
     id: int
     name: str
     role: str

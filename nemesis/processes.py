@@ -259,8 +259,6 @@ def _watch(victims: Iterable[Victim], shows: Callable[[str], bool]) -> Evidence:
 
 
 class _Stutter:
-    """One stutterer process and its victim."""
-
     def __init__(self, victim: Victim, running: float, period_ns: int) -> None:
         self.victim = victim
         pid = victim.process.pid

@@ -72,7 +72,6 @@ class Scheduler:
         return self._due[0][0] if self._due else None
 
     def advance(self, now_ns: int) -> None:
-        """Begin and end all faults that are due."""
         while self._due and self._due[0][0] <= now_ns:
             _, edge, index = heapq.heappop(self._due)
             if edge == BEGIN:

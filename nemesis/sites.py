@@ -46,8 +46,6 @@ class Sighting(NamedTuple):
 
 @runtime_checkable
 class SiteHost(Protocol):
-    """A backend that observes file and log sites."""
-
     def sites_seen(self) -> list[Sighting]:
         """What the nodes have reached since the previous call. The first call starts the survey."""
 
@@ -153,6 +151,5 @@ class SiteWatcher:
             seen[node, site] = 1
 
     def sites_seen(self) -> list[Sighting]:
-        """See ``SiteHost``."""
         seen, self._seen = self._seen or {}, {}
         return [Sighting(node, site, times) for (node, site), times in seen.items()]

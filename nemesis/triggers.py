@@ -102,8 +102,6 @@ class TriggerError(ValueError):
 
 
 class Trigger(msgspec.Struct, frozen=True):
-    """A parsed trigger."""
-
     kind: str
     nth: int = 1
     role: str = ""
@@ -191,7 +189,6 @@ class Triggers:
             self.add(fault, text)
 
     def add(self, fault: int, text: str) -> None:
-        """Count events for this trigger from now on."""
         trigger = parse_trigger(text)
         self._waiting.setdefault(trigger.kind, {})[fault] = trigger
         self._left[fault] = trigger.nth

@@ -42,8 +42,6 @@ class Cluster(msgspec.Struct, frozen=True):
 
 
 class Campaign(msgspec.Struct, frozen=True):
-    """campaign.json."""
-
     runs: int
     events: int
     commands: int
@@ -76,8 +74,6 @@ class Campaign(msgspec.Struct, frozen=True):
 
 @dataclass
 class Strategy:
-    """What became of the schedules of one strategy."""
-
     name: str
     runs: int = 0
     failures: int = 0

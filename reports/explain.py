@@ -65,8 +65,6 @@ class Letters:
 
 @dataclass
 class _Slot:
-    """What is known of one slot."""
-
     proposed: dict[Ballot, str] = field(default_factory=dict)
     votes: dict[tuple[Ballot, str], set[str]] = field(default_factory=dict)
     learned: dict[str, tuple[str, Ballot | None]] = field(default_factory=dict)

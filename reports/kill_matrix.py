@@ -51,8 +51,6 @@ class BugRow:
 
 @dataclass(frozen=True)
 class HarmlessRow:
-    """A change that breaks nothing and must survive."""
-
     id: str
     about: str
     why: str
@@ -80,7 +78,6 @@ class KillMatrix:
 
 
 def write_kill_matrix_page(matrix: KillMatrix, path: Path) -> Path:
-    """Write the page to ``path``."""
     write_page(path, kill_matrix_html(matrix))
     return path
 

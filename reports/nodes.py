@@ -10,7 +10,7 @@ from reports.wording import joined
 
 MOMENTS_AT_MOST = 80
 LINES_AT_MOST = 12
-"""Of a moment."""
+"""The most lines shown for one moment."""
 
 
 @dataclass(frozen=True)

@@ -49,8 +49,6 @@ Part = TypeVar("Part")
 
 @dataclass(frozen=True)
 class Finding:
-    """A violation, ready to be shown."""
-
     check: str
     violation: Violation
     when: str

@@ -92,8 +92,6 @@ class Step:
 
 @dataclass(frozen=True)
 class Band:
-    """A fault on a lane."""
-
     x: float
     y: float
     height: float

@@ -39,7 +39,6 @@ def windowed_quantiles(times_ns: Ints, values: Floats, duration_ns: int, width_n
 
 
 def windowed_counts(times_ns: Ints, duration_ns: int, width_ns: int) -> Ints:
-    """How many times fall into each window."""
     windows = max(1, -(-duration_ns // width_ns))
     return np.bincount(np.clip(times_ns // width_ns, 0, windows - 1), minlength=windows).astype(np.int64)
 

@@ -109,8 +109,6 @@ def _silence(edges: Any, fault: FaultResult, duration_ns: int) -> str:
 
 @dataclass(frozen=True)
 class Coverage:
-    """What the test itself covered."""
-
     functions: tuple[tuple[str, tuple[int, ...]], ...]
     """(function, operations by outcome in the order of OUTCOMES)"""
     inside: int

@@ -45,7 +45,6 @@ class Sample:
 
 
 def sample(model: RunModel) -> Sample:
-    """The operations that a page shows."""
     table = model.operations
     ok = (table["outcome"] == "ok").to_numpy(np.bool_)
     latency = table["latency_ns"].to_numpy(np.int64)

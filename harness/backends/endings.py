@@ -16,7 +16,6 @@ SAID_LINES = 5
 BUG_LINES = 100
 """How many are searched for the system's ``bug_line``, which a stack trace may follow."""
 CRASHES = frozenset(-one for one in (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGILL, signal.SIGFPE))
-"""The exit codes of processes that crashed."""
 
 
 def exit_evidence(code: int | None, lines: list[str], bug_line: str, process: str) -> Evidence:

@@ -22,7 +22,6 @@ from nemesis.links import Links
 from nemesis.port import Evidence, LinkRule
 
 SWITCHBOARD_ADDRESS = 0xFFFF_FFFE
-"""The proxy's own address in frames."""
 ANSWER_S = 30.0
 Message = TypeVar("Message")
 

@@ -50,7 +50,6 @@ class Member:
         self.role = role
         self.incarnation = 0
         self.alive = False
-        """Its process was started and has not been reaped."""
         self.victim: Victim | None = None
         self.expected_to_die = False
         self.exit_code: int | None = None
@@ -68,7 +67,6 @@ class RealTimeBackend(Generic[AnyMember]):
     """The part of ``contract.Backend`` that real-time backends share. ``directory``: where the run is recorded."""
 
     death_s: ClassVar[float] = 30.0
-    """Longest wait for a killed process to be reaped."""
     switch_log: ClassVar[str]
     """The name of the message proxy's log file in logs/."""
 
@@ -242,7 +240,6 @@ class RealTimeBackend(Generic[AnyMember]):
         return self._call("links_so_far", fault)
 
     def network(self) -> Evidence:
-        """The message proxy's counters so far."""
         return self._call("counters")
 
     def _call(self, word: str, *arguments: Any) -> Evidence:

@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-"""Where the packages of this project stand."""
+"""The directory that contains this project's packages."""
 
 
 def python(module: str) -> list[str]:

@@ -71,7 +71,6 @@ class Call(msgspec.Struct, gc=False):
         return f"{self.f} {self.key} (client {client_name(self.process)}, operation {self.seq})"
 
     def as_dict(self) -> dict[str, Any]:
-        """For ``Violation.operations``."""
         return {
             "index": self.index,
             "process": self.process,
@@ -105,7 +104,6 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
     command: Command
     operation: OperationName
     chosen: Chosen
-    """The value that it is part of."""
     call: Call | None
     """The operation that sent it; None: no client requested it."""
     applied: tuple[Learner, AgentEvent] | None

@@ -35,15 +35,15 @@ class Outcome(msgspec.Struct, frozen=True, gc=False):
     """What a command must answer; a write, for one, nothing that could differ."""
 
     value: Any = None
-    """Of a read, and of a multi."""
+    """The result of a read or a multi."""
     applied: bool | None = None
-    """Of a compare-and-set."""
+    """Whether a compare-and-set swapped."""
     seen: Any = None
     """The value that a compare-and-set found, the length after an append."""
 
 
 _DONE = Outcome()
-"""Of what answers nothing that could differ."""
+"""The result of operations that return no information."""
 
 
 class KeyValueModel:

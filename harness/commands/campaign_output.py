@@ -21,7 +21,6 @@ SITUATIONS_AT_MOST = 5
 
 
 def campaign_summary(result: CampaignResult) -> dict[str, Any]:
-    """For --json."""
     same = ("runs", "events", "commands", "failures", "digest", "wall_s", "interrupted", "trouble", "strategies")
     return {
         "verdict": result.verdict,

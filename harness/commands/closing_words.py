@@ -39,7 +39,6 @@ def worse(codes: tuple[int, ...]) -> int:
 
 
 def words(store: Path, run: int, simulated: int) -> list[str]:
-    """The lines to print."""
     lines = ["Summary", _line(run, "Real processes", lambda: _of_run(run, read_results(store / REAL)))]
     if run != EXIT_INTERRUPTED:
         lines.append(_line(simulated, "Simulator", lambda: _of_campaign(store / SIMULATED / "campaign.json")))

@@ -31,8 +31,6 @@ _PR_SET_PDEATHSIG = 1
 
 
 class Finding(msgspec.Struct, frozen=True):
-    """What one probe found."""
-
     name: str
     ok: bool
     required: bool

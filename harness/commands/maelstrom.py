@@ -108,7 +108,6 @@ class MaelstromCommand(click.Command):
 
 
 def note(text: str) -> None:
-    """Beside what was asked for."""
     click.echo(f"note: {text}", err=True)
 
 

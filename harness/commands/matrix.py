@@ -192,7 +192,6 @@ def _systems(
 
 
 def _gate(options: Options, names: list[str] | None, watch: Watch | None) -> int:
-    """Every recorded bug is killed again."""
     from harness.paxos.mutation.gate import gate
     from harness.paxos.mutation.record import read_recorded
 
@@ -325,7 +324,6 @@ def _confirm(result: MatrixResult, options: Options) -> int:
 
 
 def _compare(result: MatrixResult, options: Options) -> int:
-    """The portfolio with its rivals."""
     from harness.paxos.mutation.power import compare_all, exit_code
 
     compared = compare_all(result.trials)

@@ -86,7 +86,7 @@ def time_text(seconds: float) -> str:
 
 
 def short(name: str, own: Path | None) -> str:
-    """Without the name of the only file it can be of."""
+    """Omit the file name if there is only one file."""
     return name.replace(f"{own}:", "")
 
 
@@ -188,7 +188,6 @@ def fate(row: MatrixRow) -> str:
 
 
 def sentence_of(result: MatrixResult) -> str:
-    """One sentence."""
     from harness.paxos.mutation.trial import is_equivalent
     from paxos_impl.mutants.registry import find
 

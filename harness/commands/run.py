@@ -141,7 +141,6 @@ def command(as_json: bool, **options: Any) -> int:
 
 
 def summary(results: Results, directory: Path) -> dict[str, Any]:
-    """What `--json` says of a judged run."""
     return {
         "verdict": results.verdict,
         "exit_code": results.exit_code,

@@ -10,17 +10,17 @@ from harness.histories.events import READS, Event, Nothing, is_transaction
 from harness.histories.irregular import Irregular
 
 ECHOES = frozenset({"write", "delete", "add", "enqueue", "append", "cas", "inc", "dec"})
-"""Functions whose completion repeats what was asked. Of all others, also those of a user's own model, its value is the answer,
-and what was asked stays as it was."""
+"""Functions whose completion repeats the request. For all others, including a user's own, the completion's value is the
+result."""
 
 
 def take_answer(
     op: Op, event: Event, nothing: Nothing, completed_value: bool, note: Callable[[str], None], regular: bool = False
 ) -> str:
-    """Put the answer of a completion into its operation. Returns what is wrong with it, or nothing.
+    """Store a completion's result in its operation. Returns an error message if it does not fit.
 
-    ``completed_value``: where it names another value than the invocation did, it is the one that counts (as in Jepsen's
-    histories). ``regular``: the event came from a fast path, so any other value raises Irregular; it may be a status.
+    ``completed_value``: a completion's value overrides the invocation's, as in Jepsen. ``regular``: the event came from a
+    fast path, so a different value raises Irregular, because it may be a status.
     """
     f, value = op.f, event.value
     if f == "read":
@@ -33,7 +33,9 @@ def take_answer(
         op.result = loose(value) if nothing == "unknown" and value is not None else value
         return wrong
     if f == "drain" and not isinstance(value, (tuple, frozenset, type(None))):
-        value = () if str(value).startswith(":") else (value,)  # :exhausted, where each value came out by a dequeue
+        value = (
+            () if str(value).startswith(":") else (value,)
+        )  # :exhausted, when each value was returned by its own dequeue
     if f not in ECHOES:
         op.result = None if op.key is not None and value == op.key else value
         return ""
@@ -61,7 +63,7 @@ def take_answer(
 
 
 def other_steps(asked: Any, answered: Any) -> str:
-    """How the steps that a transaction answers differ from those it was asked for, if they do: function, key, value written."""
+    """How a transaction's completed steps differ from the requested ones in function, key or written value, if they do."""
     if not asked or not answered or not is_transaction(asked) or not is_transaction(answered):
         return ""
     if len(asked) != len(answered):
@@ -78,12 +80,12 @@ def other_steps(asked: Any, answered: Any) -> str:
 
 
 def _plain(step: tuple[Any, ...]) -> tuple[Any, ...]:
-    """``:w`` and ``write`` are one function."""
+    """Normalise the function, so that ``:w`` equals ``write``."""
     return (str(step[0]).removeprefix(":")[:1], *step[1:])
 
 
 def loose(steps: Any) -> Any:
-    """The steps of a transaction, where a read of nothing tells nothing."""
+    """A transaction's steps, with reads of nil treated as unknown."""
     if not isinstance(steps, tuple):
         return UNKNOWN if steps is None else steps
     return tuple(

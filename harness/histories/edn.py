@@ -27,7 +27,7 @@ _ESCAPES = {"n": "\n", "t": "\t", "r": "\r", '"': '"', "\\": "\\", "b": "\b", "f
 
 
 class _Incomplete(Exception):
-    """A form goes on in the next piece; at which token it begins, if that is told."""
+    """A form continues in the next chunk. It may carry the index of its first token."""
 
     def __init__(self, at: int = 0) -> None:
         super().__init__(at)
@@ -35,7 +35,7 @@ class _Incomplete(Exception):
 
 
 class _Bad(Exception):
-    """Something that is no EDN, at a token."""
+    """Invalid EDN at a token."""
 
     def __init__(self, token: int, what: str) -> None:
         super().__init__(what)
@@ -46,7 +46,7 @@ _atoms: dict[str, Any] = {"nil": None, "true": Truth.TRUE, "false": Truth.FALSE}
 
 
 def _atom(token: str) -> Any:
-    """The value of a token that is no bracket; small ones are remembered."""
+    """The value of a non-bracket token. Short ones are cached."""
     if token in _atoms:
         return _atoms[token]
     first = token[0]
@@ -75,7 +75,6 @@ def _escaped(found: re.Match[str]) -> str:
 
 
 def _character(name: str) -> str:
-    """``\\a``, ``\\newline``, ``\\u0041``"""
     if len(name) == 5 and name[0] == "u":
         return chr(int(name[1:], 16))
     return {"newline": "\n", "space": " ", "tab": "\t", "return": "\r"}.get(name, name)
@@ -99,7 +98,7 @@ def _other_number(token: str) -> Any:
 
 
 def parse(tokens: list[str], at: int) -> tuple[Any, int]:
-    """The form that begins at a token, frozen unless it is a map, and where the next begins. Raises _Incomplete or _Bad."""
+    """(form, index of the next token). The form is frozen unless it is a map. Raises _Incomplete or _Bad."""
     if at >= len(tokens):
         raise _Incomplete
     token = tokens[at]
@@ -129,7 +128,7 @@ def parse(tokens: list[str], at: int) -> tuple[Any, int]:
 
 
 def _before_form(tokens: list[str], at: int) -> int:
-    """Past what only stands in front of a form: a discarded one, metadata (``^:m``, ``^{…}``), a tag (or ``#`` of ``#"…"``)."""
+    """Skip the prefixes of a form: a discarded form, metadata (``^:m``, ``^{…}``), or a tag (including ``#`` of ``#"…"``)."""
     token = tokens[at]
     if token in ("#_", "^"):
         return parse(tokens, at + 1)[1]
@@ -139,7 +138,7 @@ def _before_form(tokens: list[str], at: int) -> int:
 
 
 def read_value(text: str) -> Any:
-    """The one form in a text; a text that is not just one form stands for itself."""
+    """The single form in a text, or else the text itself."""
     tokens = _TOKEN.findall(text)
     try:
         value, end = parse(tokens, 0)
@@ -149,12 +148,11 @@ def read_value(text: str) -> Any:
 
 
 def _frozen(value: Any) -> Any:
-    """Of what ``parse`` gives, only maps are not frozen yet."""
     return freeze(value) if type(value) is dict else value
 
 
 def _flat_map(tokens: list[str], at: int, wanted: Container[str]) -> tuple[dict[Any, Any], int]:
-    """``parse`` of a map, of which ``wanted`` fields are needed; quick if only vectors of atoms are nested in it."""
+    """Parse a map's ``wanted`` fields. This is fast if it nests only vectors of atoms."""
     try:
         end = tokens.index("}", at)
     except ValueError:
@@ -190,11 +188,9 @@ def forms(
     carry: bytes = b"",
     line: int = 1,
 ) -> Iterator[tuple[dict[Any, Any], int]]:
-    """Every map at the top (or in a vector or list there), with the number of the line it begins at.
+    """Every top-level map, or map in a top-level vector or list, with its first line. Raises FormatError.
 
-    ``wanted``: the fields that are needed. ``carry``: what was read of the file already, and in which line that begins.
-
-    A form that is torn at the end of the file is told in ``notes`` and left out. Raises FormatError.
+    ``carry``: text that was already read, and its line. A form torn at the end of the file is skipped, with a note.
     """
     left: list[str] = []
     left_line = 0
@@ -252,7 +248,7 @@ def forms(
 
 
 class _Lines:
-    """Numbers of lines in a text, asked for in rising order."""
+    """Line numbers of ascending positions in a text."""
 
     def __init__(self, text: str, first: int) -> None:
         self.text, self.line, self.position = text, first, 0
@@ -264,7 +260,7 @@ class _Lines:
 
 
 def _maps(tokens: list[str], wanted: Container[str]) -> Iterator[tuple[int, dict[Any, Any]]]:
-    """Every map at the top, with the token it begins at. Raises _Incomplete with the token of the form that is not whole."""
+    """Every top-level map, with its first token. Raises _Incomplete with the first token of an unfinished form."""
     at = 0
     while at < len(tokens):
         start, token = at, tokens[at]
@@ -284,7 +280,7 @@ def _maps(tokens: list[str], wanted: Container[str]) -> Iterator[tuple[int, dict
 
 
 def _whole_line(text: str, wanted: Container[str]) -> list[dict[Any, Any]] | None:
-    """The maps on a line that holds nothing but whole maps (and brackets around all of them); None: it does not."""
+    """The maps on a line that has only complete maps, possibly in brackets; otherwise None."""
     tokens = [token for token in _TOKEN.findall(text) if token[0] != ";"]
     if "#_" in tokens or any(_open_string(token) for token in tokens):
         return None

@@ -29,7 +29,7 @@ _TYPES: dict[str, Any] = {
 
 
 class Layout:
-    """What stands between the values of a line, and which fields these are of."""
+    """The separators and field names of a line."""
 
     def __init__(self, exchanges: list[tuple[str, str]], fields: list[str]) -> None:
         self.exchanges = exchanges
@@ -43,11 +43,11 @@ class Layout:
         )
         self.decoder = msgspec.json.Decoder(struct)
         self.fits = re.compile("".join(rf"{re.escape(edn)}:?[^,\"{{}}]*+" for edn, _ in exchanges[:-1]) + r"\}$").match
-        """Whether a line may be laid out so."""
+        """Whether a line may have this layout."""
 
     @classmethod
     def of(cls, line: str, key_field: str | None) -> Layout | None:
-        """Of a line that holds one event; None if it is not laid out so simply."""
+        """The layout of a line with one event; None if it is not simple enough."""
         if line[:1] != "{" or line[-1:] != "}" or '"' in line:
             return None
         names = {f":{name}": name for name in ("type", "f", "process", "value", "time", "index")}
@@ -72,7 +72,7 @@ class Layout:
         return cls([*exchanges, ("}\n", f"{quote}]\n")], fields)
 
     def events(self, text: str, names: FunctionNames) -> list[Event] | None:
-        """The events of whole lines; None if one of them is not laid out like the others."""
+        """The events of complete lines; None if any line has another layout."""
         if '"' in text or "\\" in text:
             return None
         lines = text.count("\n")
@@ -85,7 +85,7 @@ class Layout:
                 text = text.replace(f"[{step} ", f'["{step}",')
         if "nil" in text:
             text = text.replace(" nil", " null").replace("[nil", "[null").replace(",nil,", ",null,")
-        if text.count(":") > text.count('[":'):  # a field that the first line had not, or a keyword as a value
+        if text.count(":") > text.count('[":'):  # a field that the first line lacked, or a keyword as a value
             return None
         try:
             events = cast("list[Event]", self.decoder.decode_lines(text.replace(" ", ",")))

@@ -52,14 +52,14 @@ def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
 
 
 def _text(value: Any) -> Any:
-    """A value, or what stands for a long one: its hash."""
+    """A value, or the hash that replaces a long one."""
     if isinstance(value, Mapping):
         return value.get("Value") or (f"#{value['Hash']}" if value.get("Hash") else value.get("Value", ""))
     return value
 
 
 def _operation(operation: Mapping[str, Any]) -> tuple[str, str, Any]:
-    """Function, key and value of a step of a transaction, of old reports and new ones."""
+    """(function, key, value) of a transaction step, in the old or the new report format."""
     kind = str(operation.get("Type", "")).removesuffix("-operation")
     part = operation.get(kind.capitalize()) or operation
     if kind in ("range", "get"):
@@ -69,7 +69,7 @@ def _operation(operation: Mapping[str, Any]) -> tuple[str, str, Any]:
 
 
 def _values(rows: list[Mapping[str, Any]]) -> dict[tuple[str, int], Any]:
-    """Key and revision -> what the key held from that revision on, as far as the answers tell."""
+    """(key, revision) -> the key's value from that revision on, as far as the replies show."""
     found: dict[tuple[str, int], Any] = {}
     for row in rows:
         output = row.get("Output") or {}
@@ -87,7 +87,7 @@ def _values(rows: list[Mapping[str, Any]]) -> dict[tuple[str, int], Any]:
 
 
 def _pairs(output: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
-    """What an answer tells of keys."""
+    """The key-value pairs in a reply."""
     yield from (output.get("Range") or {}).get("KVs") or ()
     yield from _told((output.get("Txn") or {}).get("Results") or ())
 
@@ -98,15 +98,14 @@ def _told(results: Iterable[Mapping[str, Any]]) -> Iterator[Mapping[str, Any]]:
 
 
 Request = tuple[str, str, Any, Any, dict[str, Any]]
-"""Function, key, what was asked, what was answered, and what else is known: of a compare-and-set whether it was ``applied`` and
-what it has ``seen``; whether it ``may_happen``, whatever the answer."""
+"""(function, key, argument, result, details). The details are a cas's ``applied`` and ``seen``, and ``may_happen``."""
 
 
 class _Requests:
     def __init__(self, rows: list[Mapping[str, Any]]) -> None:
         self.values = _values(rows)
         self.leased: dict[Any, dict[str, None]] = {}
-        """Lease -> keys that were ever put under it."""
+        """Lease -> every key that was ever attached to it."""
         for row in rows:
             for step in (row["Input"].get("Txn") or {}).get("OperationsOnSuccess") or ():
                 put = step.get("Put") or step
@@ -118,7 +117,7 @@ class _Requests:
         if asked.get("Range"):
             part = asked["Range"]
             if part.get("End") or part.get("Revision"):
-                return []  # several keys, or what a key held long ago
+                return []  # a range read, or a read at an old revision
             return [("read", part["Start"], None, _held(_pairs(output)), {})]
         if asked.get("LeaseRevoke"):
             keys = self.leased.get(asked["LeaseRevoke"].get("LeaseID"), {})
@@ -148,7 +147,7 @@ class _Requests:
 
 
 def _single(steps: list[Any], results: list[Any], *, may_happen: bool = False) -> list[Request]:
-    """What the steps of a transaction do to each key. Of several on one key, the last that changes it counts."""
+    """A transaction's effect on each key. The last step that changes a key counts."""
     found: dict[str, Request] = {}
     for place, step in enumerate(steps):
         f, key, value = _operation(step)
@@ -160,6 +159,6 @@ def _single(steps: list[Any], results: list[Any], *, may_happen: bool = False) -
 
 
 def _held(pairs: Iterator[Mapping[str, Any]]) -> Any:
-    """What a key held, by the answer; None if it was not there."""
+    """A key's value according to the reply; None if it did not exist."""
     pair = next(pairs, None)
     return None if pair is None else _text(pair["Value"])

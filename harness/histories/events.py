@@ -15,13 +15,13 @@ from harness.checkers.linearizability.history import UNKNOWN, freeze
 Fails = Literal["did-not-happen", "differed", "unknown"]
 """What a failed compare-and-set means: it did not run, it ran and found another value, or it may have taken effect."""
 Nothing = Literal["strict", "unknown"]
-"""What reading nothing means: there was nothing, or the client could not tell."""
+"""The meaning of a nil read: the key had no value, or the client does not know it."""
 
 MOST_NOTES = 20
 
 
 class FormatError(ValueError):
-    """A file that cannot be read: where, what was found, what was expected."""
+    """An unreadable file. The message says where, what was found and what was expected."""
 
     def __init__(self, path: Path | str, line: int, what: str) -> None:
         if len(what) > 3000:
@@ -38,15 +38,15 @@ class Event(msgspec.Struct, gc=False):
     f: str
     value: Any
     line: int = 0
-    """0: its block tells (``pairing.Block``)."""
+    """0 if it follows from the ``pairing.Block``."""
     time: int | None = None
     key: Any = None
     applied: bool | None = None
-    """Of a completed compare-and-set; None: not told."""
+    """Whether a completed compare-and-set swapped; None if the file does not say."""
     seen: Any = UNKNOWN
     """What a failed compare-and-set found, or the length that an append answered."""
     error: bool = False
-    """Of a failure: whether an error was told; then it did not run, in any format."""
+    """Whether a failure came with an error. In every format the operation then did not run."""
     index: int | None = None
 
 
@@ -84,38 +84,35 @@ ALIASES = {
 NO_CLIENTS = frozenset({":nemesis", "nemesis"})
 """Processes whose events are left out."""
 READS = frozenset({":read", ":r", "read", "r"})
-"""How the steps of a transaction that read are called."""
+"""The names of a transaction's read steps."""
 STEPS = READS | {":w", ":write", ":append", "w", "write", "append"}
-"""How the steps of a transaction are called."""
 TYPES = ("invoke", "ok", "fail", "info")
 NEMESIS = "nemesis"
-"""The process of events that tell of faults."""
+"""The process of fault events."""
 
 
 _UNSEEN = re.compile(r"\x1b\[[\d;]*m|[\x00-\x08\x0b-\x1f\x7f\u200b-\u200f\u2060\ufeff]")
 
 
 def tidy(word: Any) -> str:
-    """A word without what cannot be seen (colours of a terminal, zero-width characters), with wide letters as plain ones."""
+    """The word without terminal colours and zero-width characters, and with full-width letters as ASCII."""
     text = str(word)
     return text.strip() if text.isascii() and text.isprintable() else _UNSEEN.sub("", normalize("NFKC", text)).strip()
 
 
 IGNORED = "ignore"
-"""What a function is called whose operations are left out."""
+"""The function name that drops its operations."""
 
 
 class FunctionNames(dict[Any, str]):
-    """A function as it is written (``:compare-and-set``, ``GET``, ``compareAndSet``) -> its name here.
+    """Maps a function as written (``:compare-and-set``, ``GET``, ``compareAndSet``) to its canonical name.
 
-    ``own``: names of the user's, which count first; ``ignore`` leaves the operations out. What nobody knows stays as it is
-    written.
+    The user's ``own`` names come first, and ``ignore`` drops the operations. Unknown names are kept as they are.
     """
 
     def __init__(self, own: Mapping[str, str] | None = None) -> None:
         super().__init__()
         self.own = {str(name).removeprefix(":"): meant.removeprefix(":") for name, meant in (own or {}).items()}
-        """Name in the file -> name here."""
 
     def __missing__(self, token: Any) -> str:
         written = tidy(token).removeprefix(":")
@@ -130,7 +127,7 @@ KNOWN_FUNCTIONS = frozenset(ALIASES.values()) | frozenset(
     {"read", "write", "cas", "append", "delete", "txn", "add", "enqueue", "dequeue", "drain", "transfer"}
     | {"generate", "send", "poll", "watch", "leader", "assign", "subscribe"}
 )
-"""Functions that are meant however they are capitalized."""
+"""Functions that are recognised in any capitalisation."""
 
 
 def is_transaction(value: Any) -> bool:

@@ -9,14 +9,14 @@ from harness.checkers.linearizability.history import NEVER, Op
 from harness.histories.events import Event
 
 _ENDS = {"kill": "start", "pause": "resume", "start": "stop", "partition": "heal", "strobe": "reset", "bump": "reset"}
-"""How a fault begins -> how it ends, where that is no ``stop``."""
+"""A fault's starting event -> its ending event, unless that is ``stop``."""
 _STOPS = re.compile(r"^(stop|heal|recover|resume|reset|fast|repair|end)(-|$)")
 _HARMLESS = re.compile(r"^(check|read|noop|final|log|sleep|wait|shrink|grow|join|compact|defrag)")
-"""What a nemesis does that disturbs nobody, or that has no end of its own."""
+"""Nemesis events that disturb nothing, or have no end."""
 
 
 class Faults:
-    """Collects what the nemesis did; each fault is told twice, when it was asked for and when it was done."""
+    """Collects the nemesis's events. Each appears twice, as an invocation and a completion."""
 
     def __init__(self) -> None:
         self._events: list[tuple[int, str]] = []
@@ -25,7 +25,7 @@ class Faults:
         self._events.append((at, str(event.f).removeprefix(":").replace("_", "-").lower()))
 
     def windows(self) -> list[tuple[int, int, str]]:
-        """From when to when which fault was on."""
+        """(begin, end, name) of each fault."""
         kills = any(name.startswith("kill") for _, name in self._events)
         found: list[tuple[int, int, str]] = []
         since: dict[str, int] = {}

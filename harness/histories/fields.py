@@ -23,7 +23,8 @@ _RETURN = "end finish complete completion stop return response received"
 
 
 def _moments(words: str) -> str:
-    """``start`` -> ``startat starttime … start started``: names of a moment; the plainest last, which may mean an answer."""
+    """Names for a timestamp: ``start`` -> ``startat starttime … start started``. The plainest, which may mean a result,
+    come last."""
     stems = words.split()
     past = [f"{word}d" if word.endswith("e") else f"{word}ed" for word in stems]
     return " ".join([name + end for end in ("at", "time", "timestamp", "ts", "on", "") for name in [*stems, *past]])
@@ -63,13 +64,13 @@ ROLES: dict[str, str] = {
     "new": "new newval swap desired to",
     "id": "id opid operationid requestid callid",
 }
-"""Role -> names that a field in it goes by, the most telling first. Beside an ``end``, a ``return`` is the answer."""
+"""Role -> its field names, the least ambiguous first. Next to an ``end``, a ``return`` is the result."""
 SPELLED = {name: role for role, names in ROLES.items() for name in [role, *names.split()]} | {
     "start": "call",
     "found": "found",
     "op": "f",
 }
-"""What ``--fields`` takes on its left side."""
+"""The roles that ``--fields`` accepts."""
 REPLIES = frozenset(
     {"output", "out", "response", "result", "reply", "resp", "res", "answer", "return", "ret", "outcome"}
 )
@@ -98,7 +99,7 @@ _CAMEL_UNIT = re.compile(r"(?<=[a-z\d])(Ns|Us|Ms|Nanos|Micros|Millis|Seconds|Nan
 _ALSO_ANSWERS = frozenset(
     {"return", "ret", "returned", "received", "response", "request", "requested", "sent", "from", "done"}
 )
-"""Names of moments that may as well stand for what was asked or answered."""
+"""Timestamp names that may also mean an argument or a result."""
 
 
 class Fields(msgspec.Struct):
@@ -106,9 +107,9 @@ class Fields(msgspec.Struct):
 
     names: dict[str, str]
     units: dict[str, int]
-    """Of times: nanoseconds in one of their units, where the name tells it."""
+    """Time field -> nanoseconds per unit, if its name includes the unit."""
     more: dict[str, list[str]] = {}
-    """Role -> further fields with that role. Those that the user wants ignored have the role ``ignore``."""
+    """Role -> further fields with that role. Fields that the user ignores have the role ``ignore``."""
 
     def all(self, role: str) -> list[str]:
         return [self.names[role], *self.more.get(role, ())] if role in self.names else []
@@ -121,7 +122,7 @@ class Fields(msgspec.Struct):
         return value
 
     def unknown(self, rows: Iterable[Mapping[str, Any]]) -> list[str]:
-        """The fields that hold something and have no role."""
+        """The non-empty fields without a role."""
         known = {*self.names.values(), *(name for names in self.more.values() for name in names)}
         return list(
             dict.fromkeys(name for row in rows for name in row if name not in known and row[name] not in (None, ""))
@@ -129,7 +130,7 @@ class Fields(msgspec.Struct):
 
     @property
     def whole_operations(self) -> bool:
-        """Whether a record holds a call and its return, or one of them and how long it took."""
+        """Whether a record has both call and return times, or one of them and a duration."""
         return len(self.names.keys() & {"call", "ret", "duration"}) >= 2
 
 
@@ -257,14 +258,14 @@ EVENT_TYPES: dict[str, str] = {
     }.items()
     for name in names.split()
 }
-"""Type of an event as it may be written -> as Jepsen writes it. An error leaves open whether the operation happened."""
+"""An event type as written -> Jepsen's type. An error leaves open whether the operation happened."""
 
 
 _FLAGS = frozenset({"ok", "success", "succeeded", "successful", "completedok"})
 
 
 def _fits(role: str, column: str, rows: Sequence[Mapping[str, Any]]) -> bool:
-    """Whether what stands in a column fits the role that its name suggests."""
+    """Whether a column's content fits the role that its name suggests."""
     values = [row[column] for row in rows if row.get(column) not in (None, "")]
     if role == "type":
         written = {plain(value) for value in values}

@@ -49,7 +49,7 @@ def check_file(
     encoding: str | None = None,
     level: str | None = None,
 ) -> CheckResult:
-    """Is the history in a file linearizable? PASS, FAIL with the operations that force it, or INCONCLUSIVE.
+    """Check whether the history in a file is linearizable: PASS, FAIL with the operations that prove it, or INCONCLUSIVE.
 
     ``init``: the first value of every key; ``ANY``: not known. ``nothing``: what reading nothing means; None: what it means to
     the tools of the format. Raises FormatError or OSError for a file that cannot be read, ValueError for a model that is
@@ -111,7 +111,7 @@ def _expect_same_verdict(stricter: Stream, asked: _Asked) -> None:
 
 
 class _Asked(NamedTuple):
-    """How a history is to be judged: the options of ``check_file``."""
+    """The options of ``check_file``."""
 
     model: str
     init: Any
@@ -123,7 +123,7 @@ class _Asked(NamedTuple):
 
 
 def _told_by_part(broken: Broken, stream: Stream, asked: _Asked) -> CheckResult | None:
-    """FAIL, if the part is judged without any assumption, which the rest of the history might contradict."""
+    """FAIL if that part is illegal without any assumption that the rest of the history could contradict."""
     notes = list(broken.part.notes)
     result = _judged(broken.part, stream, asked, whole=False)
     if result.verdict is not Verdict.FAIL or result.stats.get("notes", []) != notes:

@@ -28,9 +28,9 @@ from harness.histories.pairing import Block
 from harness.histories.task import Task
 
 PIECE = 1 << 18
-"""Small, so that a line that is not plain costs little."""
+"""Small, so that an irregular line costs little."""
 FIELDS = (":type", ":f", ":value", ":process", ":time", ":index")
-"""What is needed of a map, beside its key."""
+"""The fields that are needed, besides the key."""
 _WORD = r'[^\s,{}\[\]"#;\\()]++'
 _ITEMS = r'[^{}\[\]"#;\\()\n]++'
 _VECTOR = rf"\[(?:{_ITEMS})?\]"
@@ -52,7 +52,6 @@ def of_file(file: BinaryIO, path: Path | str, notes: list[str], *, key_field: st
 
 
 def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
-    """The events in a history. Raises FormatError."""
     begin = file.read(PIECE).removeprefix(BOM_UTF8)
     begin += file.readline()
     line = 1
@@ -74,7 +73,7 @@ def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
 
 
 def _full(file: BinaryIO, begin: bytes, line: int, task: Task) -> Iterator[Block]:
-    """The events of maps that may be written in any way EDN allows."""
+    """The events of maps in arbitrary EDN."""
     forms = edn.forms(file, task.path, task.notes, _EVERYTHING, carry=begin, line=line)
     maps = _operations(forms)
     first = next(maps, None)
@@ -136,19 +135,19 @@ _OTHER_FIELD = re.compile(
 
 
 def _is_event(form: dict[str, Any]) -> bool:
-    """Whether a map has the fields of an event, if bad ones."""
+    """Whether a map has an event's fields, valid or not."""
     if ":type" not in form:
         return ":process" in form or (":f" in form and not form.keys() & {":start", ":call", ":end", ":return"})
     return str(form[":type"]).removeprefix(":").lower() in TYPES or ":f" in form
 
 
 def _thawed(value: Any) -> Any:
-    """A keyword of a record as a word."""
+    """A keyword without its colon."""
     return value.removeprefix(":") if isinstance(value, str) else value
 
 
 def event_of(form: dict[str, Any], line: int, place: int, key: str, task: Task) -> Event | None:
-    """The event that a map is; None: it is neither of a client nor of the nemesis."""
+    """The map as an event; None if it belongs to neither a client nor the nemesis."""
     process = form.get(":process")
     if not isinstance(process, int):
         if process is None and ":type" not in form:
@@ -186,7 +185,7 @@ def event_of(form: dict[str, Any], line: int, place: int, key: str, task: Task) 
 
 
 def _apart(value: Any) -> tuple[Any, Any]:
-    """``{:key x, :value 1}`` as a key and its value; any other value as it is."""
+    """Split ``{:key x, :value 1}`` into key and value. Other values are unchanged."""
     if not isinstance(value, tuple) or not all(isinstance(pair, tuple) and len(pair) == 2 for pair in value):
         return None, value
     parts = {SPELLED.get(plain(name), "") if isinstance(name, str) else "": inner for name, inner in value}
@@ -205,7 +204,7 @@ def _number(form: dict[str, Any], name: str) -> int | None:
 
 
 def _operations(found: Iterator[tuple[dict[Any, Any], int]]) -> Iterator[tuple[dict[str, Any], int]]:
-    """The maps that are operations, also those in a field of a map (``{:history […]}``), with keywords as names of fields."""
+    """The operation maps, also inside ``{:history […]}``, with keywords as field names."""
     for form, line in found:
         if ":type" in form:
             yield form, line
@@ -217,7 +216,7 @@ def _operations(found: Iterator[tuple[dict[Any, Any], int]]) -> Iterator[tuple[d
 
 
 def _nested(form: dict[Any, Any]) -> list[dict[Any, Any]] | None:
-    """The operations that a map holds in one of its fields, if it does."""
+    """The operations in one of the map's fields, if any."""
     for name, value in form.items():
         if not isinstance(value, tuple):
             continue
@@ -237,7 +236,7 @@ _vector = msgspec.json.Decoder(Frozen)
 
 
 def quick_vector(token: str) -> Any:
-    """A vector of numbers, keywords and vectors of these, read as JSON after a few exchanges; any other in the usual way."""
+    """Parse a vector of numbers and keywords quickly by rewriting it as JSON, and any other vector as EDN."""
     if '"' not in token:
         text = _KEYWORD.sub(r'"\g<0>"', token).replace(",", " ").replace("nil", "null")
         try:
@@ -248,7 +247,7 @@ def quick_vector(token: str) -> Any:
 
 
 class _Values(dict[str, Any]):
-    """Token -> its value, frozen; small ones are remembered."""
+    """Token -> frozen value. Short ones are cached."""
 
     def __missing__(self, token: str) -> Any:
         if token[0] in "123456789" and token.isdecimal():
@@ -265,7 +264,7 @@ class _Values(dict[str, Any]):
 
 
 class _Lines:
-    """Plain maps, one a line, with the same fields in the same order; any others may stand between these."""
+    """Reads plain one-line maps with the same fields in the same order. Other maps may occur between them."""
 
     def __init__(self, fields: list[str], task: Task, first: str) -> None:
         other = rf"(?::(?!(?:{'|'.join(re.escape(name[1:]) for name in fields)})[ \t]){_WORD}[ \t]+{_PLAIN}[ \t,]*+)*+"
@@ -279,7 +278,7 @@ class _Lines:
 
     @classmethod
     def of(cls, text: bytes, fields: tuple[str, ...], task: Task) -> _Lines | None:
-        """For the first map of a text; None if that is not plain."""
+        """A reader for the layout of the text's first map; None if that is not plain."""
         first = next((line for line in text.splitlines() if line.strip() and line.lstrip()[:1] != b";"), b"")
         opened = re.match(_OPENING, line := first.decode(errors="replace"))
         if opened is None:
@@ -290,7 +289,7 @@ class _Lines:
         return cls(found, task, line)
 
     def read(self, data: bytes, line: int) -> tuple[Block, bytes]:
-        """The events of a piece, and what is left of it that must be read in full."""
+        """The events of a chunk, and the remainder that needs the full parser."""
         try:
             text = data.decode()
         except UnicodeDecodeError as error:
@@ -304,13 +303,13 @@ class _Lines:
         rows = self.pattern.findall(text)
         columns = list(zip(*rows, strict=True))
         if columns and not set(map(_type, set(columns[self.places[":type"]]) - {""})) <= set(TYPES):
-            return Block([]), data  # whoever looks at each map in full tells what is wrong
+            return Block([]), data  # the full parser reports the error
         if len(rows) == text.count("\n") + (not text.endswith("\n")) and not any(columns[-1]):
             return Block(self.events(columns), line), b""
         return self.mixed(text, rows, line)
 
     def mostly_alike(self, text: str, line: int) -> list[Event] | None:
-        """The events of a piece in which some lines are laid out otherwise, such as those of the nemesis, or with an error."""
+        """The events of a chunk in which a few lines have another layout, such as nemesis events or errors."""
         if self.layout is None:
             return None
         lines = [one for one in enumerate(text.split("\n"), line) if one[1].strip()]
@@ -338,7 +337,7 @@ class _Lines:
         return events
 
     def events(self, columns: list[tuple[str, ...]]) -> list[Event]:
-        """Of plain maps, whose fields stand in columns."""
+        """The events of plain maps, from their fields as columns."""
         if not columns:
             return []
         count = len(columns[0])
@@ -374,7 +373,7 @@ class _Lines:
         return events
 
     def mixed(self, text: str, rows: list[Any], line: int) -> tuple[Block, bytes]:
-        """The events of a piece in which some lines are not plain, up to one that does not hold whole maps."""
+        """The events of a chunk with irregular lines, up to the first line that has an incomplete map."""
         plain = iter(self.events(list(zip(*[row for row in rows if not row[-1]], strict=True))))
         found: list[Event] = []
         matched = iter(rows)

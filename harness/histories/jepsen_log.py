@@ -25,16 +25,16 @@ from harness.histories.task import Task
 LINE = re.compile(r"(?:^|\s-\s|\s)(\d+|:?nemesis)\s+:(invoke|ok|fail|info)\s+:([\w-]+)(?:[ \t]++(.*\S))?\s*$")
 _ROW = re.compile(r'"?(\d+|:?nemesis)(?:\.0+|E\+0+)?"?([;,\t|])"?:(?:invoke|ok|fail|info)\b')
 _CELL = re.compile(r'\t"(?=[^\t]*"")[^\t]+"\s*(?:\t|$)|^"')
-"""A cell in quotation marks, with those inside doubled; a text of Jepsen's has only the outer ones."""
+"""A quoted spreadsheet cell, with inner quotes doubled. Jepsen's own strings have only the outer ones."""
 _COLOURS = re.compile(r"\x1b\[[\d;]*m")
 _NOT_WHOLE = re.compile(r"(?:jepsen\.util.*|^[^\t]*[\t;,]\"?):(?:invoke|ok|fail|info)\b")
 """A line that should be an operation."""
 _HINT = ":hint"
-"""What some logs add behind a value, and is no error."""
+"""Some logs append this to a value. It is not an error."""
 
 
 def tells(head: str) -> bool:
-    """Whether a line is an operation; or, if none is among the first ones, whether they speak of Jepsen."""
+    """Whether the first lines contain an operation, or at least mention Jepsen."""
     lines = [line for line in head.split("\n") if line.strip()]
     if not lines:
         return False
@@ -44,7 +44,7 @@ def tells(head: str) -> bool:
 
 
 def _plain(line: str) -> str:
-    """A line as Jepsen writes it, also if a spreadsheet saved it as a row of a table."""
+    """The line as Jepsen wrote it, even if a spreadsheet saved it as a table row."""
     row = _ROW.match(line)
     if row is None or (row[2] == "\t" and not _CELL.search(line)):
         return _COLOURS.sub("", line) if "\x1b" in line else line
@@ -52,12 +52,11 @@ def _plain(line: str) -> str:
 
 
 def is_json(line: str) -> bool:
-    """Whether it is a line of a log written as JSON."""
     return line[:1] == "{" and '"message"' in line and ('"logger_name"' in line or '"level"' in line)
 
 
 def _message(line: str) -> str:
-    """What a line of a log says that is written as JSON."""
+    """The message of a JSON log line."""
     try:
         found = msgspec.json.decode(line)
     except msgspec.DecodeError:

@@ -8,17 +8,17 @@ from collections.abc import Iterator, Sequence
 from harness.histories.events import Event
 
 LOOK_AT = 200
-"""Events that are looked at to tell whether values bear keys; more, if nothing is asked in them (see ``begin``)."""
+"""The events inspected to detect keyed values; see ``begin``."""
 _ASKING = frozenset({"read", "dequeue", "acquire", "release"})
-"""Functions that are asked with no value."""
+"""Functions that are invoked without a value."""
 _TELLING = _ASKING | {"cas", "txn"}
-"""Functions whose invocations tell whether values bear keys."""
+"""Functions whose invocations reveal whether values are keyed."""
 _NO_VALUE = (None, (None, None))
 
 
 def values_bear_keys(events: Sequence[Event]) -> bool:
-    """Whether these values can only be ``[key value]``: all that is asked are pairs, reads with a pair that holds nothing, or
-    else compare-and-sets with ``[key [expected new]]`` or ``[key expected new]``."""
+    """Whether the values must be ``[key value]``: all arguments are pairs, and reads have ``[key nil]``, or
+    compare-and-sets have ``[key [expected new]]`` or ``[key expected new]``."""
     asked = [event for event in events if event.type == "invoke"]
     if not all(map(_may_bear_key, asked)):
         return False
@@ -40,8 +40,8 @@ def _may_bear_key(event: Event) -> bool:
 
 
 def begin(events: Iterator[Event]) -> list[Event]:
-    """The events that tell whether values bear keys: the first ones, and if these could be ``[key value]`` but nothing is
-    asked in them, all up to the first that asks (a test of sets may read only at its end)."""
+    """The first events, extended to the first revealing invocation if they could be keyed. A set test may read only at its
+    end."""
     first = list(itertools.islice(events, LOOK_AT))
     asked = [event for event in first if event.type == "invoke"]
     if all(_may_bear_key(event) and event.f not in _TELLING for event in asked):

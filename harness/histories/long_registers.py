@@ -31,22 +31,22 @@ _INVOKE, _OK, _FAIL, _INFO = range(4)
 
 
 class _Unusual(Exception):
-    """Something that the usual way must look at."""
+    """The history needs the general path."""
 
 
 class Broken(NamedTuple):
-    """A history that is not legal."""
+    """An illegal history."""
 
     part: History
-    """The operations on one key that already is not."""
+    """The operations on one illegal key."""
     counts: dict[str, Any]
-    """How much there is of what in all."""
+    """Statistics of the whole history."""
 
 
 def judge_registers(stream: Stream, init: Any, *, guessed: bool) -> CheckResult | Broken | None:
-    """PASS for a long legal history of registers, what breaks it for another, and None where the usual way must look.
+    """PASS for a legal register history, ``Broken`` for an illegal one, or None if the general path is needed.
 
-    ``init``: the first value of every key. ``guessed``: nobody said that these are registers.
+    ``init``: the initial value of every key. ``guessed``: the user did not name the model.
     """
     if len(stream.stored.parts[0].head) < HEAD:
         return None
@@ -65,7 +65,7 @@ def _judged(stream: Stream, init: Any, guessed: bool) -> CheckResult | Broken | 
         table.add(block.events)
     columns, counts = table.columns(init)
     if counts["failed"] and (stream.given.fails or stream.format.fails) != "did-not-happen":
-        return None  # what failed may have happened after all
+        return None  # a failed operation may have happened after all
     if len(ambiguous(columns)):
         return None
     notes = [*stream.task.notes, *([KEYS_IN_VALUES] if told else [])]
@@ -90,7 +90,7 @@ def _numbered(values: list[Any]) -> tuple[Ints, dict[Any, int]]:
 
 
 class _Paired(NamedTuple):
-    """The operations: where they begin and end among the events, how, and on which key; and when each event was."""
+    """The operations as columns: invocation and completion index, outcome and key; and the time of each event."""
 
     invoked: Ints
     ended: Ints
@@ -126,14 +126,14 @@ class _Table:
             self.indices.append(_rising([event.index for event in events]))
         values = [event.value for event in events]
         if self.in_values:
-            keys, values = map(list, zip(*values, strict=True))  # a pair each, or ValueError
+            keys, values = map(list, zip(*values, strict=True))  # raises ValueError unless each is a pair
             self.keys += keys
         else:
             self.keys += [event.key for event in events]
         self.values += values
 
     def columns(self, init: Any) -> tuple[Columns, dict[str, Any]]:
-        """What the zones judge, and how much of what there is."""
+        """The columns for the zone check, and statistics."""
         kinds, processes = np.concatenate(self.kinds), np.concatenate(self.processes)
         times = _whole(self.times)
         _whole(self.indices)
@@ -184,7 +184,7 @@ class _Table:
         return columns, counts
 
     def only(self, key: int) -> History:
-        """The operations on one key, given by its number. ``columns`` comes before."""
+        """The operations on the key with this number. Call ``columns`` first."""
         paired = self.paired
         history = History([], [])
         processes = np.concatenate(self.processes)
@@ -201,7 +201,7 @@ class _Table:
 
 
 def _rising(numbers: list[Any]) -> Ints | None:
-    """Times or indices that rise, as they nearly always do; None if there are none."""
+    """The times or indexes as an array, which must ascend; None if there are none."""
     if numbers[0] is None and numbers.count(None) == len(numbers):
         return None
     found = _numbers(numbers, len(numbers))
@@ -211,7 +211,7 @@ def _rising(numbers: list[Any]) -> Ints | None:
 
 
 def _whole(parts: list[Ints | None]) -> Ints | None:
-    """The parts of a column together; they must rise from one to the next, too."""
+    """Concatenate the parts of a column, which must ascend across parts too."""
     if all(part is None for part in parts):
         return None
     known = [part for part in parts if part is not None]
@@ -221,16 +221,16 @@ def _whole(parts: list[Ints | None]) -> Ints | None:
 
 
 def _pairs(kinds: Ints, processes: Ints) -> tuple[Ints, Ints]:
-    """Where each operation was invoked, and where it ended; -1: never."""
+    """The indexes of each operation's invocation and completion; -1 if it never completed."""
     few = processes.min() >= 0 and processes.max() < 1 << 15
-    order = np.argsort(processes.astype(np.int16) if few else processes, kind="stable")  # of short numbers in no time
+    order = np.argsort(processes.astype(np.int16) if few else processes, kind="stable")  # sorting int16 is much faster
     sorted_kinds, sorted_processes = kinds[order], processes[order]
     follows = np.append(sorted_processes[1:] == sorted_processes[:-1], False)
     """Whether the next event is of the same client."""
     invokes = sorted_kinds == _INVOKE
     answered = invokes & follows & np.append(~invokes[1:], False)
     if (invokes & follows & ~answered).any() or answered.sum() != (~invokes).sum():
-        raise _Unusual  # two in flight at once, or an end without a begin
+        raise _Unusual  # two operations in flight, or a completion without an invocation
     ended = np.full(len(order), -1, np.int64)
     ended[answered] = order[np.flatnonzero(answered) + 1]
     at = np.argsort(order[invokes], kind="stable")
@@ -238,7 +238,7 @@ def _pairs(kinds: Ints, processes: Ints) -> tuple[Ints, Ints]:
 
 
 def _clusters(keys: Ints, values: Ints, key_count: int, value_count: int, first: int) -> tuple[Ints, Ints, Any]:
-    """Each operation's value of its key as one number; of these numbers the key, and whether it is the first value."""
+    """A cluster number for each operation's (key, value); and for each cluster its key, and whether it is the initial value."""
     starts = np.arange(key_count) * value_count + first
     found, numbers = np.unique(np.concatenate((starts, keys * value_count + values)), return_inverse=True)
     initial = np.zeros(len(found), np.bool_)

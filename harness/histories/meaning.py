@@ -17,7 +17,7 @@ from harness.workloads.consistency import WEAK
 
 
 def parse_init(text: str | None) -> Any:
-    """``--init``: JSON, or EDN, or failing both the text itself; ``any``: not known."""
+    """Parse ``--init`` as JSON, then as EDN, then as plain text. ``any`` means unknown."""
     if text is None:
         return None
     try:
@@ -68,7 +68,7 @@ def _answers_number(op: Op) -> bool:
 
 
 def _answering_before(op: Op) -> Op:
-    """The same, where the answer is the number before it was changed."""
+    """The operation, if its result is the number before the change."""
     if not _answers_number(op):
         return op
     made = op.result + Counter.signs[op.f] * (1 if op.value is None else op.value)
@@ -95,7 +95,7 @@ def _first_values(history: History) -> list[Any]:
 
 
 def numbers_as_texts(history: History) -> History | None:
-    """The same, where numbers are written and texts of them read, or the other way round; None if it is not so."""
+    """The history with numbers and their strings unified, if one is written and the other read; otherwise None."""
     asked = {type(item) for op in history.ops if op.f != "read" for item in _items(op.value)}
     answered = {type(item) for op in history.ops if op.f == "read" for item in _items(op.result)}
     if (asked, answered) not in (({int}, {str}), ({str}, {int})):
@@ -111,7 +111,7 @@ def numbers_as_texts(history: History) -> History | None:
 
 
 def _items(value: Any) -> tuple[Any, ...]:
-    """The single values in an answer that may be a list."""
+    """The items of a result that may be a list."""
     items = tuple(value) if isinstance(value, (tuple, frozenset)) else (value,)
     return tuple(item for item in items if item is not None and item is not UNKNOWN)
 

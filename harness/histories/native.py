@@ -35,11 +35,11 @@ class NativeEvent(msgspec.Struct, omit_defaults=True):
     """One event of a history: an invocation, or its completion."""
 
     type: Literal["invoke", "ok", "fail", "info"]
-    """fail: surely did not happen; info: may have happened, now or later, or never."""
+    """fail: definitely did not happen; info: may have happened, or may happen later."""
     process: int | str
     """The client; one operation in flight. ``nemesis`` is left out."""
     f: str
-    """read, write, cas, delete, append, …: what the model knows."""
+    """A function of the model: read, write, cas, delete, append, …"""
     key: Any = None
     value: Any = None
     """Invoked: the value to write, [expected, new] of a cas. Completed: the value read, else the same."""
@@ -47,12 +47,12 @@ class NativeEvent(msgspec.Struct, omit_defaults=True):
     time_ns: int | None = None
     """Just before the first send, or when the answer was read. Without it, the order of lines counts."""
     intended_ns: int | None = None
-    """When the schedule wanted it sent."""
+    """When the operation was scheduled."""
     error: str | None = None
     node: int | str | None = None
-    """Who answered."""
+    """The node that answered."""
     applied: bool | None = None
-    """Of a completed cas: whether it took place. A failed one is ``ok`` with ``applied: false`` and ``seen``."""
+    """Whether a completed cas swapped. One that did not is ``ok`` with ``applied: false`` and ``seen``."""
     seen: Any = msgspec.UNSET
     """What a failed cas found; the length of the list after an append."""
     model: str | None = None
@@ -64,7 +64,6 @@ class NativeEvent(msgspec.Struct, omit_defaults=True):
 
 
 def schema() -> dict[str, Any]:
-    """JSON schema of one line."""
     return msgspec.json.schema(NativeEvent)
 
 
@@ -80,14 +79,14 @@ def events(file: BinaryIO, path: Path | str, notes: list[str], key_field: str | 
 
 
 PIECE = 1 << 18
-"""Small enough that its events stay in the cache of the processor while they are looked at."""
+"""Small enough for its events to stay in the processor's cache."""
 LOOK_AT = 100
-"""Lines that tell what the fields are called."""
+"""The lines inspected to infer the field names."""
 EXAMPLE = '{"type": "invoke", "process": 0, "f": "read", "key": "x", "value": null, "time_ns": 12}'
 
 
 def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
-    """The events in a file of JSON. A torn last one is told in ``notes``; anything else that is bad raises FormatError."""
+    """The events in a JSON file. A torn last line gets a note; any other bad line raises FormatError."""
     start = _lines(file)
     head = b"".join(start).removeprefix(BOM_UTF8)
     fields = None if task.careful else _event_fields(head, task)
@@ -105,7 +104,7 @@ def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
             block = Block(found, line)
         elif len(found := _decoded(piece, decoder)) == lines:
             block = Block([event for number, event in enumerate(found, line) if cleaner.clean(event, number)])
-        else:  # an empty or a bad line is among them
+        else:  # some line is empty or bad
             block = Block(list(_one_by_one(piece, line, decoder, cleaner)))
         _expect_regular(block.events, errors=fields.names["error"].encode() in piece)
         yield block
@@ -127,7 +126,7 @@ def _expect_regular(events: list[Event], *, errors: bool) -> None:
 
 
 def _decoded(piece: bytes, decoder: msgspec.json.Decoder[Any]) -> list[Event]:
-    """The events of whole lines; none if one of them is not as the decoder wants it."""
+    """The events of complete lines; empty if any line does not decode."""
     try:
         return decoder.decode_lines(piece)
     except (msgspec.DecodeError, UnicodeDecodeError):
@@ -139,13 +138,13 @@ def _lines(file: BinaryIO) -> list[bytes]:
 
 
 def _pieces(file: BinaryIO) -> Iterator[bytes]:
-    """What is left of a file, in whole lines."""
+    """The rest of the file, in chunks of complete lines."""
     while piece := file.read(PIECE):
         yield piece + file.readline()
 
 
 def _event_fields(head: bytes, task: Task) -> Fields | None:
-    """What the fields are called, if every line is one event; None: it must be looked at record by record."""
+    """The field names, if every line is one event; None if the file must be read record by record."""
     rows: list[dict[str, Any]] = []
     for line in head.splitlines():
         if not line.strip():
@@ -155,7 +154,7 @@ def _event_fields(head: bytes, task: Task) -> Fields | None:
         except (msgspec.DecodeError, UnicodeDecodeError):
             if not rows:
                 return None
-            continue  # told with its line by the one who reads on
+            continue  # reported later, with its line number
         if not isinstance(row, dict):
             return None
         rows.append(row)
@@ -190,17 +189,14 @@ _RECORDS = frozenset({"result", "expected", "new", "id", "ok", "duration", "foun
 
 
 def _struct(fields: Fields, *, plain: bool = False) -> type[msgspec.Struct]:
-    """An ``Event`` that is read from JSON, with the names that its fields have in this file.
-
-    ``plain``: only as every format gives it, so that nobody need look at it again.
-    """
+    """An ``Event`` type with this file's field names. ``plain``: accept only values that need no normalisation."""
     kinds = {"type": Literal["invoke", "ok", "fail", "info"], "process": int, "f": str, "value": Frozen, "key": Frozen}
     kinds |= {"time": int | None, "index": int | None, "applied": bool | None, "seen": Frozen} if plain else {}
     defaults = {"type": "", "f": "", "line": 0, "seen": UNKNOWN}
     names = Event.__struct_fields__
     columns: list[Any] = [(name, kinds.get(name, Any) if plain else Any, defaults.get(name)) for name in names]
     if plain:
-        columns[0] = ("type", kinds["type"])  # it must be there
+        columns[0] = ("type", kinds["type"])  # required
     ignored = {f"ignored_{at}": name for at, name in enumerate(fields.more[IGNORE])}
     return msgspec.defstruct(
         "JsonEvent",
@@ -212,7 +208,7 @@ def _struct(fields: Fields, *, plain: bool = False) -> type[msgspec.Struct]:
 
 
 class _Cleaner:
-    """Makes of what stood in the file events as every format gives them; most are so already."""
+    """Normalises decoded events. Most need no change."""
 
     def __init__(self, task: Task, fields: Fields, head: bytes) -> None:
         self.task = task
@@ -220,12 +216,12 @@ class _Cleaner:
         self.scale = scale_of([time.decode(errors="replace") for time in times], fields.units.get("time"))
 
     def are_plain(self, events: list[Event]) -> bool:
-        """Whether nothing is to be done for events of the plain types."""
+        """Whether these events need no normalisation."""
         names = self.task.names
         return self.scale == 1 and all(f and names[f] == f for f in {event.f for event in events})
 
     def clean(self, row: Event, line: int) -> bool:
-        """Make it an event; whether it is one of a client or the nemesis."""
+        """Normalise the event. Returns whether it belongs to a client or the nemesis."""
         process, task = row.process, self.task
         row.type = tidy(row.type).removeprefix(":").lower()
         if process is None and not row.f and row.type == "info":
@@ -265,7 +261,7 @@ _TYPES = frozenset(TYPES)
 
 
 def _one_by_one(piece: bytes, line: int, decoder: msgspec.json.Decoder[Any], cleaner: _Cleaner) -> Iterator[Event]:
-    """The events of lines among which there are empty or bad ones."""
+    """Decode line by line, because some are empty or bad."""
     task = cleaner.task
     for number, text in enumerate(piece.splitlines(keepends=True), line):
         if not text.strip():
@@ -284,11 +280,11 @@ def _one_by_one(piece: bytes, line: int, decoder: msgspec.json.Decoder[Any], cle
 
 
 _BETWEEN = re.compile(r"(?:[\s,\[\]]|//[^\n]*(?:\n|$)|#[^\n]*(?:\n|$))*")
-"""What stands between objects; lines of remarks too, as people add them."""
+"""Separators between objects, including comment lines."""
 
 
 def rows_of_text(pieces: Iterable[bytes], task: Task) -> Iterator[records.Row]:
-    """Every record in a text of JSON: one a line, in arrays, in maps that hold one, over several lines."""
+    """Every record in a JSON text: one per line, in arrays, in a map with an array, or spread over several lines."""
     data = b"".join(pieces)
     try:
         text = data.decode()
@@ -324,7 +320,7 @@ def rows_of_text(pieces: Iterable[bytes], task: Task) -> Iterator[records.Row]:
 
 
 PYTHON = re.compile(r"[\s\[]*\{\s*'[^'\n]*'\s*:")
-"""How records begin that a Python program printed: names in single quotation marks."""
+"""The start of a record that Python printed, with single-quoted names."""
 
 
 def _of_python(text: str, task: Task) -> Iterator[records.Row]:
@@ -347,7 +343,7 @@ def _of_python(text: str, task: Task) -> Iterator[records.Row]:
 
 
 def _nested(found: Any) -> list[Any]:
-    """The records in a map that holds an array of them, or one for each client; else the one that it is."""
+    """The records in a map that has an array of them, or one array per client; otherwise the map itself."""
     if not isinstance(found, dict) or "type" in found:
         return [found]
     lists = {name: value for name, value in found.items() if isinstance(value, list) and _of_records(name, value)}
@@ -374,12 +370,12 @@ def _nested(found: Any) -> list[Any]:
 
 
 def _has(names: Iterable[str], *roles: str) -> bool:
-    """Whether one of these fields is, by its name, of one of the roles."""
+    """Whether any of these field names suggests one of the roles."""
     return any(SPELLED.get(without_unit(name)[0]) in roles for name in names)
 
 
 _WHOLE = ("history", "operations", "ops", "events")
-"""Names of what holds a history."""
+"""Names of fields that hold a whole history."""
 
 
 def _of_records(name: str, value: list[Any]) -> bool:

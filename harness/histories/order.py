@@ -16,16 +16,15 @@ Order = Literal["auto", "time", "index", "lines"]
 
 
 class Tally:
-    """Watches events go by: whether all have a time and an index, and whether these rise with the lines."""
+    """Tracks whether all events have a time and an index, and whether these ascend with the lines."""
 
     def __init__(self) -> None:
         self.times = self.indices = True
-        """Whether each event has one."""
         self.times_rise = self.indices_rise = True
         self.distinct = True
         """Whether the indices can all differ."""
         self.place = ""
-        """Where something ran backwards first."""
+        """Where the order first ran backwards."""
         self._time = self._index = -(1 << 200)
 
     def watch(self, blocks: Iterable[Block]) -> Iterator[Block]:
@@ -68,7 +67,7 @@ class Tally:
 
     @property
     def lines_hold(self) -> bool:
-        """Whether the order of lines stands although something contradicts it: the other one of time and index agrees."""
+        """Whether the line order wins because either time or index agrees with it."""
         return self.times and self.indices and self.distinct and (self.times_rise or self.indices_rise)
 
     def told_for_lines(self) -> str:
@@ -79,7 +78,7 @@ class Tally:
 
 
 def settled(events: list[Event], tally: Tally, order: Order, notes: list[str]) -> tuple[Clock, list[Event]]:
-    """What tells when an event was, and the events in the order of each client."""
+    """The clock that orders the events, and the events in each client's order."""
     by_index = sorted(events, key=lambda event: -1 if event.index is None else event.index) if tally.indices else events
     distinct = tally.indices and len({event.index for event in events}) == len(events)
     if order == "auto":
@@ -99,7 +98,7 @@ def settled(events: list[Event], tally: Tally, order: Order, notes: list[str]) -
         return "place", by_index
     if order == "time":
         if _times(events, reverse=True):
-            events = events[::-1]  # the newest stands first
+            events = events[::-1]  # newest first
         return "time", sorted(events, key=lambda event: event.time or 0)
     return "place", events
 
@@ -110,7 +109,7 @@ def _times(events: list[Event], *, reverse: bool) -> bool:
 
 
 def _agreeing(by_index: list[Event], tally: Tally, distinct: bool, order: Order) -> str:
-    """Which of the others the order that was used agrees with."""
+    """Which other orders agree with the one that was used."""
     if order == "index" and tally.times and _times(by_index, reverse=False):
         return ", with which the times agree"
     if order == "lines" and distinct and tally.times:

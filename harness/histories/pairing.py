@@ -13,19 +13,19 @@ from harness.histories.events import KNOWN_FUNCTIONS, MOST_NOTES, NEMESIS, Event
 from harness.histories.faults import Faults
 
 Clock = Literal["place", "time"]
-"""What tells when an event was: its place among the others, or its time."""
+"""What orders the events: their position or their time."""
 LOCKS = frozenset({"acquire", "release"})
 
 
 class Block(NamedTuple):
-    """Events that follow each other."""
+    """Consecutive events."""
 
     events: list[Event]
     line: int = 0
-    """Of the first, if there is one a line; 0: each tells its own."""
+    """The first event's line, if there is one event per line; 0 if each has its own."""
 
     def lined(self) -> list[Event]:
-        """The events, each of which tells its line."""
+        """The events, with their line numbers filled in."""
         if self.line:
             for line, event in enumerate(self.events, self.line):
                 event.line = line
@@ -33,7 +33,7 @@ class Block(NamedTuple):
 
 
 class Reading(NamedTuple):
-    """How events are to be understood."""
+    """How to interpret events."""
 
     path: Path | str
     fails: Fails
@@ -42,18 +42,18 @@ class Reading(NamedTuple):
     key_in_value: bool = False
     """Values are ``[key value]``."""
     completed_value: bool = False
-    """Where a completion names another value than the invocation did, it is the one that counts (as in Jepsen's histories)."""
+    """A completion's value overrides the invocation's, as in Jepsen."""
     locks_by_name: bool = True
-    """What is acquired and released is named by the value."""
+    """The value of an acquire or release names the lock."""
     regular: bool = False
     """The events come from the fast path for JSON (see ``Irregular``)."""
 
 
 class Pairing:
-    """Takes events in the order of each client, and gives the history.
+    """Builds a history from events in each client's order.
 
-    An operation that never completes, or whose client invokes another one before, stays pending; one that ended in info may
-    still complete. Raises FormatError for a completion without an invocation, and for times that are missing or run backwards.
+    An operation stays pending if it never completes, or if its client invokes another first. One that ended in info may
+    still complete. Raises FormatError for a completion without an invocation, and for missing or decreasing times.
     """
 
     def __init__(self, reading: Reading) -> None:
@@ -67,7 +67,7 @@ class Pairing:
         self._block = Block([])
 
     def feed(self, block: Block) -> None:
-        """This loop runs once an event: what is rare stands elsewhere."""
+        """The hot loop. Rare cases are handled in other methods."""
         self._block = block
         in_value = self.reading.key_in_value
         in_flight, ops = self._open, self.history.ops
@@ -112,7 +112,7 @@ class Pairing:
         self._rank = rank
 
     def _times(self, events: list[Event]) -> Iterable[int]:
-        """When each event was, by the clock that counts."""
+        """Each event's time on the chosen clock."""
         clock = self.reading.clock
         if clock == "place":
             return range(self._rank, self._rank + len(events))
@@ -123,7 +123,7 @@ class Pairing:
         return times  # type: ignore[return-value]
 
     def _finish(self, event: Event, found: Op | None, at: int) -> None:
-        """A completion that is no plain ``ok`` of what is in flight."""
+        """Handle any completion other than a plain ``ok`` of the operation in flight."""
         process, type_ = event.process, event.type
         if process == NEMESIS:
             if found is not None:
@@ -177,7 +177,7 @@ class Pairing:
         self._answer(op, event)
 
     def _late(self, event: Event, crashed: Op | None) -> Op | None:
-        """What a completion belongs to whose client has nothing in flight: to the operation that ended in info before."""
+        """A completion whose client has nothing in flight belongs to that client's last info operation."""
         if crashed is not None and crashed.f == event.f:
             if event.type != "info":
                 self.note(
@@ -199,7 +199,7 @@ class Pairing:
         raise self.error(event, what)
 
     def _split(self, event: Event) -> tuple[Any, Any]:
-        """``[key value]`` apart; of a compare-and-set, also ``[key expected new]``."""
+        """Split ``[key value]``, or a compare-and-set's ``[key expected new]``."""
         value = event.value
         if value.__class__ is tuple:
             if len(value) == 2:
@@ -209,7 +209,7 @@ class Pairing:
         raise self.error(event, f"expected [key value] as the value, found {show_value(value)}")
 
     def _lock(self, key: Any, value: Any) -> tuple[Any, Any]:
-        """The name of a lock is its key: the value itself, or what a map holds as ``lock`` or ``name``."""
+        """A lock's name is its key: the value itself, or a map's ``lock`` or ``name``."""
         if key is not None or value is None or not self.reading.locks_by_name:
             return key, value
         if isinstance(value, str):
@@ -222,7 +222,7 @@ class Pairing:
         return key, value
 
     def line(self, event: Event) -> int:
-        """Of an event of the block at hand."""
+        """The line of an event in the current block."""
         if not self._block.line:
             return event.line
         place = next((at for at, other in enumerate(self._block.events) if other is event), 0)
@@ -254,7 +254,7 @@ class Pairing:
 
 
 def _asked_for(asked: Event, event: Event) -> bool:
-    """Whether a completion may be that of an invocation, by its function and what it repeats of the question."""
+    """Whether a completion matches an invocation, by its function and the arguments that it repeats."""
     if asked.f != event.f:
         return False
     if event.f == "txn":
@@ -263,7 +263,7 @@ def _asked_for(asked: Event, event: Event) -> bool:
 
 
 def _whose(event: Event, in_flight: list[tuple[int, Event]], path: Path | str) -> int:
-    """Which operation in flight an event without a client completes: the only one, or the only one that asked for it."""
+    """The operation that a completion without a client belongs to: the only one in flight, or the only match."""
     fitting = in_flight
     if len(in_flight) > 1:
         fitting = [one for one in in_flight if _asked_for(one[1], event)]
@@ -276,9 +276,9 @@ def _whose(event: Event, in_flight: list[tuple[int, Event]], path: Path | str) -
 
 
 def of_one_client(events: Iterable[Event], path: Path | str, notes: list[str]) -> Iterator[Event]:
-    """Leave out events without a process, unless none has one: then all are of one client.
+    """Drop events without a process, unless none has one: then they all belong to one client.
 
-    Transactions that overlap are told apart by their steps. Raises FormatError if nobody could tell what an event completes.
+    Overlapping transactions are distinguished by their steps. Raises FormatError if a completion is ambiguous.
     """
     nameless: list[Event] = []
     events = iter(events)
@@ -317,7 +317,7 @@ def collect(
     key_in_value: bool = False,
     completed_value: bool = False,
 ) -> History:
-    """The operations of events that follow each other; ``times``: ordered by their times (ns) instead of their place."""
+    """Pair consecutive events into operations. ``times``: order them by time (ns) instead of position."""
     clock: Clock = "time" if times else "place"
     pairing = Pairing(Reading(path, fails, nothing, clock, key_in_value, completed_value))
     events = iter(events)

@@ -26,7 +26,7 @@ FORMATS = tuple(READERS)
 
 
 def sniff(path: Path) -> Format:
-    """The format of a file, by how it begins. Raises FormatError if it is none."""
+    """Detect a file's format from its beginning. Raises FormatError."""
     with Stored(path) as stored:
         return told_format(stored.parts[0])
 
@@ -72,12 +72,12 @@ def read_history(
     order: Order = "auto",
     encoding: str | None = None,
 ) -> History:
-    """The operations in a file, a folder of Jepsen's store, or an archive.
+    """The operations in a file, a folder of Jepsen's store, or an archive. Raises FormatError or OSError.
 
-    ``key_field``: the field that holds the key; ``value``: each value is ``[key value]``; None: ``key`` if there is one.
-    ``fails``: what a failed compare-and-set means; by default what the format means by it. ``fields``: role -> name of the
-    field, ``names``: function in the file -> function of the model, where they cannot be guessed. ``order``: what tells which
-    event came first, if time, index and lines contradict each other. Raises FormatError, OSError.
+    ``key_field``: the field with the key, or ``value`` for ``[key value]``; by default ``key`` if it exists. ``fails``: the
+    meaning of a failed compare-and-set; by default the format's. ``fields`` (role -> field) and ``names`` (function in the
+    file -> function of the model) supply what cannot be inferred. ``order``: which of time, index and lines wins if they
+    disagree.
     """
     given = Given(format, key_field, fails, nothing, dict(fields or {}), dict(names or {}), order)
     with refusing_excess(path), Stored(Path(path), encoding) as stored:
@@ -85,7 +85,7 @@ def read_history(
 
 
 class Given(NamedTuple):
-    """What the user says of a file."""
+    """The user's options for a file."""
 
     format: Format
     key_field: str | None
@@ -100,7 +100,7 @@ KEYS_IN_VALUES = "every value is read as [key value], as in Jepsen's independent
 
 
 class Stream:
-    """The events of what is stored, as often as they are needed, and the history that they make."""
+    """A stored history's events, which can be read repeatedly, and the history built from them."""
 
     def __init__(self, stored: Stored, given: Given) -> None:
         if given.format == "auto":
@@ -125,7 +125,6 @@ class Stream:
         )
 
     def blocks(self) -> Iterator[Block]:
-        """All events, from the first on."""
         self.task = task = self.new_task()
         parts = (self.format.blocks(part.open(), task) for part in self.stored.parts)
         blocks: Iterator[Block] = itertools.chain.from_iterable(parts)
@@ -188,8 +187,8 @@ class Stream:
         return pairing.finished()
 
     def in_order(self, wrong: FormatError | None) -> tuple[Clock, History]:
-        """Read again, and put the events in order first. ``wrong``: what was found as they stood; it is told if order is not
-        the reason."""
+        """Read again, sorting the events first. ``wrong``: the error in file order, which is raised if order was not its
+        cause."""
         tally = Tally()
         events = [event for block in tally.watch(self.blocks()) for event in block.lined()]
         if wrong is not None and not tally.contradicts:
@@ -201,7 +200,7 @@ class Stream:
             raise wrong or error from None
 
     def expect_keys(self, history: History) -> None:
-        """Taken for one key, the operations of many would hardly ever be legal."""
+        """Operations on many keys, mistaken for one key, would almost never be legal."""
         field = self.given.key_field
         every = (*history.ops, *history.failed)
         if field and field != "value" and every and all(op.key is None for op in every):
@@ -210,7 +209,7 @@ class Stream:
 
 
 def look(blocks: Iterator[Block]) -> tuple[list[Event], Iterator[Block]]:
-    """The first events, and all of the blocks still."""
+    """The first events, and an iterator that still yields all blocks."""
     taken: list[Block] = []
 
     def events() -> Iterator[Event]:
@@ -223,10 +222,7 @@ def look(blocks: Iterator[Block]) -> tuple[list[Event], Iterator[Block]]:
 
 
 def of_clients(blocks: Iterable[Block], task: Task, *, strict: bool = False) -> Iterator[Block]:
-    """Leave out events without a process, unless none has one: then all are of one client.
-
-    ``strict``: only marks between phases may be left out. Raises FormatError.
-    """
+    """Drop events without a process, unless none has one. ``strict``: drop only phase markers. Raises FormatError."""
     named = False
     held: list[Event] = []
     for block in blocks:

@@ -56,11 +56,11 @@ def _sample(rows: list[Row]) -> list[Mapping[str, Any]]:
 
 
 _NUMBERED = {0: "read", 1: "write", 2: "append"}
-"""What Porcupine's example and the labs of MIT 6.5840 mean by the numbers of their functions."""
+"""Function numbers in Porcupine's example and the MIT 6.5840 labs."""
 
 
 def _name_numbers(rows: list[Row], fields: Fields, task: Task) -> None:
-    """Name functions that are 0, 1 and 2, if 0 asks with no value and answers with one, as it does there."""
+    """Apply ``_NUMBERED`` if function 0 takes no value and returns one."""
     name = fields.names.get("f")
     if name is None or not fields.whole_operations or not {"key", "value", "result"} <= fields.names.keys():
         return
@@ -78,7 +78,7 @@ def _name_numbers(rows: list[Row], fields: Fields, task: Task) -> None:
 
 
 def fields_of(rows: list[Mapping[str, Any]], task: Task, line: int) -> Fields:
-    """What the fields mean. Raises FormatError if that cannot be told."""
+    """The roles of the fields. Raises FormatError if they cannot be inferred."""
     given = dict(task.fields)
     if task.key_field:
         given["key"] = task.key_field
@@ -111,7 +111,7 @@ def fields_of(rows: list[Mapping[str, Any]], task: Task, line: int) -> Fields:
 
 
 def _expect_types(fields: Fields, rows: list[Mapping[str, Any]], task: Task, line: int) -> None:
-    """Name the value that keeps a field from being the type of events, rather than say that there is none."""
+    """If a bad value disqualifies the type field, report that value rather than a missing field."""
     if "type" in fields.names or fields.whole_operations:
         return
     for name in dict.fromkeys(name for row in rows for name in row if plain(name) in ("type", "event", "eventtype")):
@@ -265,7 +265,7 @@ class _Reader:
     def units_of_length(
         self, moments: list[Any], lengths: list[Any], unit: int | None, scale: int, line: int
     ) -> tuple[int, int]:
-        """What a plain number counts as a moment, and as a duration: they are added up."""
+        """Nanoseconds per unit of a timestamp and of a duration, which are added together."""
         known = self.fields.units.get("duration")
         if known is None:
             return scale, scale if scale > 1 else scale_of([time for time in lengths if time is not None])
@@ -301,7 +301,7 @@ class _Reader:
             value = frozen(self.get(row, "value"))
             f = self.function(row, value) or last.get(process, "")
             if process is None and not f and type_ in ("info", None):
-                continue  # a mark between phases
+                continue  # a phase marker
             if type_ is None:
                 raise FormatError(
                     self.task.path, line, f"unknown type {told!r}; expected one of invoke, ok, fail, info"

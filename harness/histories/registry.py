@@ -15,19 +15,19 @@ from harness.histories.task import Task
 class Format(NamedTuple):
     about: str
     tells: Callable[[str], bool]
-    """Whether a text that begins like this is of the format; asked in the order of the list."""
+    """Whether a text with this beginning has this format. Formats are tried in order."""
     blocks: Callable[[BinaryIO, Task], Iterator[Block]]
     fails: Fails = "did-not-happen"
-    """What a failed compare-and-set means, unless the user says."""
+    """The default meaning of a failed compare-and-set."""
     jepsen: bool = False
-    """Reading nothing means that the value is not known, as to Knossos; the value that a completion names counts."""
+    """A nil read means unknown, as in Knossos, and a completion's value overrides the invocation's."""
 
 
 _JSON = re.compile(
     r'(?:[\s,\[{]|//[^\n]*\n|#[^\n]*\n)*"(?:[^"\\]|\\.)*"\s*:\s*(?=["\d\[{-]|true|false|null|NaN|-?Infinity|$)',
     re.DOTALL,
 )
-"""How a text of JSON begins: with the name of a field, in quotation marks and with a colon behind it."""
+"""The start of a JSON text: a quoted field name and a colon."""
 _EDN = re.compile(r"(?:\s|,|;[^\n]*\n|\^\S+)*(?:#_|#[\w.]+)?\s*[\[({#]")
 
 
@@ -56,4 +56,3 @@ FORMATS: dict[str, Format] = {
         jepsen=True,
     ),
 }
-"""Name -> format."""

@@ -26,10 +26,10 @@ from harness.histories.events import FormatError
 from harness.histories.limits import MOST_LINE_BYTES, expect_unpacked_size, expect_within_limits
 
 HEAD = 1 << 16
-"""Bytes by which encodings and formats are told."""
+"""The bytes used to detect encoding and format."""
 PIECE = 1 << 20
 JEPSEN_BINARY = b"JEPSEN"
-"""How Jepsen's own binary file, test.jepsen, begins."""
+"""The magic number of Jepsen's binary file, test.jepsen."""
 MARKS = (
     (codecs.BOM_UTF8, "utf-8"),
     (codecs.BOM_UTF32_LE, "utf-32-le"),
@@ -39,7 +39,7 @@ MARKS = (
 )
 GZIP = b"\x1f\x8b"
 PACKERS: dict[bytes, Callable[[Any], Any]] = {GZIP: gzip.open, b"BZh": bz2.open, b"\xfd7zXZ": lzma.open}
-"""What a packed file begins with -> what unpacks it."""
+"""Magic number -> decompressor."""
 REFUSED = {
     JEPSEN_BINARY: "this is Jepsen's binary file; pass the history.edn in the same directory",
     b"\x28\xb5\x2f\xfd": "it is packed with zstd; unpack it first: zstd -dc FILE | torture check -",
@@ -49,7 +49,7 @@ REFUSED = {
     b"PAR1": "this is a Parquet file; export the table as CSV or JSON lines",
     b"%PDF": "this is a PDF, not a history",
 }
-"""What a file that is no text begins with -> what it is, and what to do."""
+"""Magic number of a non-text file -> what it is, and what to do."""
 HISTORIES = (
     "history.edn",
     "history.json",
@@ -59,16 +59,16 @@ HISTORIES = (
     "jepsen.log.json",
     "operations.json",
 )
-"""Names of the files of a stored test that hold its history, the best first."""
+"""The history files of a stored Jepsen test, in order of preference."""
 BINARIES = ("test.jepsen", "test.fressian")
-"""What Jepsen stores beside them, and only Jepsen reads."""
+"""Files that only Jepsen can read."""
 _SUFFIXES = (".edn", ".json", ".jsonl", ".ndjson", ".csv", ".tsv", ".txt", ".log")
 _NOT_HISTORIES = frozenset({"results", "test", "plan", "env", "package", "readme", "options", "watch", "config"})
-"""Names, without what follows the first dot, of files that lie beside histories."""
+"""Stems of files that are often stored next to a history."""
 
 
 class Part:
-    """One file of text: how to open it, as often as need be."""
+    """One text file, which can be opened repeatedly."""
 
     def __init__(
         self, name: str, opened: Callable[[], IO[bytes]], encoding: str | None, files: ExitStack, stored_bytes: int = 0
@@ -103,7 +103,7 @@ class Part:
             raise FormatError(self.name, 1, f"the archive is damaged or incomplete: {error}") from None
 
     def _raw(self) -> IO[bytes]:
-        """The bytes as they were before they were packed, be it twice."""
+        """The decompressed bytes, even if they were compressed twice."""
         file = self._files.enter_context(self._opened())
         for _ in range(3):
             begin = file.read(6)
@@ -115,7 +115,7 @@ class Part:
         return file
 
     def open(self) -> BinaryIO:
-        """The text from its begin, as UTF-8 with plain ends of lines."""
+        """The text from the start, as UTF-8 with LF line endings."""
         file = self._raw()
         file.seek(self._mark)
         if not self._recoded:
@@ -124,7 +124,7 @@ class Part:
 
 
 _FENCE = re.compile(rb"^```\w*$", re.MULTILINE)
-"""What stands around a text that was copied out of Markdown."""
+"""A Markdown code fence around pasted text."""
 
 
 class _Recoded(io.RawIOBase):
@@ -136,7 +136,7 @@ class _Recoded(io.RawIOBase):
         self._pieces = self._recode(encoding, name)
 
     def _recode(self, encoding: str, name: str) -> Iterator[bytes]:
-        if encoding == "utf-8":  # whatever is wrong with it is told by the one who reads it, with its line
+        if encoding == "utf-8":  # the format's reader reports bad bytes, with their line
             held = b""
             while piece := self._file.read(PIECE):
                 piece = held + piece
@@ -179,7 +179,7 @@ class _Recoded(io.RawIOBase):
 
 
 def told_encoding(head: bytes, encoding: str | None = None) -> tuple[int, str]:
-    """How many bytes a byte-order mark takes, and the encoding: by the mark, or by the zeros between letters."""
+    """(length of the byte-order mark, encoding), from the mark or from the zero bytes between letters."""
     for mark, name in MARKS:
         if head.startswith(mark):
             return len(mark), name
@@ -202,7 +202,7 @@ def told_encoding(head: bytes, encoding: str | None = None) -> tuple[int, str]:
 
 
 def is_history_folder(path: Path) -> bool:
-    """Whether a folder holds a history of another tool, and no run of this harness."""
+    """Whether a folder holds another tool's history rather than a run of this harness."""
     if not path.is_dir() or any((path / name).exists() for name in ("plan.json", "campaign.json")):
         return False
     if any(path.glob("*/plan.json")) or any(path.glob("*/*/plan.json")):
@@ -212,8 +212,7 @@ def is_history_folder(path: Path) -> bool:
 
 
 class Stored:
-    """The files of text that together are the history at a path, while it is open. Raises FormatError if there is none, or more
-    than one."""
+    """A context manager for the text files of the history at a path. Raises FormatError if there is none, or several."""
 
     def __init__(self, path: Path, encoding: str | None = None) -> None:
         self.path, self.encoding = path, encoding
@@ -232,7 +231,7 @@ class Stored:
 
     @property
     def name(self) -> str:
-        """As messages name it."""
+        """The name used in messages."""
         return self.parts[0].name if len(self.parts) == 1 else str(self.path)
 
     def _parts(self) -> list[Part]:
@@ -305,11 +304,11 @@ def _is_tar(path: Path) -> bool:
 
 
 _CLIENT = re.compile(r"(?:^|/)client-\d+/operations\.json$")
-"""Where the reports of etcd's robustness tests keep what a client did."""
+"""A client's file in an etcd robustness report."""
 
 
 def chosen(names: list[str], path: Path, what: str) -> list[str]:
-    """Which files of a folder or archive are the history: Jepsen's own names first, the one nearest to the top."""
+    """The history files of a folder or archive. Jepsen's names come first, and the shallowest wins."""
     names = [
         name for name in names if not any(part.startswith((".", "__MACOSX")) for part in PurePosixPath(name).parts)
     ]
@@ -334,7 +333,7 @@ def chosen(names: list[str], path: Path, what: str) -> list[str]:
 
 
 def _plain(name: str) -> str:
-    """The name of a file in small letters, without its folder and what packing adds."""
+    """The lower-case file name, without directory and compression suffix."""
     return re.sub(r"\.(gz|bz2|xz)$", "", PurePosixPath(name).name.lower())
 
 

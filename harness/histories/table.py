@@ -25,16 +25,16 @@ from harness.histories.times import UNITS
 
 SEPARATORS = (",", ";", "\t", "|")
 LOOK_AT = 30
-"""Lines among which the names of the columns must stand."""
+"""The header must be among this many first lines."""
 _KNOWN = frozenset(name for names in ROLES.values() for name in names.split()) | frozenset(ROLES)
 _RULE = re.compile(r"\s*(:?-{2,}:?)?\s*$")
-"""A cell of the line that Markdown draws below the names of the columns."""
+"""A cell of the rule below a Markdown table header."""
 _INTEGER = re.compile(r"[+-]?(0|[1-9]\d{0,17})$")
 _DECIMAL = re.compile(r"[+-]?\d+(\.(\d+))?([eE][+-]\d+)?$")
 
 
 def header(text: str, task: Task | None = None) -> tuple[int, str] | None:
-    """In which line (from 0) the names of the columns stand, and what separates them; None: in none of the first lines."""
+    """(index of the header line, separator); None if the first lines have no header."""
     lines = text[: 1 << 20].splitlines()[:LOOK_AT]
     given = {str(name).lower() for name in task.fields.values()} if task else set()
     best: tuple[int, int, str] | None = None
@@ -56,7 +56,7 @@ _NAME = re.compile(r"[^\W\d][\w .()/-]*$")
 
 
 def _of_strangers(lines: list[str]) -> tuple[int, str] | None:
-    """The first line, if it holds names that nobody knows, above a row of as many cells; what they mean is asked later."""
+    """The first line, if it has unknown column names above a row with as many cells."""
     rows = [line for line in lines if line.strip()]
     for separator in SEPARATORS:
         if len(rows) > 1 and rows[0].count(separator) == rows[1].count(separator) >= 2:
@@ -115,7 +115,7 @@ def _rows(file: BinaryIO, task: Task) -> Iterator[records.Row]:
             what = f"{len(cells)} cells in {len(names)} columns; a cell that contains {separator!r} must be quoted"
             raise FormatError(task.path, begun, what)
         if [cell.strip() for cell in cells] == names:
-            continue  # files put together repeat their heading
+            continue  # concatenated files repeat their header
         try:
             yield {name: cell_value(cell) for name, cell in zip(names, cells, strict=False) if name}, begun
         except ValueError as error:
@@ -127,12 +127,12 @@ def _unit(cell: str) -> str:
 
 
 def _are_units(cells: list[str]) -> bool:
-    """Whether a row tells the units of the columns: ``,,,ms,ms``"""
+    """Whether a row gives the columns' units: ``,,,ms,ms``"""
     return all(_unit(cell) in UNITS or _unit(cell) in NOTHING for cell in cells)
 
 
 def cell_value(cell: str) -> Any:
-    """What a cell holds: a number, a list, nothing, or else its text. Raises ValueError for a number that was rounded."""
+    """A cell as a number, a list, None or text. Raises ValueError for a number that was rounded."""
     text = tidy(cell)
     if text.lower() in NOTHING:
         return None

@@ -12,18 +12,18 @@ from harness.histories.pairing import Clock
 
 class Task(msgspec.Struct):
     path: Path | str
-    """As messages name the file."""
+    """The file's name in messages."""
     notes: list[str]
     names: FunctionNames = msgspec.field(default_factory=FunctionNames)
     fields: dict[str, str] = {}
-    """Role -> name of the field, as the user says (``fields.py``)."""
+    """Role -> field, from ``--fields``."""
     key_field: str | None = None
-    """The field that holds the key, as the user says."""
+    """The key field that the user named."""
     fails: Fails | None = None
     clock: Clock = "place"
-    """Found out: what tells when an event was."""
+    """Set by the reader: what orders the events."""
     in_ns: bool = True
-    """Found out: whether times are nanoseconds; else numbers of an unknown unit."""
+    """Set by the reader: whether times are nanoseconds rather than an unknown unit."""
     careful: bool = False
     """Read record by record, without the fast path for regular events."""
     unclear_cas: bool = False

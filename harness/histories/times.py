@@ -41,10 +41,9 @@ _AMBIGUOUS = re.compile(r"\d\d?[./-]\d\d?[./-]\d{2,4}\b")
 
 
 def scale_of(values: Iterable[Any], unit: int | None = None) -> int:
-    """Nanoseconds that a plain number in a column of times stands for; 1 for whole numbers of an unknown unit.
+    """Nanoseconds per unit in a column of plain numbers; 1 for integers of an unknown unit.
 
-    Without a unit, numbers with a fraction are seconds; those of the size of today's date in milliseconds or microseconds are
-    those.
+    Without a unit, fractions are seconds, and numbers near today's date in milliseconds or microseconds have that unit.
     """
     if unit is not None:
         return unit
@@ -65,13 +64,13 @@ _THREE = re.compile(r"[+-]?[1-9]\d{0,2},\d{3}$")
 
 
 def ambiguous_comma(values: Iterable[Any]) -> str | None:
-    """The first ``1,234`` of a column in which nothing tells whether a comma stands before a fraction or between thousands."""
+    """The first ``1,234`` in a column that does not reveal whether its commas are decimal or thousands separators."""
     texts = [text for value in values if isinstance(value, str) and "," in (text := _text(value))]
     return next(iter(texts), None) if texts and all(map(_THREE.match, texts)) else None
 
 
 def date_scale(values: Iterable[Any]) -> int | None:
-    """The unit of whole numbers that are dates of 2010 to 2040, counted from 1970; None if they are not."""
+    """The unit of integers that are Unix times between 2010 and 2040; otherwise None."""
     amounts = [amount for value in values if (amount := _amount(value)) is not None]
     for scale in (1, 10**3, 10**6, 10**9):
         if amounts and min(amounts) * scale >= 126 * 10**16 and max(amounts) * scale <= 221 * 10**16:
@@ -80,7 +79,7 @@ def date_scale(values: Iterable[Any]) -> int | None:
 
 
 def _amount(value: Any) -> Fraction | None:
-    """The number that a value is, if it has no unit."""
+    """The value as a number, if it has no unit."""
     if type(value) is int:
         return Fraction(value)
     if isinstance(value, (float, Fraction)):
@@ -90,11 +89,11 @@ def _amount(value: Any) -> Fraction | None:
 
 
 _GROUPED = re.compile(r"[+-]?[1-9]\d{0,2}([\s,.'])\d{3}(?:\1\d{3})*(?:([.,])\d+)?$")
-"""A number whose thousands stand apart: ``1,000.5``, ``1.000,5``, ``1 000``, ``1,000,000``."""
+"""A number with thousands separators: ``1,000.5``, ``1.000,5``, ``1 000``, ``1,000,000``."""
 
 
 def _text(value: Any) -> str:
-    """Without quotation marks, and without what stands between thousands, if nothing else can be meant."""
+    """The text without quotes, and without thousands separators if they are unambiguous."""
     text = str(value).strip().strip("\"'").strip()
     grouped = _GROUPED.match(text)
     if grouped is None:
@@ -106,7 +105,7 @@ def _text(value: Any) -> str:
 
 
 def to_ns(value: Any, scale: int = 1) -> int:
-    """Nanoseconds; ``scale``: what a plain number counts. Raises ValueError for what is no time."""
+    """Convert to nanoseconds, with ``scale`` per unit of a plain number. Raises ValueError if it is not a time."""
     if type(value) is int:
         return value * scale
     amount = _amount(value)
@@ -123,7 +122,7 @@ def to_ns(value: Any, scale: int = 1) -> int:
 
 
 def is_time(value: Any) -> bool:
-    """Whether it can be a time at all, if one that must be written otherwise."""
+    """Whether the value looks like a time, even one in an unsupported notation."""
     if isinstance(value, (bool, dict, list, tuple)):
         return False
     try:

@@ -39,7 +39,7 @@ _ASKED = {"read": 0, "delete": 0, "dequeue": 0, "write": 1, "append": 1, "add": 
 def unfolded(
     rows: Sequence[Record], names: FunctionNames, note: Callable[[str], None], given: Iterable[str] = ()
 ) -> list[Record]:
-    """The same records, flat. ``given``: the fields that the user named, which therefore exist and stay whole."""
+    """Flatten the records. The fields in ``given`` were named by the user, and are kept whole."""
     if all(map(_is_enumerated, rows)):
         rows = [{"type": name, **inner} for row in rows for name, inner in row.items()]
     flat = _Flattener(rows, names, given).rows()
@@ -62,7 +62,7 @@ def _is_enumerated(row: Record) -> bool:
 
 
 def is_flat(rows: Iterable[Record]) -> bool:
-    """Whether nothing in these records could be laid out."""
+    """Whether these records have nothing to flatten."""
     return not any(
         isinstance(value, Mapping)
         or (isinstance(value, list) and (plain(name) in _LISTS or (value and isinstance(value[0], Mapping))))
@@ -161,7 +161,6 @@ class _Flattener:
 
 
 def _completes(row: Record) -> bool:
-    """Whether the record is a completion event."""
     types = (EVENT_TYPES.get(plain(row[name])) for name in row if leaf(name) in ("type", "event", "phase"))
     return next(filter(None, types), "invoke") != "invoke"
 
@@ -188,7 +187,7 @@ def _transactions(rows: list[Record], name: str) -> list[Record]:
 
 
 def _step(step: Any) -> list[Any] | None:
-    """``[f key value]``; None: it is no step."""
+    """``[f key value]``; None if it is not a step."""
     if not isinstance(step, Mapping):
         return None
     if len(step) == 1 and _is_function(function := next(iter(step))) and isinstance(step[function], Mapping):
@@ -218,7 +217,7 @@ def _transfers(row: Record) -> bool:
 
 
 def _transfer(row: Record) -> Record:
-    """``from``, ``to`` and ``amount`` are one value, that of a transfer."""
+    """Combine ``from``, ``to`` and ``amount`` into a transfer's value."""
     parts = [_end(row, names) for names in (*_ENDS, ("amount",))]
     flat = {name: value for name, value in row.items() if name not in parts}
     if _transfers(row):
@@ -227,7 +226,7 @@ def _transfer(row: Record) -> Record:
 
 
 def _arguments(rows: list[Record], name: str, names: FunctionNames) -> list[Record]:
-    """Arguments in a list: the key first, if no other field holds it, then what the function takes."""
+    """Unpack an argument list: the key, unless another field has it, then the function's arguments."""
     fields = {leaf(field): field for field in rows[0]}
     function = next((fields[word] for word in ROLES["f"].split() if word in fields), None)
     if function is None or not all(isinstance(row.get(name), (list, type(None))) for row in rows):

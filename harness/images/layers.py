@@ -124,8 +124,6 @@ class _Hashing:
 
 
 class _Writer:
-    """Writes the entries of one layer."""
-
     def __init__(self, root: Path) -> None:
         self._root = root
         self._added = {root}

@@ -14,7 +14,6 @@ class Root(msgspec.Struct, frozen=True):
     """The file system of a node that runs in an image."""
 
     files: str
-    """The unpacked image."""
     volumes: dict[str, str]
     """Directory in the image -> directory relative to the node's folder."""
     mounts: dict[str, str]

@@ -47,13 +47,11 @@ def encode_frames(source: int, incarnation: int, targets: Sequence[int], message
 
 
 def targets_of(frame: bytes) -> tuple[int, ...]:
-    """Where the frame goes."""
     *_, count = COUNTS.unpack_from(frame)
     return _addresses(count).unpack_from(frame, TARGETS_AT)
 
 
 def decode_control(frame: bytes) -> list[Any]:
-    """What a frame from or to the overseer says."""
     *_, targets = COUNTS.unpack_from(frame)
     content: list[Any] = _decode_any(frame[TARGETS_AT + 4 * targets :])
     return content

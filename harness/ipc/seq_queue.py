@@ -55,7 +55,6 @@ class SeqQueue:
 
     @classmethod
     def pair(cls) -> tuple[SeqQueue, SeqQueue]:
-        """Two connected ends."""
         ends = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         for end in ends:
             end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SOCKET_BUFFER_BYTES)

@@ -18,7 +18,6 @@ from elftools.elf.elffile import ELFFile
 from harness.lines.symbols import Routine
 
 Row = tuple[int, int, int]
-"""Address, file and line."""
 COPY, ADVANCE_PC, ADVANCE_LINE, SET_FILE, _, NEGATE_STATEMENT, _, CONST_ADD_PC, FIXED_ADVANCE_PC = range(1, 10)
 END_SEQUENCE, SET_ADDRESS = 1, 2
 

@@ -20,8 +20,6 @@ _RUST_ESCAPES = {"$LT$": "<", "$GT$": ">", "$RF$": "&", "$C$": ",", "$LP$": "(",
 
 @dataclass
 class Routine:
-    """A contiguous piece of machine code."""
-
     name: str
     address: int
     size: int

@@ -31,7 +31,6 @@ NOTHING = Figures(0, 0, 0, 0, 0, 0, 0, 0, 0, 0)
 
 
 def pooled(many: Sequence[Figures]) -> Figures:
-    """The sums."""
     if not many:
         return NOTHING
     columns = zip(*(msgspec.structs.astuple(one) for one in many), strict=True)
@@ -39,8 +38,6 @@ def pooled(many: Sequence[Figures]) -> Figures:
 
 
 class WallFigures(msgspec.Struct, frozen=True):
-    """One real run."""
-
     throughput_per_s: float
     p50_ns: float
     p99_ns: float

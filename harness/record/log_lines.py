@@ -95,7 +95,6 @@ class Logs:
 
     @cached_property
     def lines(self) -> list[LogLine]:
-        """All lines, merged by time."""
         return sorted((line for file in self.files for line in file.lines), key=attrgetter("time_ns"))
 
     def search(self, pattern: str | re.Pattern[str]) -> list[tuple[LogLine, re.Match[str]]]:

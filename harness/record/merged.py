@@ -11,14 +11,12 @@ from harness.record.log_lines import LogLine, Logs
 from harness.record.rows import AgentEvent, FaultEvent, Operation, RecordedRun, client_name
 
 FAULTS = "faults"
-"""Who did it, in an event that a fault is."""
+"""The source of fault events."""
 
 
 class Event(msgspec.Struct, frozen=True):
-    """One event of any part of the record."""
-
     time_ns: int
-    """Of the clock of the record."""
+    """On the record's clock."""
     who: str
     """A node (``r0``), a client (``client 3``), or ``faults``."""
     what: str

@@ -35,8 +35,6 @@ def worst(verdicts: list[Verdict]) -> Verdict:
 
 
 class Violation(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One broken rule, with the evidence for it."""
-
     rule: str
     """The stable rule id, such as ``agreement/two-values``. Campaigns and the shrinker group failures by it."""
     sentence: str
@@ -69,8 +67,6 @@ def times_ns(operation: dict[str, Any], started_ns: int) -> tuple[int | None, in
 
 
 class CheckResult(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The result of one checker."""
-
     name: str
     verdict: Verdict
     summary: str
@@ -89,8 +85,6 @@ def leading_violation(checks: Iterable[CheckResult]) -> Violation | None:
 
 
 class FaultResult(msgspec.Struct, frozen=True):
-    """One fault as it really happened."""
-
     index: int
     kind: str
     targets: tuple[str, ...]
@@ -114,7 +108,6 @@ class Results(msgspec.Struct, frozen=True):
     verdict: Verdict
     exit_code: int
     sentence: str
-    """The verdict in one sentence."""
     interrupted: bool
     seed: int
     world: str

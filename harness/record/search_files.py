@@ -14,11 +14,8 @@ T = TypeVar("T")
 
 
 class Step(msgspec.Struct, frozen=True):
-    """The totals of a search after one of its runs."""
-
     episodes: int
     sites: int
-    """File and log sites that are known."""
     pairs: int
     """Pairs of such a site and a fault kind that have been tried."""
     lines_stalled: int

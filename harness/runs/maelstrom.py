@@ -17,8 +17,6 @@ _WORKLOAD_CHECKS = ("linearizability",)
 
 
 class Figures(msgspec.Struct, frozen=True):
-    """The figures that Maelstrom's challenges ask for."""
-
     operations: int
     succeeded: float
     """Share of the operations: what Maelstrom calls availability."""
@@ -34,7 +32,6 @@ class Figures(msgspec.Struct, frozen=True):
     """The machine's one-minute load average at the end of the run."""
 
     def lines(self) -> list[str]:
-        """The figures as lines of text."""
         told = [
             f"messages   {self.messages_per_operation:g} per operation between nodes and services ({self.messages:,} in all)",
             f"succeeded  {self.succeeded:.2%} of {self.operations:,} operations",

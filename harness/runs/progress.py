@@ -28,9 +28,7 @@ class Status(msgspec.Struct, frozen=True):
     down: tuple[str, ...]
     leader: str | None
     interrupted: bool
-    """The user asked to stop."""
     directory: Path = Path()
-    """Of the run."""
 
 
 Progress = Callable[[Status], None]

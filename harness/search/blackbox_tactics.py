@@ -37,8 +37,6 @@ UNLIMITED = 1 << 30
 
 
 class BlackBoxTactics:
-    """See ``Tactics``."""
-
     many_faults = FEW_FAULTS
 
     def __init__(self, *, deterministic: bool, tries: int = TRIES) -> None:
@@ -139,7 +137,6 @@ def _in_place(best: Best, kept: Sequence[int]) -> Plan:
 
 
 def _early(best: Best, kept: Sequence[int]) -> Plan:
-    """Only these faults, moved to the start."""
     begun = best.last.begun
     spans = [(_timed(best.plan.faults[index], begun[index]), _end_ns(best, index)) for index in kept if index in begun]
     return _compacted(best.plan, spans)

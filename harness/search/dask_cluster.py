@@ -20,7 +20,7 @@ from harness.errors import HarnessFault, UserError
 CONNECT_S = 10
 CLOSE_S = 5
 LOOK_S = 2.0
-"""Between two looks for workers."""
+"""The interval at which workers are polled."""
 GONE_S = 20.0
 """A cluster without workers for so long is given up; one worker that comes back sooner goes on."""
 Result = TypeVar("Result")

@@ -36,7 +36,6 @@ def remembering(packed: bytes) -> Iterator[None]:
 
 
 def learned_in(run: Path) -> bytes:
-    """What a recorded run adds to the memory."""
     return msgspec.msgpack.encode(_Packet(read_sites(run) or Memory(), read_coverage(run)))
 
 

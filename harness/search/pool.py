@@ -110,7 +110,7 @@ def _begin_worker(parent: int, most_bytes: int | None) -> None:
 
 
 def _end_with_parent(parent: int) -> None:
-    """Where the system does not see to it."""
+    """For systems without a parent-death signal."""
     while os.getppid() == parent:
         time.sleep(PARENT_S)
     os._exit(1)
@@ -129,7 +129,7 @@ class Pool(Generic[Key]):
         self._pending: dict[Future[Any], tuple[Key, Executor]] = {}
 
     def __len__(self) -> int:
-        """Calls that were given and not taken."""
+        """The number of calls whose results have not been taken."""
         return len(self._pending)
 
     def give(self, key: Key, function: Callable[..., Any], *arguments: Any) -> None:

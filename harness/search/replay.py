@@ -28,8 +28,6 @@ REPLAY = "replay"
 
 
 class Try(msgspec.Struct, frozen=True):
-    """One replay."""
-
     rule: str
     """Of the first violation; empty if there is none."""
     sentence: str
@@ -37,7 +35,6 @@ class Try(msgspec.Struct, frozen=True):
     digest: str
     """Empty unless the backend is deterministic."""
     rules: tuple[str, ...] = ()
-    """All rules that were broken."""
     inconclusive: bool = False
 
 

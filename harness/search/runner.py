@@ -30,8 +30,6 @@ Wanted = Callable[[Results, Path], Sequence[Violation]]
 
 
 class Begun(msgspec.Struct, frozen=True):
-    """How a fault began in a run."""
-
     time_ns: int
     targets: tuple[str, ...]
     leader: str
@@ -41,8 +39,6 @@ class Begun(msgspec.Struct, frozen=True):
 
 
 class Attempt(msgspec.Struct, frozen=True):
-    """The outcome of running a plan once."""
-
     rule: str
     """Of the first violation; empty if there is none."""
     sentence: str
@@ -61,7 +57,6 @@ class Attempt(msgspec.Struct, frozen=True):
     reached: dict[str, int] = {}
     """Coverage point -> how often the run reached it."""
     untested: tuple[str, ...] = ()
-    """What the backend could not test."""
     cause_ns: int = 0
     """When the earliest operation in the first violation's proof ended. The cause is usually near."""
     plan: Plan | None = None
@@ -124,8 +119,6 @@ Moves = Callable[[Best], Iterator[Move]]
 
 
 class Tactics(Protocol):
-    """The backend-specific half of shrinking."""
-
     tries: int
     """Runs of one candidate before it is rejected."""
     final_runs: int
@@ -165,7 +158,6 @@ def runner_for(backend: str) -> Runner:
 
 
 def first_of_each_rule(violations: Iterable[Violation]) -> tuple[Violation, ...]:
-    """For ``Attempt.violations``."""
     first: dict[str, Violation] = {}
     for one in violations:
         first.setdefault(one.rule, Violation(one.rule, one.sentence, one.time_ns))

@@ -141,7 +141,6 @@ class Shrinker:
             return replace(self.result(stopped), shown=shown, share_runs=self._tactics.final_runs)
 
     def result(self, stopped: str) -> ShrinkResult:
-        """The best so far."""
         begun = self.last.begun
         return ShrinkResult(
             self.plan,

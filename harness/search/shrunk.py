@@ -56,7 +56,6 @@ def write_shrink_facts(result: ShrinkResult, run: Path) -> None:
 
 
 def regression_test(result: ShrinkResult, plan_name: str) -> str:
-    """The text of a test that belongs beside the plan."""
     story = "\n".join(f"    * {sentence}" for sentence in result.sentences) or "    * no fault is needed"
     tries = "" if runner_for(result.backend).deterministic else f", tries={REAL_TIME_TRIES}"
     used = result.plan.system

@@ -97,8 +97,6 @@ class CampaignResult(msgspec.Struct):
 
 
 class CampaignState:
-    """Live counts, for progress."""
-
     def __init__(self, coverage_points: Iterable[str] = ()) -> None:
         self.started_s = time.monotonic()
         """Moved forward by the time for which the process was stopped."""

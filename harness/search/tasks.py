@@ -73,7 +73,6 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     cells: dict[str, int] = {}
     """``kind target`` -> number of faults in the plan."""
     situations: tuple[str, ...] = ()
-    """The coverage points that the run reached."""
     undecided: str = ""
     """INCONCLUSIVE or ERROR, if the run neither passed nor failed."""
     missed: tuple[str, ...] = ()

@@ -14,7 +14,6 @@ from harness.systems.settings import Between
 from harness.systems.system import Cluster, Node, System
 
 PEERS, CLIENTS = 2380, 2379
-"""Ports."""
 ACTIONS = {
     "defragment": r"finished defragmenting",
     "compact": r"finished scheduled compaction",

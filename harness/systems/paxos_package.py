@@ -71,7 +71,6 @@ class Decided:
 
 
 def serve(own_address: str, *addresses: str) -> None:
-    """The program of a node."""
     from paxos import Acceptor, Learner, Proposer, SystemConfig
     from paxos.messages import ClientRequestMsg
 

@@ -17,7 +17,6 @@ PATIENCE_S = 5.0
 
 
 def serve(own: str, journal: str, *others: str) -> None:
-    """The program of a node."""
     from pysyncobj import SyncObj, SyncObjConf, replicated
 
     class Store(SyncObj):  # type: ignore[misc]

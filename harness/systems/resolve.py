@@ -48,12 +48,10 @@ def system_name(plan: Plan) -> str:
 
 
 def system_words(plan: Plan) -> str:
-    """``system_name`` with the arguments of the nodes."""
     return system_name(plan) if plan.system is None else " ".join((plan.system.name, *plan.system.arguments))
 
 
 def system_used(plan: Plan) -> SystemUsed:
-    """What a black-box plan says about its system."""
     assert plan.system is not None, "the built-in Paxos has no system file"
     return plan.system
 

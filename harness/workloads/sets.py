@@ -15,7 +15,7 @@ class Sets(Workload):
     needs = ("add", "members")
     model = "set"
     reads: ClassVar[float] = 0.1
-    """Share of them, unless ``mix`` is set."""
+    """The share of reads, unless ``mix`` is set."""
     stateless_clients = True
 
     def __init__(self, *args: Any, **options: Any) -> None:

@@ -93,7 +93,6 @@ class OnMessages:
         return 0 < self.limit <= self.tally.affected
 
     def touch(self) -> None:
-        """Count one message that shows the effect."""
         self.tally.affected += 1
         self.tally.effects[self.shows] += 1
 

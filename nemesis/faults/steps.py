@@ -16,8 +16,6 @@ if TYPE_CHECKING:
 
 
 class Active(msgspec.Struct):
-    """A fault that has begun and is not healed yet."""
-
     index: int
     fault: Fault
     params: dict[str, Parameter]

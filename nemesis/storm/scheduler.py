@@ -71,8 +71,6 @@ Steps = Iterator[Callable[[], bool]]
 
 @dataclass
 class _Running:
-    """An episode in progress."""
-
     episode: Episode
     from_ns: int
     indexes: list[int] = field(default_factory=list)

@@ -12,8 +12,6 @@ from nemesis.storm.memory import LINES_KNOWN, OTHER, STEADY, Knowledge, Observat
 
 @runtime_checkable
 class CodeHost(Protocol):
-    """A backend that observes source lines."""
-
     def survey_code(self, skip: Collection[str] | None) -> None: ...
 
     def code_hits(self) -> list[tuple[int, int, str]]: ...

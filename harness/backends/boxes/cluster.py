@@ -354,7 +354,6 @@ class BoxedCluster(RealTimeBackend[BoxedNode]):
         self.await_exit(everyone, int(STOP_S * 1e9))
 
     def network(self) -> Evidence:
-        """What the switch counted so far."""
         return {} if abilities().network else super().network()
 
     # -- the port -----------------------------------------------------------------------------------------------------

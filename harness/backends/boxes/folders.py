@@ -24,7 +24,6 @@ class Folders:
         self._names: list[str] = []
         in_place = PLAIN_PATH.fullmatch(str(data)) and not images
         self.seen = data if in_place else Path(tempfile.mkdtemp(prefix="torture-", dir="/tmp")).resolve()
-        """The parent of every ``node.folder``."""
         self.scratch = data / ".scratch"
         """A mount point for what the nodes write to private directories."""
 

@@ -159,7 +159,7 @@ def _in_container() -> bool:
 
 
 def _advice(error: OSError) -> str:
-    """What opens user namespaces here."""
+    """How to enable user namespaces on this machine."""
     if _reads(APPARMOR, "1"):
         return f"AppArmor restricts user namespaces: sudo sysctl -w kernel.{APPARMOR.name}=0"
     if _reads(DEBIAN, "0"):

@@ -57,7 +57,6 @@ class BoxedNode(Member):
         return process or next(iter(self.processes), "")
 
     def log(self, process: str) -> Path:
-        """Of the latest start."""
         return self._directory / "logs" / f"{source_name(self.name, process)}.{self.part(process).incarnation}.log"
 
     def is_empty(self) -> bool:

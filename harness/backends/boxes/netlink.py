@@ -32,7 +32,6 @@ def make_cable(name: str, far_name: str, far_namespace: int, mac: bytes, mtu_byt
 
 
 def remove_device(name: str) -> None:
-    """With the other end of its cable."""
     _ask(_DELETE_LINK, _LINK + _text(_LINK_NAME, name), 0, f"cannot remove {name}")
 
 

@@ -30,9 +30,9 @@ class Place(msgspec.Struct, frozen=True):
     name: str
     address: str
     folder: str
-    """Where its program sees its disk."""
+    """The path at which the program sees its disk."""
     backing: str
-    """Where the bytes of that disk are kept."""
+    """The host directory that stores that disk."""
     scratch: str
     """Where what it writes into /tmp and the like is kept."""
     hostnames: tuple[str, ...] = ()
@@ -53,7 +53,6 @@ class Setup(msgspec.Struct, frozen=True, tag=True):
     """Every folder is a disk of ours; else it is a plain folder."""
     log_events: dict[str, str]
     started_ns: int
-    """As in Began."""
     paths: tuple[str, ...]
     """Where the harness finds its modules."""
     user: int = 0
@@ -66,8 +65,6 @@ class Setup(msgspec.Struct, frozen=True, tag=True):
 
 
 class Program(msgspec.Struct, frozen=True):
-    """One of a node's commands."""
-
     name: str
     """Empty if it is the node's only one."""
     command: tuple[str, ...]
@@ -90,13 +87,11 @@ class Start(msgspec.Struct, frozen=True, tag=True):
     boot_id: str
     isolated: bool
     root: Root | None = None
-    """Set if it runs in an image."""
     wiped: bool = False
     """Its disk has been emptied since the last start."""
 
     @property
     def command(self) -> tuple[str, ...]:
-        """Of its first program."""
         return self.programs[0].command
 
     @property

@@ -98,8 +98,6 @@ class _Output(msgspec.Struct, frozen=True):
 
 
 class _Channel(msgspec.Struct, frozen=True):
-    """To the init of a node."""
-
     node: int
     incarnation: int
     end: socket.socket
@@ -123,7 +121,6 @@ class _Server:
         self.sites = SiteWatcher()
 
     def run(self) -> None:
-        """Until the harness closes its end."""
         self.poll.register(self.control, select.POLLIN)
         self.poll.register(self.children.wake, select.POLLIN)
         while True:

@@ -53,7 +53,6 @@ class Switch:
         self.forwarded = 0
 
     def run(self) -> None:
-        """Until the harness is gone."""
         epoll = select.epoll()
         epoll.register(self.control, select.EPOLLIN)
         epoll.register(self.detour, select.EPOLLIN)

@@ -85,12 +85,10 @@ PREFERRED = 10
 
 
 class Setup(msgspec.Struct, frozen=True):
-    """What the harness tells first."""
-
     plan: bytes
     directory: str
     clients: str
-    """Path of the socket where clients connect."""
+    """The socket path for clients."""
     cluster: Cluster
     started_ns: int
 
@@ -170,7 +168,6 @@ class Host:
         self.numbers = {name: number for number, name in enumerate(self.names)}
         self.neighbours = neighbours(self.setting.topology, self.names)
         self.nodes: dict[int, Program] = {}
-        """Those that run."""
         self.clients: dict[str, Client] = {}
         self.services = Services(plan.seed)
         orders: dict[str, Callable[..., Any]] = {"start": self._start, "began": self._began, "counters": self._counters}
@@ -185,7 +182,7 @@ class Host:
         self._number = 0
         self._client_number = 0
         self._messages = 0
-        """How many were sent, by anybody."""
+        """The total number of messages sent."""
         self._log_sent = self.setting.log_net in ("send", "both")
         self._log_received = self.setting.log_net in ("recv", "both")
         self._looked_ns = self._arrived_ns = time.monotonic_ns()
@@ -202,7 +199,6 @@ class Host:
         self._watch(line.fileno(), self._on_orders)
 
     def run(self) -> None:
-        """Until the harness is gone."""
         poll, on, due, clock = self._epoll.poll, self._on, self._due, time.monotonic_ns
         while True:
             before_ns = clock()
@@ -218,7 +214,7 @@ class Host:
                 act(*arguments)
 
     def look_after(self, load_pid: int) -> None:
-        """Tell when the load's process ends."""
+        """Report the exit of the load process."""
         ended = os.pidfd_open(load_pid)
 
         def on_end() -> None:
@@ -229,7 +225,6 @@ class Host:
         self._watch(ended, on_end)
 
     def close(self) -> None:
-        """Nothing is left behind."""
         for program in self.nodes.values():
             with suppress(ProcessLookupError):
                 os.killpg(program.process.pid, signal.SIGKILL)
@@ -331,7 +326,6 @@ class Host:
     # -- messages -----------------------------------------------------------------------------------------------------
 
     def _line(self, source: str, dest: str, body: bytes | msgspec.Raw) -> bytes:
-        """A message that is sent now, as a node reads it."""
         self._messages += 1
         line = line_of(self._messages, source, dest, body)
         if self._log_sent:
@@ -339,7 +333,7 @@ class Host:
         return line
 
     def _log_arrived(self, message: Envelope) -> None:
-        """Sent and received in one, by whom no node is."""
+        """Log a message from a client or service as both sent and received."""
         if self._log_sent or self._log_received:
             line = self._line(message.src, message.dest, message.body)
             if self._log_received:
@@ -396,7 +390,6 @@ class Host:
             self._mistake(program, "dest", f"it sent to the unknown destination {dest!r}; {there}")
 
     def _carry(self, source: int, target: int, kind: str, line: bytes) -> None:
-        """From node to node."""
         sent_ns = self._arrived_ns
         latency_ns = self.latencies.next_ns(self.names[source], self.names[target])
         fate = self.links.fate(source, target, sent_ns) if source != target else UNTOUCHED

@@ -20,7 +20,7 @@ from harness.backends.output import NodeOutput
 from harness.record.log_lines import last_lines
 
 FAR_BEHIND = 1000
-"""Lines."""
+"""In lines."""
 MOST_WAITING = 100_000
 """Lines for a program that does not read, a stopped one perhaps; more are lost."""
 FIRST_LOOK_NS, LAST_LOOK_NS = 200_000, 5_000_000
@@ -49,7 +49,7 @@ class Program:
         self.early: list[tuple[int, int, str, bytes, int]] | None = []
         """Messages of other nodes that wait for its first word; None: it has spoken."""
         self.unheard = False
-        """What it writes is nobody's business any more."""
+        """Its output is ignored from now on."""
         said, say = os.pipe2(os.O_CLOEXEC)
         try:
             self.process = subprocess.Popen(
@@ -74,7 +74,7 @@ class Program:
         self.log = NodeOutput(said, log, {}, since_ns)
         self.ended = os.pidfd_open(self.process.pid)
         self.rest = b""
-        """Of a line that has not ended."""
+        """The incomplete last line."""
         self.waiting: deque[bytes] = deque()
         self.look_ns = 0
         """How long to wait until the next look at its pipe."""
@@ -96,7 +96,7 @@ class Program:
         return True
 
     def give_more(self) -> bool:
-        """The same, for what waits."""
+        """Write more of the buffered input."""
         waiting = self.waiting
         if not self.has_read() and len(waiting) <= FAR_BEHIND:
             self.look_ns = min(2 * self.look_ns, LAST_LOOK_NS)
@@ -123,7 +123,6 @@ class Program:
         return lines
 
     def close(self) -> None:
-        """When it is gone."""
         self.process.wait()
         for _ in range(LAST_WORDS):
             if self.log.read() is None:
@@ -135,11 +134,9 @@ class Program:
             pipe.close()
 
     def say(self, text: str) -> None:
-        """Into its log."""
         self.log.note(text)
 
     def has_read(self) -> bool:
-        """Whether it has taken all that was written to it."""
         try:
             return fcntl.ioctl(self.input, termios.FIONREAD, _NOTHING) == _NOTHING
         except OSError:

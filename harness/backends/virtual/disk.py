@@ -37,8 +37,6 @@ _SYNC_FLAGS = {os.RWF_DSYNC: os.O_DSYNC, os.RWF_SYNC: os.O_SYNC, os.RWF_APPEND: 
 
 
 class Sync(msgspec.Struct):
-    """A sync in progress."""
-
     file: DiskFile | None
     coverage: Coverage
     began_ns: int

@@ -104,7 +104,6 @@ class Tracer:
         self._line.send(setup)
 
     def call(self, name: str, *arguments: Any, descriptor: int | None = None) -> Reply:
-        """A method of ``Simulation``."""
         with suppress(OSError):  # if it has ended, its last message says why
             self._line.send_bytes(pickle.dumps((name, arguments)))
             if descriptor is not None:

@@ -26,7 +26,6 @@ class Region(NamedTuple):
     """The part of a file that is mapped."""
 
     number: int
-    """The file's real inode number."""
     start: int
     end: int
 

@@ -23,7 +23,6 @@ class Setup(NamedTuple):
     """Name and address of each."""
     log_events: dict[str, str]
     environment: dict[str, str]
-    """The harness's, for the clients."""
     trace: tuple[str, ...]
     """Machines whose system calls are printed."""
     virtual: Virtual = Virtual(split_share=0.05)

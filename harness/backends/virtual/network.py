@@ -54,7 +54,6 @@ class Network:
         """All that are open, the oldest first."""
         self.messages = self.bytes = 0
         self.split_share, self.buffer_bytes = 0.0, 0
-        """See ``Virtual``."""
         self._draw_split = scheduler.stream("splits").random
         self._next_port: dict[Machine, int] = {}
         self._jitter_ns = scheduler.stream("network").choice(MEAN_JITTERS_NS)

@@ -14,7 +14,6 @@ from functools import lru_cache
 from socket import IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, IPPROTO_UDP, SOL_SOCKET
 
 Key = tuple[int, int]
-"""Level and name."""
 SEND_BUFFER, RECEIVE_BUFFER = (SOL_SOCKET, socket.SO_SNDBUF), (SOL_SOCKET, socket.SO_RCVBUF)
 SMALLEST_BUFFERS = {SEND_BUFFER: 4608, RECEIVE_BUFFER: 2304}
 LARGEST_BUFFER = 4 << 20

@@ -64,7 +64,6 @@ class Supervisor:
         self.terminals = Path("/dev/pts").stat().st_dev
         """The device of the terminals that programs print to."""
         self.executed: dict[str, None] = {}
-        """Programs and libraries that were run."""
         self.proc_device = os.stat("/proc").st_dev  # noqa: PTH116
         self.owners: dict[int, Machine] = {}
         """The machine of every process id that has been used."""

@@ -59,8 +59,6 @@ def bit(number: int) -> int:
 
 
 class SignalState(NamedTuple):
-    """Signal sets of a thread."""
-
     pending: int
     blocked: int
     ignored: int
@@ -138,7 +136,7 @@ class Thread:
         self.loop = 0
         """The instructions in the loop in which it has last spun."""
         self.number = -1
-        """Of the system call in progress."""
+        """The number of the system call in progress."""
         self.signal = 0
         """To be delivered when it leaves its ptrace stop."""
         self.waits = False

@@ -40,7 +40,6 @@ class Miss(msgspec.Struct, frozen=True):
     newer: Access
     """An acknowledged write; or, if there is none, a read of the newer value."""
     value: Any
-    """The value that was missed."""
     write: Access | None
     """The write of that value, acknowledged or not."""
     last_seen: Access | None
@@ -70,8 +69,6 @@ def accesses(op: Op) -> Iterator[Access]:
 
 
 class KeyHistory:
-    """All accesses to one key."""
-
     def __init__(self, found: Iterable[Access]) -> None:
         found = list(found)
         writes = [one for one in found if one.writes]

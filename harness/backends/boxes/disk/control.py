@@ -194,7 +194,6 @@ class DiskControl:
                 raise DiskGone(f"the disk server did not answer {name} within {within_s:g} s")
 
     def wait(self, timeout_s: float) -> bool:
-        """Whether something was reported in time."""
         poll = select.poll()
         poll.register(self._socket, select.POLLIN)
         return bool(poll.poll(max(0.0, timeout_s) * 1000))

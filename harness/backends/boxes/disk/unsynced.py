@@ -41,7 +41,7 @@ class Change:
         self.old = old
         """The previous bytes from ``offset`` on. Beyond them, the file had zeros or had ended."""
         self.size = size
-        """Of the file before."""
+        """The file's size before the change."""
         self.last = offset
         """Where the last of the joined writes began."""
         self.time_ns = time_ns
@@ -52,8 +52,6 @@ class Change:
 
 
 class Loss:
-    """What was done to one file."""
-
     def __init__(self, size: int, lost: int = 0, garbled: int = 0) -> None:
         self.size = size
         self.lost = lost

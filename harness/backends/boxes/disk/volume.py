@@ -98,9 +98,9 @@ class Inode:
         self.size = 0
         self.atime_ns = self.mtime_ns = self.ctime_ns = now_ns
         self.entries: dict[bytes, Inode] = {}
-        """Of a folder."""
+        """The entries of a directory."""
         self.target = b""
-        """Of a symbolic link."""
+        """The target of a symbolic link."""
         self.name = b""
         self.folder: Inode | None = None
         """Its latest name and the folder of that name, for reports."""
@@ -120,7 +120,7 @@ class Inode:
         """The growth whose bytes a failed sync has lost."""
         self.unsynced: list[Change] = []
         self.fd = -1
-        """Of its bytes, while they are open."""
+        """The descriptor of its backing file, while open."""
 
     @property
     def is_folder(self) -> bool:
@@ -203,7 +203,6 @@ class Volume:
         return inode
 
     def make(self, folder: Inode, name: bytes, mode: int, uid: int, gid: int) -> Inode:
-        """A new file, folder or whatever ``mode`` says."""
         self._need_free(folder, name)
         inode = self.make_nameless(mode, uid, gid, folder)
         self._change_names((folder, name, inode))
@@ -311,7 +310,7 @@ class Volume:
                 self._discard_unused(there)
 
     def forget(self, inode: Inode, lookups: int) -> None:
-        """The kernel knows it by so many lookups less."""
+        """Subtract from the kernel's lookup count."""
         inode.lookups -= lookups
         self._discard_unused(inode)
 
@@ -396,7 +395,6 @@ class Volume:
             self.resize(inode, end)
 
     def written(self, inode: Inode, start: int = 0, end: int = END_OF_FILE) -> list[tuple[int, int]]:
-        """The ranges of the file that are not holes."""
         if inode.fd >= 0 or not inode.size:
             return written_ranges(inode.fd, min(end, inode.size), start)
         with self.path(inode).open("rb", buffering=0) as file:  # a running program's file cannot be opened for writing
@@ -555,7 +553,7 @@ class Volume:
         return evidence | ({"written_back": self.written_back} if self.written_back else {})
 
     def _expire(self) -> None:
-        """What the kernel has written by itself by now."""
+        """Mark as synced what the kernel would have written back by now."""
         until_ns = self.now_ns() - EXPIRE_NS
         while self._names and self._names[0].time_ns < until_ns:
             self._sync_names(self._names[0].number)
@@ -564,7 +562,6 @@ class Volume:
                 self._forget_changes(inode, expired)
 
     def wipe(self) -> Evidence:
-        """Nothing is left."""
         self._sync_names(self._names_changed)
         files = self.files()
         evidence = {"wiped_files": len(files), "wiped_bytes": sum(inode.size for inode in files)}
@@ -641,7 +638,7 @@ class Volume:
             self._close_bytes(inode)
 
     def replace_bytes(self, inode: Inode, path: Path) -> None:
-        """Take over the file that stands there."""
+        """Adopt the content of the file at that path."""
         self._close_bytes(inode)
         path.replace(self.path(inode))
         self.path(inode).chmod(0o600)

@@ -33,8 +33,6 @@ _LINKS_MAX = 40
 
 
 class Place(NamedTuple):
-    """A name on the node's disk."""
-
     folder: Inode
     name: bytes
     path: bytes

@@ -78,7 +78,6 @@ class SignalFile(Queue):
 
 
 def signal_sent(process: Process, number: int, to: Thread | None = None) -> None:
-    """The kernel has queued a signal for the process."""
     if number == signal.SIGCONT and process.stopped:
         process.stopped = False
         process.machine.hindrance_changed()
