@@ -12,15 +12,14 @@ from harness.checkers.linearizability.frontier import Exhausted, Frontier, Struc
 
 
 class Waiting(msgspec.Struct, gc=False):
-    """Configurations to come back to."""
+    """Postponed configurations."""
 
     at: int
-    """Before this event."""
+    """The event at which they resume."""
     structure: Structure
-    """What was in flight then."""
     paths: list[Path]
     seen: Configs | None = None
-    """At a return: all paths found on the way to it so far; the waiting ones are among them."""
+    """At a return: all paths found for it so far, including the postponed ones."""
     size: int = 0
     """How many configurations this keeps in memory."""
 
@@ -31,7 +30,7 @@ class Alternatives:
         self.width = width
         self.waiting: list[Waiting] = []
         self.tried: dict[int, Configs] = {}
-        """Event -> configurations that were gone on with after it, while others wait."""
+        """Event -> the configurations already continued after it, while others are postponed."""
         self.stored = 0
         """Configurations remembered as tried or waiting."""
 
@@ -39,7 +38,7 @@ class Alternatives:
         return bool(self.waiting)
 
     def wait(self, at: int, structure: Structure, later: list[Path], seen: Configs | None = None) -> None:
-        """Come back to these if the others fail."""
+        """Postpone these paths until the others have failed."""
         size = len(later) + len(seen or ())
         self.waiting.append(Waiting(at, structure, sorted(later, key=owed), seen, size))
         self.stored += size
@@ -47,7 +46,7 @@ class Alternatives:
             self._make_room()
 
     def _make_room(self) -> None:
-        """Forget what was tried longest ago, which costs at most time; what waits must be kept."""
+        """Forget the oldest tried configurations, which only costs time. Postponed ones must be kept."""
         while self.stored > self.most // 2 and self.tried:
             oldest = next(iter(self.tried))
             self.stored -= sum(map(len, self.tried.pop(oldest).values()))
@@ -55,7 +54,7 @@ class Alternatives:
             raise Exhausted
 
     def only_new(self, at: int, configs: Configs) -> Configs:
-        """Without the configurations that were tried at this event, or are dominated by those."""
+        """Drop the configurations that were tried at this event, or are dominated by those."""
         tried = self.tried.setdefault(at, {})
         fresh = [path for path in paths(configs) if add(tried, *path)]
         self.stored += len(fresh)
@@ -73,7 +72,7 @@ class Alternatives:
         self.wait(at, frontier.structure(), ordered[self.width :])
 
     def come_back(self, frontier: Frontier) -> tuple[int, Configs | None]:
-        """Take up what waits last; the event to go on from, and what was seen on the way there."""
+        """Resume the most recently postponed configurations. Returns their event and their ``seen``."""
         back = self.waiting[-1]
         frontier.restore(back.structure)
         frontier.take(back.paths[: self.width])

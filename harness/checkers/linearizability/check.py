@@ -48,10 +48,8 @@ def check(
     configurations: int = DEFAULT_CONFIGURATIONS,
     certify: bool = False,
 ) -> Result:
-    """Judge a history. ``steps`` and ``configurations`` bound the search, over all keys and at any time.
-
-    ``certify`` asks for a legal order; only the zones give one.
-    """
+    """Check a history. ``steps`` and ``configurations`` bound the whole search. ``certify`` asks the zones for a legal
+    order."""
     stats: dict[str, Any] = {"operations": len(history.ops), "failed": len(history.failed)}
     rest = history.ops
     certificate: list[Op] | None = None
@@ -135,7 +133,7 @@ def _transactions(history: History, model: MultiRegister, engine: Engine, steps:
 
 
 def _tell_all(found: Result, history: History, model: Model) -> None:
-    """Name also those operations that show what was assumed of the others."""
+    """Add the operations whose results prove what was assumed about the others."""
     if found.rule == "aborted-read":
         return
     key_ops = [op for op in history.ops if op.key == found.key]
@@ -148,7 +146,7 @@ def _tell_all(found: Result, history: History, model: Model) -> None:
 
 
 def _register_result(history: History, model: MultiRegister) -> Result | None:
-    """A violation that a register of transactions shows alone."""
+    """A violation that a single register of the transactions shows."""
     lists, plain = projections(history, model)
     for part, alone in ((without_unread(lists), AppendList()), (plain, Register())):
         found = check(part, alone, engine="zones")
@@ -176,13 +174,12 @@ def _sets_result(history: History, model: SetModel) -> Result | None:
 
 
 def zones_apply(model: Model) -> bool:
-    """Whether the zones know this model (subclasses of it they do not)."""
+    """Whether the zones support exactly this model; subclasses are not supported."""
     return type(model) in (Register, CasRegister, KeyValue, AppendList, Text)
 
 
 def _judge_by_zones(ops: list[Op], model: Model) -> tuple[Encoded, Zones]:
-    """What the zones say. A key whose first value may have been one that was written later too is left to the search,
-    if there is no order without assuming that."""
+    """Check by zones. A key that is illegal only if its initial value was never written again is left to the search."""
     doubtful: set[Any] = set()
     while True:
         encoded = encode(
@@ -262,7 +259,7 @@ def _unknown(key: Any, result: SearchResult, steps: int, configurations: int) ->
 
 
 def relaxed(history: History, *, only: Op | None = None) -> History:
-    """Failures (or one of them) count as pending: they may have happened after all."""
+    """The history with all failures, or only one, treated as pending."""
     back = history.failed if only is None else [only]
     ops = [Op(op.index, op.process, op.f, op.key, op.value, UNKNOWN, op.call, NEVER) for op in back if op.f != "read"]
     failed = [] if only is None else [op for op in history.failed if op is not only]
@@ -270,10 +267,9 @@ def relaxed(history: History, *, only: Op | None = None) -> History:
 
 
 def find_mistake(history: History, model: Model, result: Result, *, steps: int = 200_000) -> str:
-    """If an illegal history becomes legal when failures count as unknown: which operation was probably a timeout.
+    """If the history is legal with failures as unknown: which operation was probably a timeout; otherwise "".
 
-    "" if not. Only the failures on the violated key are tried one by one, the last before the violation first, at most 50.
-    ``steps`` bounds all searches together.
+    It tries at most 50 failures on the violated key, the latest before the violation first, within ``steps`` in total.
     """
     if model.consistency in WEAK and result.rule != "garbage-read":
         return ""

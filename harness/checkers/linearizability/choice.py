@@ -20,9 +20,9 @@ from harness.workloads import consistency
 from nemesis.suggest import did_you_mean
 
 ANY = "any"
-"""As ``init``: the first value is not known."""
+"""The ``init`` for an unknown initial value."""
 COUNTS = Counter.functions - {"read", "add"}
-"""What only counters do."""
+"""Functions that only counters have."""
 _STEPS = STEPS_THAT_READ | STEPS_THAT_WRITE | {"append"}
 _TELLING = {"transfer": "bank", "generate": "unique-ids", "leader": "leader", "watch": "watch", "echo": "echo"}
 """Functions that only one model has."""
@@ -30,10 +30,8 @@ _LOG = frozenset({"send", "poll"})
 
 
 def guess_model(history: History) -> str:
-    """The model whose functions the history uses, where that and the answers tell it. Raises ValueError if not.
-
-    Where another model fits too, ``settle`` tells what it says.
-    """
+    """Infer the model from the history's functions and results, or raise ValueError. ``settle`` handles other models that
+    fit."""
     every = [*history.ops, *history.failed]
     used = {op.f for op in every}
     for f, name in _TELLING.items():
@@ -83,7 +81,7 @@ def guess_model(history: History) -> str:
 
 
 def _expect_no_set(every: list[Op]) -> None:
-    """Raise ValueError if reads answer lists of what was written one by one: then it is a set, or a list."""
+    """Raise ValueError if reads return lists of individually written values, as a set or a list would."""
     written = {op.value for op in every if op.f == "write"}
     lists = [op.result for op in every if op.f == "read" and isinstance(op.result, (tuple, frozenset)) and op.result]
     one_by_one = not any(isinstance(value, (tuple, frozenset)) for value in written)
@@ -95,7 +93,7 @@ def _expect_no_set(every: list[Op]) -> None:
 
 
 def _tell_balances(answers: list[Any]) -> bool:
-    """Whether reads answer several accounts, each with a number."""
+    """Whether reads return several accounts with numeric balances."""
     return bool(answers) and all(
         is_map(answer) and len(answer) > 1 and all(type(balance) is int for _, balance in answer) for answer in answers
     )
@@ -114,7 +112,7 @@ def _is_log_transaction(op: Op) -> bool:
 
 
 def strange_transaction(every: list[Op]) -> Op | None:
-    """An operation whose answer, or else question, is not ``[[f key value], …]``."""
+    """An operation whose result, or else argument, is not ``[[f key value], …]``."""
     for op in every:
         steps = op.value if op.result in (None, UNKNOWN) else op.result
         if not _is_transaction(steps) and not (op.pending and steps is None):
@@ -135,7 +133,7 @@ def _is_transaction(steps: Any) -> bool:
 
 
 def _has_versions(every: list[Op]) -> bool:
-    """Whether reads are asked with ``[nil nil]``, and all else with ``[nil value]`` (told with a version at the end)."""
+    """Whether reads are invoked with ``[nil nil]``, and other operations with ``[nil value]``."""
     reads = [op.value for op in every if op.f == "read"]
     return (
         bool(reads)
@@ -145,7 +143,7 @@ def _has_versions(every: list[Op]) -> bool:
 
 
 def _begins_as_empty_text(every: list[Op]) -> bool:
-    """Whether all values are texts, and an empty one was read that nobody wrote."""
+    """Whether all values are strings, and an empty one was read but never written."""
     if not any(op.f == "read" and op.result == "" for op in every):
         return False
     values = {op.value for op in every if op.f == "write"} | {
@@ -157,7 +155,7 @@ def _begins_as_empty_text(every: list[Op]) -> bool:
 
 
 def make_model(name: str, init: Any = None, level: str | None = None) -> Model:
-    """A model of the list or of a user's ``FILE.py:Class``, with a first value.
+    """A bundled model or a user's ``FILE.py:Class``, with an initial value, and an isolation ``level`` for transactions.
 
     ``level``: the isolation level of transactions, or the consistency level of a register or a set. Raises ValueError
     naming the models there are, and UserError for a file that does not fit.
@@ -192,12 +190,13 @@ def make_model(name: str, init: Any = None, level: str | None = None) -> Model:
 
 
 def init_of(name: str, init: Any, history: History) -> Any:
-    """The first value for a model. Of several registers: one value for all of them, or a map of some; its keys may be written
-    as JSON can write them (``x`` also means ``:x``)."""
+    """The model's initial value. For several registers: one value for all, or a map in which ``x`` also matches ``:x``."""
     if name != "multi-register" or init is None or init == ANY:
         return init
     steps = [step for op in history.ops if isinstance(op.value, tuple) for step in op.value]
-    keys = {step[1] for step in steps if isinstance(step, tuple) and len(step) > 1}  # what is no step is told of later
+    keys = {
+        step[1] for step in steps if isinstance(step, tuple) and len(step) > 1
+    }  # malformed steps are reported later
     if not isinstance(init, dict):
         return dict.fromkeys(keys, init)
     written = {str(key).removeprefix(":"): key for key in keys}
@@ -212,9 +211,9 @@ class _Other(msgspec.Struct, frozen=True):
 
     name: str
     on: bool
-    """After which verdict of the first it may differ."""
+    """The verdict of the first model after which this one may differ."""
     another_object: bool
-    """Whether it is of another kind of object; else only more, or less, is promised of the same one."""
+    """Whether it models another kind of object, rather than a stronger or weaker guarantee."""
     promise: str
 
 
@@ -235,10 +234,10 @@ OTHER_STEPS = 500_000
 
 
 def settle(history: History, name: str, result: Result) -> Result:
-    """The verdict by a model that was guessed, with what other models say that fit as well.
+    """Qualify the verdict of an inferred model with those of other models that fit.
 
-    If the other one is of another object, nobody can tell which verdict is right: it is None then, and both are told. If it
-    only promises more or less of the same object, a note says so (``stats["other_models"]``).
+    If a model of another object disagrees, the result is unknown and names both. If it is only a stronger or weaker
+    guarantee, a note goes into ``stats["other_models"]``.
     """
     notes = []
     for other in _OTHERS.get(name, ()):

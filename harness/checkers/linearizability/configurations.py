@@ -14,13 +14,13 @@ from __future__ import annotations
 Extras = int
 """Debts, as bits."""
 Configs = dict[tuple[int, int], list[Extras]]
-"""(state, changes done) -> the debts that no other ones there dominate"""
+"""(state, changes done) -> the undominated debts"""
 Path = tuple[int, int, Extras]
 """(state, changes done, debts)"""
 
 
 def add(configs: Configs, state: int, done: int, debts: Extras) -> bool:
-    """Add to those that nothing dominates; False if one there is as good."""
+    """Add a configuration. Returns False if an existing one dominates it."""
     known = configs.get((state, done))
     if known is None:
         configs[state, done] = [debts]
@@ -40,7 +40,6 @@ def add(configs: Configs, state: int, done: int, debts: Extras) -> bool:
 
 
 def paths(configs: Configs) -> list[Path]:
-    """All of them, one by one."""
     return [(state, done, debts) for (state, done), every in configs.items() for debts in every]
 
 
@@ -52,5 +51,5 @@ def from_paths(chosen: list[Path]) -> Configs:
 
 
 def owed(path: Path) -> int:
-    """How many debts there are: the fewer, the better the chances."""
+    """The number of debts. Fewer are more promising."""
     return path[2].bit_count()

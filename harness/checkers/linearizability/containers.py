@@ -23,7 +23,7 @@ from harness.checkers.linearizability.sequential import Illegal, Model
 
 
 class AppendList(Model):
-    """A list by key that only grows; a read returns all of it."""
+    """An append-only list per key. A read returns all of it."""
 
     name = "append-list"
     about = "a list: append, read (all of it)"
@@ -47,7 +47,7 @@ class AppendList(Model):
         return Illegal(f"cannot read {op.result!r} from the list {state!r}")
 
     def dead_ends(self, ops: Sequence[Op]) -> Callable[[Any], bool] | None:
-        """Of a list that only grows, all states are beginnings of one another, and so of the longest that was read."""
+        """In an append-only list, every state is a prefix or an extension of the longest read."""
         longest = max((op.result or () for op in ops if _tells(op)), key=len, default=())
 
         def dead(state: Any) -> bool:
@@ -58,7 +58,7 @@ class AppendList(Model):
 
 
 class SetModel(Model):
-    """A set that only grows; a read returns all of it, in any order, each value once."""
+    """A grow-only set. A read returns each element once, in any order."""
 
     name = "set"
     about = "a set: add, read (all of it)"
@@ -86,7 +86,7 @@ class SetModel(Model):
         return Illegal(f"cannot read {sorted(read, key=repr)} from the set {sorted(state, key=repr)}")
 
     def dead_ends(self, ops: Sequence[Op]) -> Callable[[Any], bool] | None:
-        """Of a set that only grows, all states contain one another, also what was read."""
+        """In a grow-only set, every state is a subset or a superset of each read."""
         reads = sorted({frozenset(op.result or ()) for op in ops if _tells(op)}, key=len)
         sizes = [len(read) for read in reads]
 
@@ -100,10 +100,7 @@ class SetModel(Model):
 
 
 class Counter(Model):
-    """A number that is added to (also negative numbers) and taken from; a read returns it.
-
-    ``inc`` and ``dec`` without a value count one up or down; they may answer the number that they made.
-    """
+    """A number with signed additions and reads. ``inc`` and ``dec`` default to 1, and may return the new value."""
 
     name = "counter"
     about = "a number: add, inc, dec (by a number or one), inc-and-get, dec-and-get, read"
@@ -116,7 +113,7 @@ class Counter(Model):
         self.init = init or 0
 
     def judge(self, history: History) -> Result | None:
-        """Where only reads tell numbers, and the counter only grows or only shrinks."""
+        """Applies if only reads return values, and the counter is monotonic."""
         decided = True
         for key, ops in by_key(history.ops).items():
             changes = [(op, self.signs[op.f] * (1 if op.value is None else op.value)) for op in ops if op.f != "read"]
@@ -154,7 +151,7 @@ class Counter(Model):
 
 
 class FifoQueue(Model):
-    """A queue: values leave in the order in which they came. Dequeuing nothing means that it was empty."""
+    """A first-in, first-out queue. A dequeue of nothing means that it was empty."""
 
     name = "fifo-queue"
     about = "a queue: enqueue, dequeue, drain (until it is empty); first in, first out"
@@ -199,12 +196,12 @@ class FifoQueue(Model):
         return expand_drains(ops, only_shared=True)
 
     def dead_ends(self, ops: Sequence[Op]) -> Callable[[Any], bool] | None:
-        """Nothing can stand in front of what was handed out before the other was even asked for."""
+        """A value cannot be ahead of one that was dequeued before the first was even enqueued."""
         came = Counts(op.value for op in ops if op.f == "enqueue")
         left = [op for op in ops if op.f == "dequeue" and op.result is not UNKNOWN]
         left_by = {op.result: op for op in left if came[op.result] == 1}
         if len(left_by) < len({id(op) for op in left if op.result is not None}):
-            return None  # values that cannot be told apart
+            return None  # duplicate values
         stays = NEVER if not any(op.f == "dequeue" and op.pending for op in ops) else -NEVER
 
         def dead(state: Any) -> bool:
@@ -224,7 +221,7 @@ def _of_queues(
     groups: dict[Any, list[Op]],
     check: Callable[[list[Op], list[Op]], QueueFinding | None],
 ) -> Result:
-    """The verdict on queues whose values are enqueued once each."""
+    """Check queues whose values are each enqueued once."""
     for key, ops in groups.items():
         found = check(ops, [op for op in history.failed if op.key == key])
         if found is not None:
@@ -235,10 +232,9 @@ def _of_queues(
 
 
 class UnorderedQueue(Model):
-    """A queue that may hand out its values in any order, each once.
+    """A queue that delivers each value once, in any order.
 
-    Dequeuing nothing says nothing (it may have looked in the wrong place), so a dequeue without an answer, which may have
-    taken any value, can be left out: nothing needs the value to be gone.
+    An empty dequeue proves nothing, so a pending dequeue can be ignored: no operation needs a value to be gone.
     """
 
     name = "unordered-queue"
@@ -294,7 +290,7 @@ def _few(values: Iterable[Any]) -> str:
 
 
 class Mutex(Model):
-    """A lock: acquired only while free, released only while held. It does not ask who holds it."""
+    """A lock that can be acquired only while free and released only while held, by any client."""
 
     name = "mutex"
     about = "a lock: acquire, release"

@@ -23,7 +23,7 @@ from harness.checkers.linearizability.history import NEVER, UNKNOWN, Op
 
 
 class CounterFinding(msgspec.Struct):
-    """A read that no order explains, and the read of a smaller number that leaves it no time, if that is why."""
+    """A read that no order explains, and possibly the read of a smaller value that conflicts with it."""
 
     read: Op
     other: Op | None
@@ -31,12 +31,12 @@ class CounterFinding(msgspec.Struct):
 
 
 def check_counter(changes: Sequence[tuple[Op, Any]], reads: Sequence[Op], first: Any) -> CounterFinding | None:
-    """``changes``: operations with what they add, all of one sign. None: each read has its moment."""
+    """``changes``: (operation, amount), all of one sign. Returns None if every read has a possible time."""
     sign = -1 if any(amount < 0 for _, amount in changes) else 1
     by_call = sorted((op.call, sign * amount) for op, amount in changes)
     by_return = sorted((op.ret, sign * amount) for op, amount in changes if not op.pending)
     most = list(accumulate((amount for _, amount in by_call), initial=0))
-    """By how many calls there were: at most so much had been added."""
+    """Number of calls -> the most that can have been added."""
     least = list(accumulate((amount for _, amount in by_return), initial=0))
     answered = [(sign * (op.result - first), op) for op in reads if op.result is not UNKNOWN and not op.pending]
     sizes = {abs(amount) for _, amount in changes if amount}
@@ -80,20 +80,20 @@ def check_counter(changes: Sequence[tuple[Op, Any]], reads: Sequence[Op], first:
 
 
 def _give_out(changes: list[Op], reads: list[tuple[int, Op]]) -> CounterFinding | None:
-    """Changes by one, and what the reads counted. No read counted more than there are changes."""
+    """The exact pass, for unit changes and the counts that were read. No count exceeds the number of changes."""
     reads.sort(key=lambda one: one[0])
     returned_first: list[Op] = []
     for _, read in reversed(reads):
         returned_first.append(min(read, returned_first[-1], key=lambda op: op.ret) if returned_first else read)
-    """Last: of all reads. Before it: of all but the one that counted least, and so on."""
+    """Suffix minima: the last entry covers all reads, the one before it all but the smallest count, and so on."""
     changes.sort(key=lambda op: op.call)
     called: list[tuple[int, int]] = []
-    """When each change returned that may be next, and its place."""
+    """(return time, index) of each change that may be next."""
     at = passed = 0
     before: Op | None = None
-    """Of the reads that counted less than ``number``, the one called last."""
+    """The last called of the reads that counted less than ``number``."""
     earlier: Op | None = None
-    """Of the reads that counted as much as the number before, the one that returned first."""
+    """The first returned of the reads that counted the previous number."""
     for number in range(1, len(changes) + 1):
         while passed < len(reads) and reads[passed][0] < number:
             read = reads[passed][1]
@@ -104,7 +104,7 @@ def _give_out(changes: list[Op], reads: list[tuple[int, Op]]) -> CounterFinding 
             heapq.heappush(called, (changes[at].ret, at))
             at += 1
         if not called:
-            assert after is not None  # or all changes were called
+            assert after is not None  # otherwise all changes were called
             return CounterFinding(
                 after,
                 before,

@@ -28,7 +28,7 @@ from harness.checkers.model import LIST_BOUND
 
 
 class Direct(msgspec.Struct):
-    """A violation seen while encoding: no order of any kind can explain it."""
+    """A violation found during encoding, which no order can explain."""
 
     rule: str
     key: Any
@@ -48,7 +48,7 @@ class Encoded(msgspec.Struct, eq=False):
     """Keys left to the search, and why."""
     findings: list[Direct]
     settled: set[Any]
-    """Keys whose first value was not known beforehand, but must be one that was seen and nobody produced."""
+    """Keys whose unknown initial value must be one that was read but never written."""
 
 
 class _Unsuitable(Exception):
@@ -85,7 +85,7 @@ class _Encoder:
         return number
 
     def add(self, key: Any, ops: list[Op]) -> None:
-        """Take a key in, whole; raises _Unsuitable or _Broken and takes nothing."""
+        """Encode all of a key's operations, or raise _Unsuitable or _Broken and encode none."""
         rows, clusters = len(self.rows), len(self.key_of)
         self.keys.append(key)
         try:
@@ -138,7 +138,7 @@ class _Encoder:
         return READ, self.cluster(known, found), -1, op.call, op.ret
 
     def guess_initial(self, ops: list[Op], known: dict[Any, int]) -> None:
-        """Where the first value is not known, it is the one value seen that nobody produced."""
+        """An unknown initial value is the one value that was seen but never written."""
         produced = {tombstone(op.value) if op.f == "delete" else op.value for op in ops if op.f in ("write", "delete")}
         produced |= {op.value[1] for op in ops if op.f == "cas" and (op.result is UNKNOWN or op.result[0])}
         seen = sorted((op for op in ops if not op.pending), key=lambda op: op.ret)
@@ -217,7 +217,7 @@ class _Encoder:
             self.ops.append(op)
 
     def places(self, reads: list[tuple[Op, tuple[Any, ...]]], appends: dict[Any, Op]) -> dict[Any, int]:
-        """Value -> its place in the list (from 1)."""
+        """Value -> its position in the list, from 1."""
         longest_read, longest = max(reads, key=lambda read: len(read[1]), default=(None, ()))
         for op, content in reads:
             if content != longest[: len(content)]:
@@ -258,7 +258,7 @@ class _Encoder:
 
 
 def follow(read: Op, text: str, pieces: dict[str, Op], lengths: list[int], before: dict[str, str]) -> str:
-    """The last of the values that a text is made of; ``before`` learns what stands in front of each that was appended."""
+    """Split a text into its pieces, and return the last. Records each appended piece's predecessor in ``before``."""
     last = ""
     at = 0
     while at < len(text):
@@ -293,11 +293,11 @@ def encode(
     list_bound: int = LIST_BOUND,
     doubtful: Collection[Any] = (),
 ) -> Encoded:
-    """Columns of all keys that the zones can judge.
+    """The columns of all keys that the zones can check.
 
-    ``init``: the first value of every key; UNKNOWN: any, one a key. ``lists``: every key is a list, else those that are
-    appended to; ``texts``: every key is a text. ``doubtful``: keys to leave out, since their first value may be one that
-    was written later too.
+    ``init``: every key's initial value; UNKNOWN allows any per key. ``lists``: all keys are lists, not just those appended
+    to. ``texts``: all keys are texts. ``doubtful``: keys to omit, because their initial value may also have been written
+    later.
     """
     encoder = _Encoder(init, lists, texts, list_bound)
     unsuitable: dict[Any, str] = {}

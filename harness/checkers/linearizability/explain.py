@@ -14,7 +14,7 @@ from harness.checkers.linearizability.zones import Finding
 
 MOST_OPERATIONS = 6
 DATES = 10**18
-"""Nanoseconds since 1970 from which on a time is taken for a date (of 2001 or later)."""
+"""Times from this many nanoseconds on (the year 2001) are shown as dates."""
 
 RULES = {
     "phantom-read": "a read returned a value that nobody wrote",
@@ -41,7 +41,7 @@ RULES = {
 
 
 def at(time: int, in_ns: bool) -> str:
-    """A time for readers: milliseconds, a date, or the position of the event."""
+    """Format a time as milliseconds, a date or an event position."""
     if time >= NEVER:
         return "never"
     if not in_ns:
@@ -52,7 +52,7 @@ def at(time: int, in_ns: bool) -> str:
 
 
 def edge(earlier: Op | None, later: Op | None, how: str, in_ns: bool) -> str:
-    """One edge in prose; None is the first value, there before everything."""
+    """One edge in prose. None is the initial value."""
     one = "the initial value" if earlier is None else show(earlier)
     two = "the initial value" if later is None else show(later)
     if how == "real time":
@@ -81,7 +81,7 @@ def of_finding(finding: Finding, encoded: Encoded, in_ns: bool) -> tuple[str, tu
     rule = finding.rule
     edges = finding.edges
     if rule == "chain-order" and any(op.f == "append" for op in ops):
-        late = op_of(edges[0][1])  # called after the other had returned, and yet on an earlier value
+        late = op_of(edges[0][1])  # called after the other returned, yet it saw an earlier value
         rule = "stale-list" if late is not None and late.f == "read" else "append-order"
         chain = "less" if rule == "stale-list" else "shown"
         edges = tuple((a, b, chain if how == "chain" else how) for a, b, how in edges)
@@ -101,10 +101,7 @@ def of_finding(finding: Finding, encoded: Encoded, in_ns: bool) -> tuple[str, tu
 
 
 def _two_values(finding: Finding, encoded: Encoded, in_ns: bool) -> list[str]:
-    """Explain two groups of operations that each precede the other.
-
-    A group is a value and all that appends or compare-and-sets made of it. It is named after what its operations here saw.
-    """
+    """Explain two groups of operations that each precede the other. A group is a value with its appends or compare-and-sets."""
     ends = [[encoded.ops[at] if at >= 0 else None for at in (a, b)] for a, b, _ in finding.edges]
     (first_a, first_b), (last_b, last_a) = ends[0], ends[-1]
     names, because = [], []
@@ -122,7 +119,7 @@ def _two_values(finding: Finding, encoded: Encoded, in_ns: bool) -> list[str]:
 
 
 def _of_other_type(cluster: int, encoded: Encoded) -> list[str]:
-    """Whether the same was written as a number and is told as a text, or as a keyword, or the other way."""
+    """A hint if the same value was written as a number and read as a string or keyword, or the reverse."""
     value, key_of = encoded.values[cluster], encoded.columns.key_of
     plain = str(value).removeprefix(":")
     for number, other in enumerate(encoded.values):
@@ -132,7 +129,7 @@ def _of_other_type(cluster: int, encoded: Encoded) -> list[str]:
 
 
 def assumed(ops: Iterable[Op], in_ns: bool) -> tuple[str, ...]:
-    """What was assumed of operations without an answer."""
+    """The assumptions made about pending operations."""
     return tuple(
         f"{show(op)}: it may have taken effect at any time after {at(op.call, in_ns)}, or never"
         for op in ops
@@ -143,15 +140,12 @@ def assumed(ops: Iterable[Op], in_ns: bool) -> tuple[str, ...]:
 def add_witnesses(
     ops: tuple[Op, ...], every: Sequence[Op], illegal: Callable[[tuple[Op, ...]], bool]
 ) -> tuple[tuple[Op, ...], tuple[str, ...]]:
-    """The operations that force a violation, and those whose answers show that the former took effect, and where.
-
-    Only where the former do not force it by themselves (``illegal``), for instance since one of them is pending.
-    """
+    """The operations that force a violation, plus those whose results prove that they took effect, if that is needed."""
     if illegal(ops):
         return ops, ()
     values = [value for value in map(_produces, ops) if value is not None]
     told: list[str] = []
-    for value in values:  # grows by what pending compare-and-sets, that must have happened, made of it
+    for value in values:  # grows by the values of pending compare-and-sets that must have happened
         op = _witness(value, every)
         if op is None or op in ops:
             continue
@@ -165,7 +159,7 @@ def add_witnesses(
 
 
 def _witness(value: Any, every: Sequence[Op]) -> Op | None:
-    """The answer that shows a value, among as few others as can be; else a pending compare-and-set that goes on from it."""
+    """The smallest result that contains the value, or else a pending compare-and-set that expects it."""
     shown = [(size, at) for at, op in enumerate(every) if not op.pending and (size := _shown_with(op, value))]
     if shown:
         return every[min(shown)[1]]
@@ -173,14 +167,14 @@ def _witness(value: Any, every: Sequence[Op]) -> Op | None:
 
 
 def _produces(op: Op) -> Any:
-    """The value that an operation puts in place or appends; None: it only reads, or writes nothing."""
+    """The value that an operation writes or appends, or None."""
     if op.f == "cas":
         return op.value[1]
     return None if op.f == "read" else op.value
 
 
 def _shown_with(op: Op, value: Any) -> int:
-    """How many values an answer shows among which is this one; 0 if it does not show it."""
+    """The number of values in the operation's result if it contains this one; otherwise 0."""
     if op.f == "cas":
         return int((op.value[0] if op.result[0] else op.result[1]) == value)
     if op.f != "read":

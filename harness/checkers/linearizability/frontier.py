@@ -36,7 +36,7 @@ class InFlight(msgspec.Struct):
     position: int
     kind: int
     bit: int
-    """As a debt, and of a change also in ``done``. An overwrite has the next one, too: it was seen."""
+    """Its debt bit, and for a change also its bit in ``done``. An overwrite uses the next bit too, for "it was seen"."""
 
 
 class Structure(msgspec.Struct, frozen=True):
@@ -51,16 +51,16 @@ class Structure(msgspec.Struct, frozen=True):
 
 
 class _Reach(msgspec.Struct):
-    """What a state does for the operations in flight."""
+    """Which operations in flight fit a state, as bits."""
 
     answers: int
     """Queries that fit."""
     hides: int
-    """Overwrites that would leave it as it is."""
+    """Overwrites that would not change it."""
     lets: int
     """Changes that can take effect in it."""
     goes_on: bool
-    """Whether a pending operation could lead on from it."""
+    """Whether a pending operation could change it."""
 
 
 class Frontier:
@@ -71,24 +71,23 @@ class Frontier:
         self.steps_total = steps
         self.moves = 0
         self.room = 0
-        """How many configurations may be looked at for one return."""
+        """The most configurations examined for one return."""
         self.peak = 1
         self.queries: list[InFlight] = []
         self.overwrites: list[InFlight] = []
         self.changes: list[InFlight] = []
-        """In flight, each in the order of their returns."""
+        """The operations in flight, each list in order of return."""
         self.pending: dict[int, list[int]] = {}
         """Kind -> bits of its pending operations."""
         self.free_bits: list[int] = []
         self.next_bit = 0
         self.first_unknown = model.init is UNKNOWN
-        """Then a query may tell the first state, and so it changes what is known of it."""
+        """If so, a query may reveal the initial state, and so changes what is known."""
         self.configs: Configs = {(self.transitions.state(model.init), 0): [0]}
         self._reach: dict[int, _Reach] = {}
 
     @property
     def steps(self) -> int:
-        """Work done so far."""
         return self.moves + self.transitions.asked
 
     def spend(self, moves: int) -> None:
@@ -98,7 +97,6 @@ class Frontier:
 
     @property
     def is_quiet(self) -> bool:
-        """Whether nothing is in flight or pending."""
         return not (self.queries or self.overwrites or self.changes or self.pending)
 
     def in_flight(self) -> Iterator[InFlight]:
@@ -117,21 +115,17 @@ class Frontier:
         )
 
     def restore(self, then: Structure) -> None:
-        """Go back to what was in flight and pending then."""
+        """Restore the operations that were in flight and pending then."""
         self.queries, self.overwrites, self.changes = list(then.queries), list(then.overwrites), list(then.changes)
         self.pending = {kind: list(bits) for kind, bits in then.pending}
         self.free_bits, self.next_bit = list(then.free_bits), then.next_bit
         self._reach.clear()
 
     def take(self, chosen: list[Path]) -> None:
-        """Go on with these configurations."""
         self.configs = from_paths(chosen)
 
     def alone(self, position: int) -> bool:
-        """``call`` and ``ret`` of an operation between which nothing happens, while all is quiet.
-
-        Whether a configuration is left; if not, nothing has changed.
-        """
+        """Process an operation that overlaps no other. Returns False, and changes nothing, if no configuration survives."""
         after = {self.transitions.take(self.ops[position], state) for state, _ in self.configs} - {ILLEGAL}
         self.spend(0)
         if after:
@@ -139,7 +133,7 @@ class Frontier:
         return bool(after)
 
     def forget_states(self) -> None:
-        """For when all is quiet: a list that grows would fill the memory."""
+        """Free the state table while nothing is in flight, or a growing list would fill the memory."""
         states = self.transitions.forget([state for state, _ in self.configs])
         self.configs = {(state, 0): [0] for state in states}
         self._reach.clear()
@@ -170,14 +164,13 @@ class Frontier:
             self.configs = changed
         if self.transitions.checks_hope:
             hopeful = [path for path in paths(self.configs) if not self._hopeless(*path)]
-            if hopeful:  # if nothing is left, the return of the operation will tell
+            if hopeful:  # if none is left, the operation's return reports it
                 self.configs = from_paths(hopeful)
 
     def ret(self, position: int, seen: Configs, width: int, *, resumed: bool) -> list[Path] | None:
-        """Past the return of an operation; None: no configuration is left, and nothing has changed.
+        """Advance past an operation's return. Returns the postponed paths, or None, with nothing changed, if none survives.
 
-        Else the paths that wait to be continued, because enough others arrived. ``seen`` collects what was found on the way;
-        ``resumed``: the configurations are such paths, and in it already.
+        ``seen`` collects the paths found. ``resumed``: the configurations are postponed paths, and already in ``seen``.
         """
         group, target = self._find(position)
         kept: Configs = {}
@@ -186,7 +179,7 @@ class Frontier:
             if self._arrived(path, target, group):
                 self._keep(path, target, group, kept)
                 if group is not self.overwrites or path[2] & 2 * target.bit:
-                    continue  # of an overwrite that nobody has seen this is the last chance: go on from it, too
+                    continue  # the last chance of an unseen overwrite: continue from it too
             if add(seen, *path):
                 todo.append(path)
         later = self._continue(todo, target, group, kept, seen, width) if todo else []
@@ -208,7 +201,6 @@ class Frontier:
         raise AssertionError("an operation returned that was not in flight")
 
     def _arrived(self, path: Path, target: InFlight, group: list[InFlight]) -> bool:
-        """Whether an operation has taken effect."""
         return bool(path[1] & target.bit) if group is self.changes else not path[2] & target.bit
 
     def _keep(self, path: Path, target: InFlight, group: list[InFlight], kept: Configs) -> None:
@@ -221,10 +213,10 @@ class Frontier:
     def _continue(
         self, fresh: list[Path], target: InFlight, group: list[InFlight], kept: Configs, seen: Configs, width: int
     ) -> list[Path]:
-        """Let others take effect until the target has. Returns the paths that were not continued because enough arrived."""
+        """Apply other operations until the target has taken effect. Returns the paths postponed because enough succeeded."""
         after = self.transitions.after
         hiding = 0
-        """All overwrites in flight: the next one hides them."""
+        """All overwrites in flight, which the next overwrite hides."""
         for one in self.overwrites:
             hiding |= one.bit
         overwrites = [(one, after(one.kind, fresh[0][0])) for one in self.overwrites]
@@ -274,7 +266,7 @@ class Frontier:
                     path = made, now, owes & ~(reach.answers | reach.hides)
                     if self.transitions.checks_hope and self._hopeless(*path):
                         continue
-                    # An overwrite that another one hid now could as well take effect itself, and the other one later.
+                    # A hidden overwrite could also take effect itself now, and the other one later.
                     if path[2] & seen_bit if seen_bit else self._arrived(path, target, group):
                         self._keep(path, target, group, kept)
                     elif add(seen, *path):
@@ -283,7 +275,7 @@ class Frontier:
         return []
 
     def _wanted(self, state: int, done: int, debts: int) -> bool:
-        """Whether an operation in flight, or a pending one, has a use for a state."""
+        """Whether any operation in flight or pending can use this state."""
         reach = self._reached(state)
         return reach.goes_on or bool(reach.answers & debts or reach.lets & ~done)
 

@@ -26,7 +26,7 @@ NEVER: Final = 1 << 62
 
 
 class Unknown(Enum):
-    """An answer that nobody recorded."""
+    """An unrecorded result."""
 
     UNKNOWN = "unknown"
 
@@ -35,20 +35,20 @@ class Unknown(Enum):
 
 
 MOST_SHOWN = 200
-"""Characters of a value that are shown to readers."""
+"""The most characters of a value shown in a message."""
 
 UNKNOWN: Final = Unknown.UNKNOWN
 
 
 class Op(msgspec.Struct, gc=False):
-    """One operation. ``index`` is where its invocation stands in the history it came from."""
+    """One operation. ``index`` is the position of its invocation in the original history."""
 
     index: int
     process: Any
     f: str
     key: Any
     value: Any
-    """What was asked: the value to write, ``(expected, new)`` of a compare-and-set, ``None`` of a read."""
+    """The argument: the value to write, ``(expected, new)`` for a compare-and-set, or None for a read."""
     result: Any
     call: int
     ret: int = NEVER
@@ -59,7 +59,7 @@ class Op(msgspec.Struct, gc=False):
 
 
 class History(msgspec.Struct):
-    """All operations that may have happened, and those that surely did not."""
+    """The operations that may have happened, and those that definitely failed."""
 
     ops: list[Op]
     failed: list[Op] = []
@@ -68,7 +68,7 @@ class History(msgspec.Struct):
     notes: list[str] = []
     """What the reader left out or had to assume."""
     faults: list[tuple[int, int, str]] = []
-    """From when to when a fault was on, by the clock of ``call`` and ``ret``, and which."""
+    """(begin, end, name) of each fault, on the clock of ``call`` and ``ret``."""
     told_model: str = ""
     """The model that the name of a function tells, if it does: a broadcast may come late."""
     final_from: int | None = None
@@ -109,7 +109,6 @@ def freeze(value: Any) -> Any:
 
 
 def by_key(ops: Iterable[Op]) -> dict[Any, list[Op]]:
-    """Operations by key, in the order given."""
     found: dict[Any, list[Op]] = {}
     for op in ops:
         found.setdefault(op.key, []).append(op)
@@ -132,7 +131,7 @@ def show(op: Op) -> str:
 
 
 def show_value(value: Any) -> str:
-    """A value for readers; a text in quotation marks, where its end could not be seen without them."""
+    """Format a value, quoting a string if its ends would otherwise be unclear."""
     if value is None:
         return "nothing"
     if value is UNKNOWN:

@@ -28,7 +28,7 @@ class SetFinding(msgspec.Struct):
 
 
 class _Level(msgspec.Struct):
-    """What bounds the time span before the reads of a level, each by one operation."""
+    """The operations that bound the interval before a level's reads."""
 
     returned_first: Op | None = None
     """The read of this level, or a higher one, that returned first."""
@@ -37,11 +37,11 @@ class _Level(msgspec.Struct):
     added_first: Op | None = None
     """The add of a new element that returned first."""
     needed_last: Op | None = None
-    """Of the first adds of the new elements, the one that was called last."""
+    """The last called among the first adds of each new element."""
 
 
 def check_set(ops: Iterable[Op], init: frozenset[Any]) -> SetFinding | None:
-    """Judge the operations (``add``, ``read``) of one set that began as ``init``; None: there is a legal order."""
+    """Check the ``add`` and ``read`` operations of one set that began as ``init``. Returns None if they are legal."""
     reads = [op for op in ops if op.f == "read" and op.result is not UNKNOWN]
     adds = [op for op in ops if op.f == "add" and op.value not in init]
     content = {id(read): frozenset(read.result or ()) for read in reads}
@@ -69,7 +69,7 @@ def check_set(ops: Iterable[Op], init: frozenset[Any]) -> SetFinding | None:
 
 
 def _levels(numbered: list[tuple[int, Op]], adds: list[Op], level_of: dict[Any, int], count: int) -> list[_Level]:
-    """The bounds of each level; the last one is of what nobody read."""
+    """The bounds of each level. The last level holds the unread elements."""
     levels = [_Level() for _ in range(count + 1)]
     for number, read in numbered:
         level = levels[number]
@@ -92,7 +92,7 @@ def _levels(numbered: list[tuple[int, Op]], adds: list[Op], level_of: dict[Any, 
 
 
 def _spans(levels: list[_Level], content: dict[int, frozenset[Any]]) -> SetFinding | None:
-    """Give each span the earliest place that its bounds allow."""
+    """Give each interval the earliest position that its bounds allow."""
     latest: Op | None = None
     for level in levels:
         if _precedes(level.added_first, latest):
@@ -116,7 +116,7 @@ def _later(one: Op | None, other: Op | None) -> Op | None:
 
 
 def _explain(early: Op | None, late: Op | None, levels: list[_Level], content: dict[int, frozenset[Any]]) -> SetFinding:
-    """``early`` returned before ``late`` was called, yet what was read puts ``late`` first."""
+    """``early`` returned before ``late`` was called, yet the reads put ``late`` first."""
     assert early is not None
     assert late is not None
     if late.f == "read" and early.f == "add":

@@ -26,10 +26,10 @@ class PlainColumns(NamedTuple):
 
 
 def plain_columns(ops: Sequence[Op], init: Any) -> PlainColumns | None:
-    """None if there is anything else than reads and writes. ``init``: the first value of every key."""
+    """None if there are operations other than reads and writes. ``init``: every key's initial value."""
     if not ops or not {op.f for op in ops} <= PLAIN:
         return None
-    told = [op for op in ops if op.result is not UNKNOWN or op.f == "write"]  # a read without an answer tells nothing
+    told = [op for op in ops if op.result is not UNKNOWN or op.f == "write"]  # a pending read proves nothing
     keys = list(dict.fromkeys([op.key for op in ops]))
     clusters: dict[tuple[Any, Any], int] = {(key, init): number for number, key in enumerate(keys)}
     number = clusters.setdefault

@@ -13,8 +13,8 @@ from harness.checkers.linearizability.registers import STEPS_THAT_READ, STEPS_TH
 
 
 def projections(history: History, model: MultiRegister) -> tuple[History, History]:
-    """The registers that are only appended to, and those that are only written; those of which neither holds are left out,
-    and those that begin with a value."""
+    """The histories of the append-only and of the write-only registers. Others, and those with an initial value, are
+    omitted."""
     ops, failed = list(_steps(history.ops)), list(_steps(history.failed))
     written = {op.key for op in ops if op.f == "write"}
     appended = {op.key for op in ops if op.f == "append"}
@@ -31,7 +31,7 @@ def projections(history: History, model: MultiRegister) -> tuple[History, Histor
 
 
 def _unread(history: History) -> set[int]:
-    """Which appends (by ``id``) no read shows. In a legal order they stand behind all reads, and can be left out."""
+    """The ids of the appends that no read shows. They can go after all reads, and so be omitted."""
     shown = {(op.key, value) for op in history.ops if op.f == "read" for value in op.result or ()}
     return {id(op) for op in history.ops if op.f == "append" and (op.key, op.value) not in shown}
 

@@ -31,10 +31,7 @@ class QueueFinding(msgspec.Struct):
 
 
 def expand_drains(ops: Sequence[Op], *, only_shared: bool = False) -> list[Op]:
-    """A drain as the dequeues that it was made of; at the end the queue was empty. Their order among one another is lost.
-
-    ``only_shared``: a drain stays whole if nobody else took values out meanwhile; then it is as good as one operation.
-    """
+    """Replace each drain by concurrent dequeues and a final empty one. ``only_shared``: only if other dequeues overlap it."""
     takers = [op for op in ops if op.f != "enqueue"]
     found: list[Op] = []
     for op in ops:
@@ -59,7 +56,7 @@ def values_are_unique(ops: Iterable[Op]) -> bool:
 
 
 def fifo_applies(ops: Sequence[Op]) -> bool:
-    """Whether ``check_fifo`` can judge these: values are unique, all takers had an answer, and none took any during a drain."""
+    """Whether ``check_fifo`` applies: values are unique, all dequeues completed, and none overlapped a drain."""
     takers = [op for op in ops if op.f != "enqueue"]
     if any(op.pending or op.result is UNKNOWN for op in takers) or not values_are_unique(ops):
         return False
@@ -68,9 +65,9 @@ def fifo_applies(ops: Sequence[Op]) -> bool:
 
 
 def guess_taken(ops: Sequence[Op]) -> list[Op]:
-    """The same, where dequeues that never returned took what had to be gone, the most urgent first; the others never were.
+    """Let pending dequeues take the values that must be gone, the most urgent first, and drop the other pending ones.
 
-    If ``check_fifo`` finds this legal, so is what was given. If not, another guess might be.
+    If ``check_fifo`` accepts the result, the original is legal. If not, another guess might still be.
     """
     came = {op.value: op for op in ops if op.f == "enqueue"}
     left = {op.result: op for op in ops if op.f == "dequeue" and not op.pending}
@@ -78,7 +75,7 @@ def guess_taken(ops: Sequence[Op]) -> list[Op]:
     demands = [(came[value].call, op.ret) for value, op in left.items() if value in came]
     demands += [(op.call, op.ret) for op in ops if op.f == "dequeue" and op.result is None and not op.pending]
     demands.sort()
-    """What was enqueued before the first time must be gone at the second."""
+    """(t1, t2): whatever was enqueued before t1 must be gone at t2."""
     soonest = list(itertools.accumulate((end for _, end in reversed(demands)), min))[::-1]
     urgent: list[tuple[int, Any]] = []
     for op in lost:
@@ -96,7 +93,7 @@ def guess_taken(ops: Sequence[Op]) -> list[Op]:
 
 
 def check_unordered(ops: list[Op], failed: Iterable[Op], first: frozenset[Any]) -> QueueFinding | None:
-    """Judge the operations of one queue that began with these values; None: there is a legal order."""
+    """Check one unordered queue that began with these values. Returns None if it is legal."""
     came = {op.value: op for op in ops if op.f == "enqueue"}
     aborted = {op.value: op for op in failed if op.f == "enqueue"}
     left: dict[Any, Op] = {}
@@ -129,7 +126,7 @@ def check_unordered(ops: list[Op], failed: Iterable[Op], first: frozenset[Any]) 
 
 
 def check_fifo(ops: list[Op], failed: Iterable[Op]) -> QueueFinding | None:
-    """The same of a queue that began empty and keeps the order; all who took something out must have had an answer."""
+    """Check one FIFO queue that began empty. All dequeues must have completed."""
     found = check_unordered(ops, failed, frozenset())
     if found is not None:
         return found
@@ -147,7 +144,7 @@ def check_fifo(ops: list[Op], failed: Iterable[Op]) -> QueueFinding | None:
         )
     left.pop(None, None)
     stays: Op | None = None
-    """Of what went in so far, the enqueue whose value came out last, or never."""
+    """The enqueue so far whose value was dequeued last, or never."""
     before = sorted((op for op in came.values() if not op.pending), key=lambda op: op.ret)
     at = 0
     for enqueue in sorted((came[value] for value in left), key=lambda op: op.call):
@@ -162,7 +159,7 @@ def check_fifo(ops: list[Op], failed: Iterable[Op]) -> QueueFinding | None:
 
 
 def _taken(enqueue: Op, left: dict[Any, Op]) -> int:
-    """When the operation was called that took a value out."""
+    """The call time of the dequeue that took this value."""
     return left[enqueue.value].call if enqueue.value in left else NEVER
 
 
@@ -176,11 +173,11 @@ def _out_of_order(first: Op, second: Op, taken: Op, later: Op | None) -> QueueFi
 def _found_empty(
     drains: list[Op], came: dict[Any, Op], left: dict[Any, Op], unanswered: list[int], first: frozenset[Any]
 ) -> QueueFinding | None:
-    """Whether somebody found the queue empty who cannot have."""
+    """An impossible empty dequeue, if there is one."""
     if not drains:
         return None
     spans: dict[Any, tuple[int, int]] = {}
-    """Value -> from when until when it was surely there."""
+    """Value -> the interval in which it was definitely present."""
     for value in (*came, *(first - came.keys())):
         begin = came[value].ret if value in came else -NEVER
         end = left[value].call if value in left else NEVER

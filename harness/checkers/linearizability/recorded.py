@@ -9,12 +9,11 @@ from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op
 from harness.record.rows import Operation
 
 ANSWERS_NOTHING = frozenset({"write", "append", "add", "enqueue", "delete"})
-"""Functions whose answer is not held against anything."""
+"""Functions whose result is not checked."""
 
 
 def history_of(rows: Iterable[Operation]) -> History:
-    """Operations of one history, paired by (process, seq). ``value`` of an invocation is what was asked, of an ``ok`` the
-    answer."""
+    """Pair the rows by (process, seq). ``value`` is the argument in an invocation, and the result in an ``ok``."""
     in_flight: dict[tuple[int, int], Op] = {}
     history = History([], [], times_are_ns=True, reconnects=True)
     for index, row in enumerate(rows):

@@ -17,13 +17,13 @@ from harness.checkers.model import LIST_BOUND
 
 
 class Not(msgspec.Struct, frozen=True):
-    """A first value of which only this is known: it is none of these."""
+    """An unknown initial value that is none of these."""
 
     values: frozenset[Any]
 
 
 def may_be(state: Any, value: Any) -> bool:
-    """Whether a first value that is not known may have been this one."""
+    """Whether an unknown initial value may have been this one."""
     return state is UNKNOWN or (isinstance(state, Not) and value not in state.values)
 
 
@@ -89,7 +89,7 @@ class Register(CasRegister):
 
 
 class KeyValue(CasRegister):
-    """The project's own store, by key: a register that also takes appends."""
+    """The built-in Paxos's store: a register per key that also takes appends."""
 
     name = "kv"
     about = "key-value store: read, write, cas, delete; append on separate keys"
@@ -98,7 +98,7 @@ class KeyValue(CasRegister):
     def step(self, state: Any, op: Op) -> Any:
         if op.f == "append":
             if state is UNKNOWN or isinstance(state, Not):
-                return UNKNOWN  # a list that cannot be told: nothing is held against it
+                return UNKNOWN  # an unknown list: any result fits
             items = (state if is_list(state) else ()) + (op.value,)
             items = items[-LIST_BOUND:]
             if op.result is UNKNOWN or op.result is None or op.result == len(items):
@@ -108,11 +108,8 @@ class KeyValue(CasRegister):
 
 
 class VersionedRegister(Model):
-    """A register that counts its changes: what is read, written or set is ``(version, value)``; None: not told.
-
-    A write or compare-and-set tells the version that it made: its value is ``(version, value)`` or ``(version, (expected,
-    new))``.
-    """
+    """A register that counts its changes. Values are ``(version, value)``, or ``(version, (expected, new))`` for a
+    compare-and-set. A change carries the version that it created, or None if that is unknown."""
 
     name = "versioned-register"
     about = "a register with a version: read [version value], write [version value], cas [version [expected new]]"
@@ -154,7 +151,7 @@ class VersionedRegister(Model):
 
 
 class Text(Model):
-    """A text by key: a write replaces it, an append puts more behind it, a read returns all of it."""
+    """A string per key: a write replaces it, an append extends it, and a read returns all of it."""
 
     name = "text"
     about = "a text: read (all of it), write, append; initially empty"
@@ -191,10 +188,10 @@ class MultiRegister(Model):
     takes_any_first = True
     init: frozenset[tuple[Any, Any]]
     level = "strict-serializable"
-    """The isolation level asked for; the weaker ones need no order of time (``transactions.levels``)."""
+    """The requested isolation level. Weaker ones ignore real time (``transactions.levels``)."""
 
     def __init__(self, init: Any = None) -> None:
-        """``init``: a map of first values; registers not in it begin with None."""
+        """``init``: a map of initial values. Other registers begin as None."""
         self.any_first = init is UNKNOWN
         items = init.items() if isinstance(init, dict) else ()
         self.init = frozenset((freeze(k), freeze(v)) for k, v in items if v is not None)
@@ -205,12 +202,12 @@ class MultiRegister(Model):
 
     def is_query(self, op: Op) -> bool:
         if self.any_first:
-            return False  # a read may tell the first value
+            return False  # a read may reveal the initial value
         steps = op.value if op.result in (None, UNKNOWN) else op.result
         return all(str(step[0]).removeprefix(":") in STEPS_THAT_READ for step in steps or ())
 
     def dead_ends(self, ops: Sequence[Op]) -> Callable[[Any], bool] | None:
-        """A register that only grows (is read and appended to) begins with the longest list that was read, or that with it."""
+        """An append-only register must be a prefix or an extension of its longest read."""
         longest: dict[Any, tuple[Any, ...]] = {}
         other: set[Any] = set()
         for op in ops:
@@ -227,7 +224,7 @@ class MultiRegister(Model):
         if not grows:
             return None
 
-        fine: set[Any] = set()  # what was looked at before
+        fine: set[Any] = set()  # already checked
 
         def dead(state: Any) -> bool:
             fresh = state - fine
@@ -273,7 +270,7 @@ class MultiRegister(Model):
                 return Illegal(f"a transaction does not support the micro-operation {f!r}")
         if not changed:
             return state
-        # What stays must not be hashed again: the lists may be long, and many.
+        # Do not hash the unchanged lists again: they may be long and many.
         gone = {(key, before[key]) for key in changed if key in before}
         new = {(key, registers[key]) for key in changed if registers[key] is not None or self.any_first}
         return (state - gone) | new

@@ -10,7 +10,7 @@ from harness.checkers.linearizability.history import Op
 
 
 class Result(msgspec.Struct):
-    """``legal``: True, False, or None (the budget was spent, or the asked engine cannot judge: see ``sentence``)."""
+    """``legal`` is None if the budget ran out or the requested engine does not apply; see ``sentence``."""
 
     legal: bool | None
     sentence: str
@@ -24,7 +24,7 @@ class Result(msgspec.Struct):
     states: tuple[str, ...] = ()
     """What the object may have held just before."""
     certificate: list[Op] | None = None
-    """A legal order of all that took effect, if asked for (each key by itself)."""
+    """If requested: a legal order, per key, of the operations that took effect."""
     mistake: str = ""
     """Set if the history is legal once failures count as unknown: which operation was probably a timeout."""
     stats: dict[str, Any] = {}

@@ -27,9 +27,9 @@ DEFAULT_STEPS = 20_000_000
 DEFAULT_CONFIGURATIONS = 1_000_000
 WIDTH = 128
 WINDOW_STEPS = 100_000
-"""After so many steps of going back, windows are tried; then again after twice as many."""
+"""Windows are tried after this many backtracking steps, and again after each doubling."""
 FORGET_STATES = 10_000
-"""When nothing is in flight, more states than these are forgotten: a list that grows would fill the memory."""
+"""The state table is freed above this size when nothing is in flight, or a growing list would fill the memory."""
 
 
 class SearchResult(msgspec.Struct):
@@ -53,7 +53,7 @@ class SearchResult(msgspec.Struct):
 def _by_window(
     ops: list[Op], model: Model, time: int, steps: int, configurations: int
 ) -> tuple[SearchResult | None, int]:
-    """The violation in a part of the operations that ends at a time, if one is found; and the steps that this took."""
+    """(violation or None, steps used) from checking the suffixes that end at this time."""
     left = steps
     for part in ending_at(time, ops, model):
         if len(part) == len(ops):

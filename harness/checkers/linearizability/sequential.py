@@ -13,7 +13,7 @@ State = Hashable
 
 
 class Illegal:
-    """Why a state cannot answer as recorded."""
+    """Why a state cannot give the recorded result."""
 
     __slots__ = ("why",)
 
@@ -22,7 +22,7 @@ class Illegal:
 
 
 class Model:
-    """Base of all models: ``init``, the first state, and ``step``."""
+    """The base of all models: ``init`` is the initial state, and ``step`` the transition."""
 
     name: ClassVar[str] = ""
     about: ClassVar[str] = ""
@@ -30,11 +30,11 @@ class Model:
     queries: ClassVar[frozenset[str]] = frozenset({"read"})
     overwrites: ClassVar[frozenset[str]] = frozenset()
     functions: ClassVar[frozenset[str]] = frozenset()
-    """What it knows; empty: anything."""
+    """The supported functions; empty means any."""
     takes_any_first: ClassVar[bool] = False
-    """Whether ``init`` may be UNKNOWN: the first answers then tell what it was."""
+    """Whether ``init`` may be UNKNOWN, so that the first results reveal it."""
     asks_who: ClassVar[bool] = True
-    """Whether ``step`` may look at ``op.process``; if not, equal questions of several clients are one to the search."""
+    """Whether ``step`` may use ``op.process``. If not, the search treats equal operations of different clients as one."""
     init: State = None
     consistency: str = LINEARIZABLE
     """The level that a register or a set must satisfy."""
@@ -47,11 +47,11 @@ class Model:
         raise NotImplementedError
 
     def judge(self, history: History) -> Result | None:
-        """The model's own check of a whole history; None: the search tells, by ``step``."""
+        """The model's own check of a whole history; None leaves it to the search."""
         return None
 
     def prepare(self, ops: list[Op]) -> list[Op]:
-        """The operations as ``step`` knows them."""
+        """Convert the operations to the form that ``step`` expects."""
         return ops
 
     def is_query(self, op: Op) -> bool:
@@ -59,11 +59,11 @@ class Model:
         return op.f in self.queries
 
     def describe(self, state: Any) -> str:
-        """A state for readers."""
+        """Format a state for messages."""
         return show_value(state)
 
     def dead_ends(self, ops: Sequence[Op]) -> Callable[[Any], bool] | None:
-        """Which states no legal order of all these operations can pass through, as far as is easily told."""
+        """A cheap predicate for states through which no legal order of ``ops`` can pass."""
         return None
 
     def hopeless(self, state: Any, op: Op) -> bool:

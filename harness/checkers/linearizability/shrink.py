@@ -25,18 +25,17 @@ from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.windows import from_write, pending
 
 MOST_LISTED = 20
-"""Operations that force a violation are named in one line, if they are more than can be told one by one."""
+"""The most operations named in one line, when there are too many to explain individually."""
 Judge = Callable[[list[Op]], bool]
 """Whether the operations are (still) illegal."""
 Removable = Callable[[list[Op]], set[int]]
-"""The indexes of those operations that a rule lets go."""
+"""The indexes of the operations that a rule may drop."""
 
 
 def shrink(history: History, model: Model, result: Result, *, checks: int = 400, steps: int = 200_000) -> list[Op]:
-    """The operations of a smaller history, of one object, that is illegal too. At most ``checks`` checks are made.
+    """A smaller illegal history of one object, found in at most ``checks`` checks.
 
-    ``result`` is what ``check`` found on ``history``; it must be illegal. A check that spends its budget of ``steps``
-    counts as "not illegal".
+    ``result`` is the illegal result of ``history``. A check that exceeds ``steps`` counts as not illegal.
     """
     if result.legal is not False:
         raise ValueError("only an illegal history can be shrunk: check it first")
@@ -46,7 +45,8 @@ def shrink(history: History, model: Model, result: Result, *, checks: int = 400,
 def _reduced(
     history: History, model: Model, result: Result, checks: int, steps: int
 ) -> tuple[list[Op], Judge, Op | None]:
-    """What rules 1 to 5 leave, with the answers it got; the judge of what may still go; the write that replaced the rest."""
+    """Apply steps 1 to 5. Returns the remaining operations, the test for further removals, and the write at which they
+    start."""
     left = checks
 
     def still_illegal(ops: list[Op]) -> bool:
@@ -78,10 +78,9 @@ def _reduced(
 
 
 def condensed(history: History, model: Model, result: Result) -> Result:
-    """The same verdict, told by as few operations as can be had quickly.
+    """The same verdict, with as few operations as can be found quickly.
 
-    What the other engines find is minimal already. Of what the search finds, the history is shrunk; the result is then
-    about the smaller one, if it has at most six operations; otherwise they are only named.
+    Only the search's results need shrinking. Up to six operations are explained; more are only named.
     """
     if result.engine != "search":
         return result
@@ -98,10 +97,10 @@ def condensed(history: History, model: Model, result: Result) -> Result:
             listed = "; ".join(show(op) for op in sorted(ops, key=lambda op: op.call))
             result.because += (f"these {len(ops)} operations together prove the violation: {listed}", *replaced)
         return result
-    # With their answers: the violation does not need all of them, but a reader should see what was recorded. Only what may
-    # have happened before all was replaced is judged without: its answer is about a state that was left out.
+    # Show the recorded results even where the violation does not need them, except for operations that overlap the starting
+    # write: their results may come from a state that was dropped.
     small = [op if replacing is not None and op.call <= replacing.ret else originals[op.index] for op in ops]
-    # The zones would speak of values that nobody wrote, where those who did are left out.
+    # The zones would report phantom values where their writers were dropped.
     engine: Engine = "auto" if replacing is None else "search"
     again = check(History(small, [], history.times_are_ns), model, engine=engine)
     if again.legal is not False:
@@ -114,13 +113,13 @@ def condensed(history: History, model: Model, result: Result) -> Result:
 
 
 def _cut(ops: list[Op], result: Result) -> list[Op]:
-    """Without all that was called after the violation was complete."""
+    """Drop everything called after the violation."""
     last = max((op.ret for op in result.ops if not op.pending), default=NEVER)
     return [pending(op) if op.ret > last else op for op in ops if op.call <= last]
 
 
 def _forget(ops: list[Op], model: Model, still_illegal: Judge) -> tuple[list[Op], Op | None]:
-    """Without what a write replaced, and that write: the last one that will do, as far as is found by few checks."""
+    """Drop everything before the latest suitable write, found in a few checks. Also returns that write."""
     writes = [op for op in sorted(ops, key=lambda op: op.call) if op.f in model.overwrites and not op.pending]
 
     def will_do(position: int) -> bool:
@@ -174,7 +173,7 @@ _PLAIN = frozenset({"read", "write", "cas"})
 
 
 def _blind_changes(model: Model) -> Removable:
-    """Indexes of the writes and compare-and-sets whose new values nobody can have looked at."""
+    """Indexes of the writes and compare-and-sets whose new values nothing can have observed."""
 
     def find(ops: list[Op]) -> set[int]:
         looked = _looked_at(ops, model)
@@ -187,8 +186,8 @@ def _blind_changes(model: Model) -> Removable:
 
 
 def _unseen_sets(ops: list[Op], model: Model) -> set[int]:
-    """Indexes of the compare-and-sets that lead to no value that was looked at. Only all of them may go: each alone may be
-    what another one expects."""
+    """Indexes of the compare-and-sets that lead to no observed value. They must be dropped together, since they may form a
+    chain."""
     looked = _looked_at(ops, model)
     if looked is None:
         return set()
@@ -201,7 +200,7 @@ def _unseen_sets(ops: list[Op], model: Model) -> set[int]:
 
 
 def _looked_at(ops: list[Op], model: Model) -> set[Any] | None:
-    """The values that were read, or found where another was expected; None: it cannot be told."""
+    """The values that were read, or found by a failed compare-and-set; None if unknown."""
     if not isinstance(model, CasRegister) or any(op.f == "append" for op in ops):
         return None
     looked: set[Any] = set()
@@ -222,7 +221,7 @@ def _new_value(op: Op) -> Any:
 
 
 def _remove(ops: list[Op], removable: Removable, still_illegal: Judge, *, keep: Op | None) -> list[Op]:
-    """Delta debugging: leave out ever smaller parts of what may be left out, but for ``keep``."""
+    """Delta debugging over the removable operations, except ``keep``."""
     kept = set() if keep is None else {keep.index}
     size = len(removable(ops) - kept)
     while size >= 1:
@@ -239,7 +238,7 @@ def _remove(ops: list[Op], removable: Removable, still_illegal: Judge, *, keep: 
 
 
 def _demote(ops: list[Op], still_illegal: Judge) -> list[Op]:
-    """Completed writes that need not have completed; a pending one that is not needed says less to look at."""
+    """Make completed writes pending where the violation does not need their completion."""
     for number, op in enumerate(ops):
         if op.pending or op.f == "read":
             continue

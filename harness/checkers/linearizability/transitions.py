@@ -18,7 +18,7 @@ class Transitions:
     def __init__(self, model: Model, ops: Sequence[Op]) -> None:
         self.model = model
         self.asked = 0
-        """How often the model had to be asked."""
+        """The number of calls to the model."""
         self.state_id: dict[Any, int] = {}
         self.states: list[Any] = []
         self.kind_id: dict[Any, int] = {}
@@ -49,7 +49,7 @@ class Transitions:
         return known
 
     def after(self, kind: int, state: int) -> int:
-        """The state that an operation makes of another one, or ILLEGAL."""
+        """The next state, or ILLEGAL."""
         table = self._after[kind]
         after = table.get(state)
         if after is None:
@@ -57,7 +57,7 @@ class Transitions:
         return after
 
     def take(self, op: Op, state: int) -> int:
-        """The same without remembering it."""
+        """Like ``after``, without the cache."""
         self.asked += 1
         result = self.model.step(self.states[state], op)
         if isinstance(result, Illegal) or (self._dead is not None and self._dead(result)):
@@ -72,7 +72,7 @@ class Transitions:
         return known
 
     def forget(self, kept: Sequence[int]) -> list[int]:
-        """Number the states anew, for when nothing but ``kept`` refers to them; returns the new numbers of those."""
+        """Keep only the states in ``kept``, and return their new numbers."""
         left = [self.states[state] for state in kept]
         self.state_id, self.states = {}, []
         self._after = [{} for _ in self._after]

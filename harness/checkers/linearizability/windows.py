@@ -13,12 +13,12 @@ from harness.checkers.linearizability.sequential import Model
 
 
 def pending(op: Op) -> Op:
-    """The same, but it may have happened at any time after its call, or never."""
+    """A copy that may have happened at any time after its call, or never."""
     return op if op.pending else Op(op.index, op.process, op.f, op.key, op.value, UNKNOWN, op.call, NEVER)
 
 
 def from_write(write: Op, ops: Iterable[Op], model: Model) -> list[Op]:
-    """What is left of the operations once all is forgotten that a completed write replaced."""
+    """The suffix of the operations that starts at a completed write."""
     kept: list[Op] = []
     for op in ops:
         if op.call > write.ret or op is write:
@@ -29,7 +29,7 @@ def from_write(write: Op, ops: Iterable[Op], model: Model) -> list[Op]:
 
 
 def ending_at(time: int, ops: list[Op], model: Model) -> Iterator[list[Op]]:
-    """Ever longer parts of the operations (in the order of their calls) that end at a time."""
+    """Ever longer suffixes of the operations, in call order, that end at this time."""
     begun = [op if op.ret <= time else pending(op) for op in ops if op.call <= time]
     writes = [op for op in begun if op.f in model.overwrites and not op.pending]
     back = 1

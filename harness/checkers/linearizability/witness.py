@@ -38,11 +38,11 @@ class WitnessFinding(msgspec.Struct):
 
 
 def check_witness(columns: Columns, place: Ints) -> WitnessFinding | None:
-    """None if the log is a legal order.
+    """Returns None if the log is a legal order.
 
-    ``place``: log position of each operation, ``ABSENT`` if it is not in the log, ``LOCAL`` for reads answered without
-    the log. Pending operations may be absent; every compare-and-set in the columns was successful or is pending. A pending
-    compare-and-set in the log takes place if the value fits, and nobody knows otherwise.
+    ``place``: each operation's log position, ``ABSENT``, or ``LOCAL`` for a read that bypassed the log. Pending operations
+    may be absent. Each compare-and-set is successful or pending, and a pending one in the log takes effect if the value
+    fits.
     """
     done = columns.ret < NEVER
     missing = done & (place == ABSENT)
@@ -84,7 +84,7 @@ def _real_time(columns: Columns, order: Ints) -> WitnessFinding | None:
 
 
 def _initial(columns: Columns) -> Ints:
-    """Key -> the cluster of its first value; -1 if it has none."""
+    """Key -> the cluster of its initial value, or -1."""
     first = np.full(int(columns.key_of.max()) + 1 if len(columns.key_of) else 0, -1, np.int64)
     clusters = np.flatnonzero(columns.initial)
     first[columns.key_of[clusters]] = clusters
@@ -92,8 +92,7 @@ def _initial(columns: Columns) -> Ints:
 
 
 def _values_before(columns: Columns, order: Ints, key: Ints) -> tuple[Ints, bool]:
-    """The value (cluster) in place before each logged operation, sorted by key and place; and whether a compare-and-set
-    is pending, so that this must be replayed one by one instead."""
+    """The current cluster before each logged operation, by key and position; and whether a pending cas forces ``_replay``."""
     kind = columns.kind[order]
     pending = bool(((kind == CAS) & (columns.ret[order] >= NEVER)).any())
     count = len(order)
@@ -108,7 +107,7 @@ def _values_before(columns: Columns, order: Ints, key: Ints) -> tuple[Ints, bool
 
 
 def _replay(columns: Columns, order: Ints, key: Ints) -> Ints:
-    """The same, one by one: a pending compare-and-set takes place if it fits."""
+    """``_values_before``, one operation at a time."""
     holds: dict[int, int] = {}
     first = _initial(columns).tolist()
     before: list[int] = []
@@ -133,7 +132,7 @@ def _wrong_answers(columns: Columns, order: Ints, before: Ints, done: NDArray[np
 
 
 def _place_local(columns: Columns, place: Ints, order: Ints, before: Ints, local: Ints) -> WitnessFinding | None:
-    """Reads that did not go through the log, by call time, each at the lowest place that fits."""
+    """Give each local read, in call order, the lowest position that fits."""
     logged = np.flatnonzero(place >= 0)
     by_ret = logged[np.argsort(columns.ret[logged], kind="stable")]
     rets = columns.ret[by_ret]
@@ -164,7 +163,7 @@ def _place_local(columns: Columns, place: Ints, order: Ints, before: Ints, local
 
 
 def _spans(columns: Columns, place: Ints, order: Ints, before: Ints) -> dict[int, list[tuple[int, int]]]:
-    """Cluster -> where its value is in place: from just behind one log position until just behind another."""
+    """Cluster -> the ranges of log positions after which its value is current."""
     spans: dict[int, list[tuple[int, int]]] = {}
     opened: dict[int, tuple[int, int]] = {
         int(columns.key_of[cluster]): (int(cluster), -1) for cluster in np.flatnonzero(columns.initial)
@@ -187,7 +186,7 @@ def _spans(columns: Columns, place: Ints, order: Ints, before: Ints) -> dict[int
 
 
 def _lowest_in(spans: list[tuple[int, int]], low: int, high: int) -> int | None:
-    """The lowest place p with low <= p < high within a span; "at place p" is just behind log position p."""
+    """The lowest position p in a span with low <= p < high."""
     for since, until in spans:
         at = max(since, low)
         if at <= until and at < high:

@@ -50,7 +50,7 @@ class Columns(msgspec.Struct, eq=False):
     key_of: Ints
     """Cluster -> key number."""
     initial: Flags
-    """Cluster -> whether it is the first value of its key."""
+    """Cluster -> whether it is its key's initial value."""
 
 
 class Finding(msgspec.Struct):
@@ -107,7 +107,7 @@ class Zones(msgspec.Struct, eq=False):
 
 
 def ambiguous(columns: Columns) -> Ints:
-    """Keys (numbers, sorted) that zones cannot judge: a value produced twice, or the first value produced again."""
+    """The sorted numbers of keys that zones cannot check, because a value is produced twice or the initial value again."""
     producing = columns.kind != READ
     produced = np.bincount(columns.cluster[producing], minlength=len(columns.key_of))
     bad = (produced > 1) | (columns.initial & (produced > 0))
@@ -116,7 +116,7 @@ def ambiguous(columns: Columns) -> Ints:
 
 
 def check_columns(columns: Columns) -> Zones:
-    """Judge all keys. The columns must not be ambiguous."""
+    """Check all keys. The columns must not be ambiguous."""
     kind, cluster, call, ret = columns.kind, columns.cluster, columns.call, columns.ret
     clusters = len(columns.key_of)
     producing = kind != READ
@@ -240,12 +240,11 @@ def _chains(
 
 
 def _lined_up(source: Ints, target: Ints, chain: Ints, depth: Ints) -> tuple[Ints, Flags]:
-    """The clusters of all chains, one chain after the other from its start on, and where a new one begins. Sets ``chain`` and
-    ``depth`` of the links. What stands in a circle has no start and is left out.
+    """The clusters of all chains in order, and flags for where each chain starts. Sets ``chain`` and ``depth``; omits
+    cycles.
 
-    List ranking by a sparse set of rulers (Reid-Miller, ACM SPAA 1994): the starts and some links, drawn so that no order of
-    the history can put them all in one place, walk side by side until each meets the next ruler; then the rulers alone are
-    ranked, by pointer doubling. Linear in the links.
+    List ranking by a sparse set of rulers (Reid-Miller, ACM SPAA 1994), in linear time: the starts and some random links
+    walk in parallel until each meets the next ruler, and then only the rulers are ranked, by pointer doubling.
     """
     behind = np.full(len(chain), -1, np.int64)
     behind[source] = target
@@ -255,7 +254,7 @@ def _lined_up(source: Ints, target: Ints, chain: Ints, depth: Ints) -> tuple[Int
     rules[target[np.random.default_rng(0).random(len(target)) < 1 / RULE_ONE_IN]] = True
     rulers = np.flatnonzero(rules)
     number = np.full(len(chain), -1, np.int64)
-    """Cluster -> the ruler it was met by."""
+    """Cluster -> the ruler that reached it."""
     number[rulers] = np.arange(len(rulers))
     depth[rulers] = 0
     heir = np.full(len(rulers), -1, np.int64)
@@ -292,14 +291,14 @@ def _lined_up(source: Ints, target: Ints, chain: Ints, depth: Ints) -> tuple[Int
 
 
 def _missing(source: Ints, target: Ints, clusters: int) -> Flags:
-    """Which sources are no target."""
+    """Which sources are not targets."""
     made = np.zeros(clusters, np.bool_)
     made[target] = True
     return ~made[source]
 
 
 def _ranked_rulers(heir: Ints, steps: Ints, starts: Ints) -> tuple[Ints, Ints]:
-    """Ruler -> the start of its chain (-1: it stands in a circle), and how far from there it is."""
+    """Ruler -> the start of its chain (-1 in a cycle), and its distance from there."""
     above = np.arange(len(heir))
     offset = np.zeros(len(heir), np.int64)
     followed = np.flatnonzero(heir >= 0)
@@ -360,7 +359,7 @@ def _overlap(result: Zones, heads: Flags, producer: Ints) -> Finding | None:
     if not len(zones):
         return None
     first, last, key = result.first[zones], result.last[zones], columns.key_of[zones]
-    # Times of all keys on one line, a key after the other.
+    # Put the times of all keys on one axis, key after key.
     latest = int(last.max())
     width = max(latest, int(first[first < NEVER].max(initial=0))) + 3
     if (int(key.max()) + 1) * width >= NEVER:
@@ -389,14 +388,13 @@ def _overlap(result: Zones, heads: Flags, producer: Ints) -> Finding | None:
 
 
 def _ranked(first: Ints, last: Ints) -> tuple[Ints, Ints, int]:
-    """The same times by rank, where nanoseconds of many keys would not fit into 62 bits."""
+    """Replace times by their ranks, when the nanoseconds of many keys would not fit into 62 bits."""
     times = np.unique(np.concatenate((first, last)))
     return np.searchsorted(times, first), np.searchsorted(times, last), len(times) + 3
 
 
 def _pair(result: Zones, producer: Ints, one: int, two: int, rule: str) -> Finding:
-    """Two chains each of which must come before the other: an operation of ``one`` returned before one of ``two`` was
-    called, and the other way round."""
+    """The finding for two chains that must each precede the other."""
     assert result.first is not None and result.last is not None
     ends_one = _with_return(result, one, int(result.first[one]))
     calls_two = _with_call(result, two, int(result.last[two]))

@@ -42,7 +42,7 @@ SESSION = SERIAL | 1 << PROCESS
 STRICT = SESSION | 1 << TIME
 
 MOST_LOOKED_AT = 2_000_000
-"""Edges that the search for the shortest cycle goes along; past that the shortest found so far is told."""
+"""The most edges that the search follows. After that it reports the shortest cycle found so far."""
 
 
 class Cycle(msgspec.Struct):
@@ -70,7 +70,7 @@ class Cycle(msgspec.Struct):
 
 
 def shortest(graph: Graph, kinds: int, nodes: Sequence[int]) -> Cycle | None:
-    """The shortest cycle of these kinds of edges among the nodes, or one of the shortest if there are very many to look at."""
+    """The shortest cycle of these kinds of edges among the nodes, within ``MOST_LOOKED_AT``."""
     best: Cycle | None = None
     left = MOST_LOOKED_AT
     for part in sorted(components(graph, kinds, nodes), key=len):
@@ -89,10 +89,8 @@ def shortest(graph: Graph, kinds: int, nodes: Sequence[int]) -> Cycle | None:
 
 
 def shortest_apart(graph: Graph, kinds: int, nodes: Sequence[int]) -> Cycle | None:
-    """The same among cycles in which no anti-dependency follows another.
-
-    That is a cycle of *places*: (node, whether an anti-dependency led there), which such an edge leaves only if none led there.
-    """
+    """The shortest cycle without two consecutive anti-dependencies. It searches pairs of (node, arrived by an
+    anti-dependency)."""
     ordered = sorted(nodes)
     transactions = [node for node in ordered if node < graph.transactions]
     joints = ordered[len(transactions) :]
@@ -157,7 +155,7 @@ def _through(graph: Graph, kinds: int, start: int, inside: set[int], most: int) 
 
 
 def _told(graph: Graph, came: dict[int, tuple[int, int]], node: int, last: int) -> Cycle:
-    """The way back from the end of a cycle, without its joints."""
+    """Trace a cycle back from its end, omitting joints."""
     way = [(node, last)]
     while came[node][0] >= 0:
         node, kind = came[node]

@@ -29,15 +29,15 @@ class Dependencies(msgspec.Struct):
     graph: Graph
     observed: Observed
     oddities: list[Oddity]
-    """What no order can explain, whatever the cycles."""
+    """Anomalies that do not depend on any cycle."""
     happened: list[int]
     """The transactions that took effect, by number."""
     complete: bool
     """Whether a graph without cycles proves that there is a legal order."""
     free: list[list[int]]
-    """Of each list: those whose appends stand last, in an order that nobody saw."""
+    """For each list: the transactions whose unread appends come last, in unknown order."""
     unsuitable: dict[Any, str]
-    """Keys of which nothing is known, and why."""
+    """Key -> why it gives no dependencies."""
 
 
 def dependencies(ops: Sequence[Op], failed: Sequence[Op], first: dict[Any, Any]) -> Dependencies:

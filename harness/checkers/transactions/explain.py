@@ -46,7 +46,7 @@ def meaning(name: str, edges: int = 2) -> str:
 
 
 def broken_told(judgement: Judgement) -> str:
-    """Which levels are broken: ``not strict serializable or serializable``; nothing if none is."""
+    """The violated levels, such as ``not strict serializable or serializable``; empty if none."""
     broken = [str(level) for level in reversed(LEVELS) if judgement.holds[level] is False]
     return f"not {_listed(broken, 'or')}" if broken else ""
 
@@ -71,7 +71,7 @@ def operations(judgement: Judgement, level: Level) -> list[Op]:
 
 
 def reasons(judgement: Judgement, level: Level, in_ns: bool) -> list[str]:
-    """Why a level is broken: a sentence for each edge of the cycle, or what is odd."""
+    """Why a level is violated: a sentence for each edge of the cycle, or for the anomaly."""
     reason = judgement.broken_by[level]
     if isinstance(reason, Oddity):
         names = " and ".join(f"T{at}" for at in range(1, len(reason.transactions) + 1))
@@ -162,7 +162,6 @@ def _value(value: Any) -> str:
 
 
 def sentence(judgement: Judgement, level: Level) -> str:
-    """The whole in one sentence."""
     reason = judgement.broken_by[level]
     name = reason.name
     if isinstance(reason, Cycle):

@@ -57,8 +57,8 @@ class Graph:
             for target in targets:
                 self.edge(joint, ON, target)
             return
-        # One chain of joints leads to all targets up to a place, another to all from a place on: so a source that is a target
-        # itself reaches all but itself.
+        # One chain of joints leads to all targets before an index, and another to all after it, so a source can skip
+        # itself.
         up_to = [self.joint() for _ in targets]
         from_on = [self.joint() for _ in targets]
         for at, target in enumerate(targets):
@@ -108,7 +108,7 @@ class Graph:
 
 
 def left_over(graph: Graph, kinds: int) -> list[int]:
-    """The nodes that are in a cycle of these kinds of edges (as bits), or behind one; empty: there is none."""
+    """The nodes in or after a cycle of these kinds of edges (as bits); empty if there is none."""
     out = graph.out
     missing = [0] * len(out)
     chosen = [kinds >> kind & 1 for kind in range(KIND_MASK + 1)]

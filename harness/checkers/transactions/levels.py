@@ -44,7 +44,7 @@ class Level(Enum):
 
 LEVELS = tuple(Level)
 BREAKS = {"internal": Level.SNAPSHOT_ISOLATION, "lost-update": Level.SNAPSHOT_ISOLATION}
-"""The weakest level that an oddity breaks; those not named here break read committed."""
+"""The weakest level that an anomaly violates. The default is read committed."""
 
 READ_UNCOMMITTED = "read-uncommitted"
 """The weakest level. It is checked separately, and only on request."""
@@ -55,7 +55,7 @@ class Judgement(msgspec.Struct):
 
     holds: dict[Level, bool | None]
     broken_by: dict[Level, Cycle | Oddity]
-    """What breaks each level that is broken; the same for all above the weakest, but where something shorter is known."""
+    """The proof for each violated level. Stronger levels reuse the weakest one's, unless a shorter one is known."""
     found: Dependencies
 
     @property
@@ -107,7 +107,7 @@ def breaks_read_uncommitted(judgement: Judgement) -> Cycle | Oddity | None:
 
 
 def _cycles(graph: Graph, knots: Sequence[int], broken: dict[Level, Cycle | Oddity]) -> None:
-    """The shortest cycle that breaks each level, where nothing else is known to."""
+    """Add the shortest violating cycle for each level that has no proof yet."""
     for level, kinds in (
         (Level.READ_COMMITTED, DATA),
         (Level.SNAPSHOT_ISOLATION, SERIAL),

@@ -35,11 +35,9 @@ class Oddity(msgspec.Struct):
 
 
 class Key(msgspec.Struct, gc=False):
-    """All that is known of one key."""
-
     name: Any
     first: Any
-    """Its first version: a list of values, or a value."""
+    """Its initial version: a list or a value."""
     is_list: bool | None = None
     """None: it was only read, and never a list."""
     writer: dict[Any, int] = {}
@@ -63,13 +61,13 @@ class Observed(msgspec.Struct):
     ops: list[Op]
     keys: dict[Any, Key]
     aborted: dict[tuple[Any, Any], Op]
-    """(key, value) that only a transaction wrote which surely did not happen."""
+    """(key, value) pairs that only a failed transaction wrote."""
     internal: list[Oddity]
     """A transaction that contradicts itself."""
 
 
 def steps_of(op: Op) -> Iterable[tuple[Any, ...]]:
-    """The steps with their answers; those that were asked for, if there was no answer."""
+    """The completed steps, or the requested ones if the transaction is pending."""
     steps: Iterable[tuple[Any, ...]] = (op.value if op.result is None or op.result is UNKNOWN else op.result) or ()
     return steps
 

@@ -13,7 +13,7 @@ FUNCTIONS = frozenset({"read", "transfer"})
 
 
 def balances(result: Any) -> dict[str, Any] | None:
-    """Account -> balance, of a map or a list of balances; None if nothing was told."""
+    """Account -> balance, from a map or a list; None if the result has no balances."""
     if result is UNKNOWN or result is None or not isinstance(result, tuple):
         return None
     if is_map(result):
@@ -35,7 +35,7 @@ def transfer(op: Op) -> tuple[str, str, Any]:
 
 
 class Bank(OwnCheck):
-    """Judged by its total alone, as fits any isolation from snapshots on: a read may be old, but it must be of one moment."""
+    """Checks only the total, which fits snapshot isolation and above: a read may be stale, but must be consistent."""
 
     name = "bank"
     about = "transfer {from to amount}, read (all balances): the total is constant; --init sets it"
@@ -77,7 +77,7 @@ class SolventBank(Bank):
 
 
 class CurrentBank(Model):
-    """Linearizable: each read shows every transfer that had returned. What the accounts began with is told by the reads."""
+    """Linearizable: each read shows every completed transfer. The initial balances are inferred from the reads."""
 
     name = "current-bank"
     about = "like bank, but linearizable: a read shows all completed transfers"
@@ -93,7 +93,7 @@ class CurrentBank(Model):
             self.init = (True, frozenset(held.items()))
 
     def is_query(self, op: Op) -> bool:
-        return False  # the first read tells what was there
+        return False  # the first read reveals the initial balances
 
     def describe(self, state: Any) -> str:
         seen, held = state

@@ -11,7 +11,7 @@ from harness.checkers.linearizability.sequential import Illegal
 
 
 def fence(op: Op) -> Any:
-    """The number that an acquire answered; None if it told none."""
+    """The token that an acquire returned, or None."""
     told = number(op.result) if isinstance(op.result, (int, str)) else number(field(op.result, "fence", "token"))
     return told if isinstance(told, (int, float)) else None
 

@@ -21,12 +21,12 @@ def field(value: Any, *names: str) -> Any:
 
 
 def plain(name: Any) -> str:
-    """A name without the colon of a keyword, so that ``:x``, ``x`` and ``"x"`` are one, and 0 and ``"0"``."""
+    """A name as a string without a keyword's colon, so that ``:x`` equals ``x``, and 0 equals ``"0"``."""
     return str(name).removeprefix(":")
 
 
 def number(value: Any) -> Any:
-    """A number, also where it is written as a text; anything else as it is."""
+    """Convert a numeric string to a number, and leave anything else unchanged."""
     if isinstance(value, str):
         try:
             return int(value)

@@ -28,17 +28,15 @@ Polled = tuple[tuple[Any, Any], ...]
 
 
 class _Log(msgspec.Struct):
-    """What is known of one log."""
-
     values: dict[Any, tuple[Any, Op]] = {}
-    """Offset -> the value there, and who told it first."""
+    """Offset -> (value, the first operation that showed it)."""
     offsets: dict[Any, tuple[Any, Op]] = {}
-    """Value -> its offset, and who told it first."""
+    """Value -> (offset, the first operation that showed it)."""
     polled: dict[Any, Op] = {}
     """Offset -> the first poll of it."""
 
     def place(self, key: Any, offset: Any, value: Any, op: Op) -> None:
-        """An operation tells what stands where. Raises Broken if another one told otherwise."""
+        """Record a value's offset. Raises Broken if another operation disagrees."""
         other, before = self.values.setdefault(offset, (value, op))
         if other != value:
             two = f"{show_value(other)} and {show_value(value)}"
@@ -68,7 +66,7 @@ class Log(OwnCheck):
 
 
 def _read_all(history: History) -> dict[Any, _Log]:
-    """What all sends and polls tell of the logs. Raises Broken where they contradict one another."""
+    """The logs according to all sends and polls. Raises Broken on a contradiction."""
     sent, failed = _sent(history.ops), _sent(history.failed)
     logs: dict[Any, _Log] = {}
     for op in history.ops:
@@ -99,7 +97,7 @@ def _find_lost(key: Any, log: _Log) -> None:
 
 
 def _check_sends(logs: dict[Any, _Log], ops: list[Op]) -> None:
-    """Of two sends to one log, one after the other, the second gets the higher offset."""
+    """Of two consecutive sends to one log, the second gets the higher offset."""
     sends: dict[Any, list[tuple[Any, Op]]] = {}
     for op in ops:
         for key, offset, value in _sends(op):
@@ -121,11 +119,11 @@ def _check_sends(logs: dict[Any, _Log], ops: list[Op]) -> None:
 
 
 def _check_polls(logs: dict[Any, _Log], ops: list[Op]) -> None:
-    """Each client goes on from where it was, and leaves nothing out."""
+    """Each client continues where it stopped, and skips nothing."""
     known = {key: sorted(log.values) for key, log in logs.items()}
     moved = any(op.f == "subscribe" for op in ops)
     last: dict[tuple[Any, Any], tuple[Any, Op]] = {}
-    """(client, log) -> the offset polled last, and by what."""
+    """(client, log) -> (last polled offset, that poll)."""
     for op in sorted(ops, key=lambda op: op.call):
         if op.f == "assign":
             last = {place: one for place, one in last.items() if place[0] != op.process}
@@ -151,7 +149,7 @@ def _of(key: Any) -> str:
 
 
 def _names_offset(op: Op) -> bool:
-    """Whether a plain poll names the offset to begin from: then it need not go on from the last one."""
+    """A poll that names its start offset need not continue from the last one."""
     return op.f == "poll" and isinstance(op.value, int)
 
 

@@ -10,7 +10,7 @@ from harness.checkers.linearizability.sequential import Model
 
 
 class Broken(Exception):
-    """A rule is broken: which, why, for which key, and the operations that show it."""
+    """A violation: its rule, explanation, key and operations."""
 
     def __init__(self, rule: str, why: str, *ops: Op, key: Any = None) -> None:
         super().__init__(why)
@@ -18,10 +18,10 @@ class Broken(Exception):
 
 
 class OwnCheck(Model):
-    """Subclasses write ``examine``; such a model knows no ``step``."""
+    """Subclasses implement ``examine`` instead of ``step``."""
 
     def examine(self, history: History) -> tuple[str, dict[str, Any]] | None:
-        """(What holds, figures); None if nothing in the history could have shown a violation. Raises Broken."""
+        """(summary, statistics); None if nothing in the history could have shown a violation. Raises Broken."""
         raise NotImplementedError
 
     def judge(self, history: History) -> Result:

@@ -10,7 +10,7 @@ from harness.checkers.linearizability.sequential import Illegal, Model
 
 
 def owner(op: Op) -> Any:
-    """Who asks: the client that the value names, else the process."""
+    """The client named in the value, or else the process."""
     named = field(op.value, "client", "owner")
     return op.process if named is None else named
 
@@ -20,8 +20,6 @@ def held_by(holder: Any) -> str:
 
 
 class OwnedLock(Model):
-    """Acquired only while free, released only by who holds it."""
-
     name = "owned-lock"
     about = "a lock: acquire, release; only the holder may release it"
     queries = frozenset()

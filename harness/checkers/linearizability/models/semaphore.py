@@ -12,16 +12,14 @@ from harness.checkers.linearizability.sequential import Illegal, Model
 
 
 def permits(op: Op) -> int:
-    """How many an operation is about: one, if it does not say."""
+    """The operation's number of permits; 1 by default."""
     told = number(op.value if isinstance(op.value, (int, str)) else field(op.value, "permits", "count", "n"))
     return told if isinstance(told, int) and not isinstance(told, bool) else 1
 
 
 class Semaphore(Model):
-    """At most so many permits are held as there are. It does not ask who gives them back.
-
-    Without ``--init`` their number is told by the history: the smallest with which it is legal.
-    """
+    """No more permits are held than exist, and any client may release them. Without ``--init``, the smallest legal number
+    is used."""
 
     name = "semaphore"
     about = "acquire and release (of one permit, or of a number of them); --init gives the number of permits"
@@ -75,7 +73,7 @@ class Semaphore(Model):
 
 
 def fewest(ops: list[Op]) -> int:
-    """The smallest number of permits with which operations are legal that are so with many."""
+    """The smallest number of permits that makes the operations legal, given that some number does."""
     low, high = 0, 1
     while stuck_at(ops, high) is not None:
         low, high = high, 2 * high
@@ -89,10 +87,10 @@ def fewest(ops: list[Op]) -> int:
 
 
 def stuck_at(ops: list[Op], most: int) -> Op | None:
-    """The first operation that cannot have taken effect by its return, each of one permit; None: all have an order.
+    """The first single-permit operation that cannot have taken effect by its return; None if all can.
 
-    Everything is put off as long as can be: an operation takes effect when it returns, or when another one needs it that
-    returns now, and of those in flight the one goes first that must return first.
+    Operations take effect as late as possible: at their return, or when a returning one needs them, earliest deadline
+    first.
     """
     events = [(op.call, 0, at) for at, op in enumerate(ops)]
     events += [(op.ret, 1, at) for at, op in enumerate(ops) if not op.pending]

@@ -11,13 +11,12 @@ from harness.checkers.linearizability.models.own_check import Broken, OwnCheck
 
 
 def amount(op: Op) -> Any:
-    """What an operation adds."""
     return Counter.signs[op.f] * (1 if op.value is None else op.value)
 
 
 class StaleCounter(OwnCheck):
-    """The last read of each client, if it began after all changes had returned, must give their sum, with any choice of those
-    without an answer."""
+    """Each client's last read, if it began after all changes returned, must equal their sum plus any subset of the pending
+    ones."""
 
     name = "stale-counter"
     about = "an eventually consistent counter: each client's final read must return the sum"
@@ -53,11 +52,11 @@ MOST_SUMS = 100_000
 
 
 def sums(total: Any, pending: list[Any]) -> Container[Any]:
-    """What a counter may hold if any choice of the pending changes took effect."""
+    """The possible values after any subset of the pending changes."""
     found = {total}
     for change in pending:
         found |= {one + change for one in found}
-        if len(found) > MOST_SUMS:  # then hardly any number between the least and the most is missing
+        if len(found) > MOST_SUMS:  # nearly every number in the range is then possible
             least = total + sum(one for one in pending if one < 0)
             return range(least, total + sum(one for one in pending if one > 0) + 1)
     return found

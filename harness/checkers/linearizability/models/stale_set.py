@@ -43,7 +43,7 @@ class StaleSet(OwnCheck):
 
 
 def stable_latencies(late_ns: list[int], elements: int) -> dict[str, float]:
-    """How long after they were known elements were in all reads, by quantile, as Jepsen tells it."""
+    """Quantiles of the time from when an element is known until all reads contain it, as in Jepsen."""
     ordered = [*[0] * (elements - len(late_ns)), *sorted(late_ns)]
     return {
         f"{share:g}": round(ordered[min(int(share * elements), elements - 1)] / 1e6, 1)
@@ -52,7 +52,7 @@ def stable_latencies(late_ns: list[int], elements: int) -> dict[str, float]:
 
 
 def _known(key: Any, adds: list[Op], reads: list[Op], failed: dict[Any, Op]) -> dict[Any, tuple[int, Op]]:
-    """Element -> when it was known, and by what. Raises Broken for what cannot be in the set."""
+    """Element -> (time, operation) at which it became known. Raises Broken for an element that cannot be in the set."""
     known: dict[Any, tuple[int, Op]] = {}
     added = {op.value for op in adds}
     for op in adds:
@@ -81,7 +81,7 @@ def _find_lost(key: Any, known: dict[Any, tuple[int, Op]], reads: list[Op], late
         for element in read.result or ():
             shown_until[element] = max(shown_until.get(element, -1), read.ret)
     always = set(known)
-    """Elements that all reads show that were called later."""
+    """Elements that all later reads contain."""
     for read in reversed(reads):
         for element in always.difference(read.result or ()):
             since, proof = known[element]

@@ -36,8 +36,6 @@ class Watch(OwnCheck):
 
 
 class _Key:
-    """What is known of the changes of one key."""
-
     def __init__(self, key: Any, writes: list[Op], failed: dict[Any, Op]) -> None:
         times = Counter(op.value for op in writes)
         self.key = key
@@ -46,19 +44,19 @@ class _Key:
         self.repeated = {value for value, count in times.items() if count > 1}
         self.next_of: dict[Any, tuple[Any, Op]] = {}
         self.last_of: dict[Any, tuple[Any, Op]] = {}
-        """Value -> the one that a watcher saw next, or just before, and which watcher."""
+        """Value -> (its successor or predecessor, the watch that saw that)."""
         once = [op for op in writes if op.value not in self.repeated and not op.pending]
         self.by_call = sorted(once, key=lambda op: op.call)
         self.calls = [op.call for op in self.by_call]
         self.first_back: list[Op] = []
-        """Of the writes from a place in ``by_call`` on, the one that returned first."""
+        """Index in ``by_call`` -> the first returned among the writes from there on."""
         for op in reversed(self.by_call):
             first = self.first_back[-1] if self.first_back else op
             self.first_back.append(op if op.ret < first.ret else first)
         self.first_back.reverse()
 
     def add(self, watch: Op) -> None:
-        """What a watcher was told. Raises Broken."""
+        """Check one watcher's result. Raises Broken."""
         known: set[Any] = set()
         values = self._values(watch)
         for value in values:
@@ -85,7 +83,7 @@ class _Key:
         return [value for _, value in seen]
 
     def _step(self, watch: Op, before: Any, after: Any) -> None:
-        """One value right behind another."""
+        """Check two consecutive values."""
         for table, one, other, side in (
             (self.next_of, before, after, "after"),
             (self.last_of, after, before, "before"),
