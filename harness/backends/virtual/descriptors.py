@@ -23,7 +23,7 @@ from socket import SO_RCVTIMEO, SO_SNDTIMEO
 from typing import TYPE_CHECKING, Any
 
 from harness.backends.virtual.devices import stable_device
-from harness.backends.virtual.tracee import RESTART, WOULD_BLOCK, Spans, Thread, Waiting, signed
+from harness.backends.virtual.tracee import RESTART, RESTART_ALWAYS, WOULD_BLOCK, Spans, Thread, Waiting, signed
 from harness.backends.virtual.waiting import (
     READY,
     RETRY_NS,
@@ -110,6 +110,8 @@ class Output(Description):
 class Stream(Description):
     """A pipe, Unix socket, eventfd or the like. The kernel moves the bytes once it can do so without blocking."""
 
+    _may_be_unreadable = True
+
     def blocks(self, thread: Thread, fd: int, flags: int) -> bool:
         current = self._flags if self._flags_seen == thread.machine.flags_changed else self.flags(thread, fd)
         return not (current & os.O_NONBLOCK or flags & DONT_WAIT)
@@ -137,6 +139,11 @@ class Stream(Description):
     def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         if not self.blocks(thread, fd, flags) or flags & _NEVER_WAITS or self._flags & os.O_WRONLY:
             return None
+        if self._may_be_unreadable and not flags:  # such as a listening socket, which fails and does not wait
+            self._may_be_unreadable = False
+            if thread.perform() in WOULD_BLOCK:
+                thread.set_result(RESTART_ALWAYS)
+            return UNSEEN
         return self._read_when_ready(thread, fd, spans, flags)
 
     def answer_read(self, thread: Thread, ours: int, spans: Spans, flags: int) -> int | None:
@@ -247,6 +254,8 @@ class Emulated(Stream):
     """A kernel object that the tracer stands in for. The program holds one end of a Unix socket pair, the tracer the other.
 
     That gives the program a real descriptor whose readiness the tracer controls, and tells the tracer when it is closed."""
+
+    _may_be_unreadable = False
 
     def __init__(self, machine: Machine) -> None:
         self.machine = machine

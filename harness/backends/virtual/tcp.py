@@ -76,7 +76,7 @@ class TcpSocket(InetSocket):
         self._unsent: deque[tuple[int, Segment]] = deque()
         self._unread: deque[Segment] = deque()
         """Arrived, and waiting for room in the receive buffer or for accept."""
-        self._in_flight_bytes = self._backlog = 0
+        self._in_flight_bytes = self._delivered_bytes = self._backlog = 0
         self._window_bytes, self._capacity_bytes, self._low_water_bytes = WINDOW_BYTES, RECEIVE_BUFFER_BYTES, 0
         self.last_arrival_ns = 0
         """When the latest of its segments reaches the other machine."""
@@ -201,7 +201,7 @@ class TcpSocket(InetSocket):
         return error
 
     def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
-        if self.state in (NEW, LISTENING):
+        if self.state in (NEW, LISTENING) or self._connect_failed:
             return -errno.ENOTCONN
         if (self.error or self._unread) and not self.blocks(thread, fd, flags):
             with thread.process.borrowed(fd) as ours:
@@ -259,7 +259,21 @@ class TcpSocket(InetSocket):
             machine.scheduler.report(machine.number, "sent")
             if self._in_flight_bytes >= self._window_bytes and self.state == OPEN:
                 self._plug(thread, fd)
+                if limit_ms := self.option(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT):
+                    machine.scheduler.at(
+                        self.last_sent_ns + limit_ms * 10**6, self._check_progress, self._delivered_bytes
+                    )
         return len(part)
+
+    def _check_progress(self, delivered_before: int) -> None:
+        """TCP_USER_TIMEOUT also ends a connection whose peer has stopped reading."""
+        if (
+            self.state == OPEN
+            and self.peer is not None
+            and self.peer._unread
+            and self._delivered_bytes == delivered_before
+        ):
+            self.fail(errno.ETIMEDOUT)
 
     def _send_rest(self, thread: Thread, fd: int, data: bytes, done: int, flags: int) -> Waiting:
         while done < len(data):
@@ -501,6 +515,7 @@ class TcpSocket(InetSocket):
             self._unread.popleft()
         if (peer := self.peer) is not None:
             peer._in_flight_bytes -= count
+            peer._delivered_bytes += count
             if peer._plugged and peer.state == OPEN and peer._in_flight_bytes < peer._window_bytes * 2 // 3:
                 peer._unplug()
 

@@ -14,7 +14,7 @@ from harness.backends.virtual.seccomp import libc
 from harness.backends.virtual.tracee import RESTART_UNLESS_HANDLED, WOULD_BLOCK, Process, Thread, Waiting, bit
 from harness.backends.virtual.x86_64 import NUMBERS
 
-READY, TIMED_OUT, SIGNALLED = range(3)
+READY, TIMED_OUT, SIGNALLED, BAD_DESCRIPTOR = range(4)
 IGNORED_BY_DEFAULT = bit(signal.SIGCHLD) | bit(signal.SIGCONT) | bit(signal.SIGURG) | bit(signal.SIGWINCH)
 _SLEEPS = (NUMBERS["nanosleep"], NUMBERS["clock_nanosleep"])
 RETRY_NS = 5_000_000
@@ -85,7 +85,7 @@ def until_ready(
     try:
         for fd, events in wanted.items():
             if (ours := thread.process.borrow(fd)) < 0:
-                return READY
+                return BAD_DESCRIPTOR
             borrowed[ours] = events
         return (yield from until_events(thread, borrowed, timeout_ns, mask, hang_ups))
     finally:
@@ -133,6 +133,7 @@ def retry_in_kernel(thread: Thread, timeout_ns: int | None = None, on_timeout: i
     deadline, thread.retry_until = thread.retry_until, None
     result = thread.perform()
     if result not in WOULD_BLOCK:
+        thread.streak = 0 if result > 0 else thread.streak
         return result
     now_ns = machine.monotonic()
     if deadline is None and timeout_ns is not None:

@@ -7,8 +7,9 @@ import struct
 
 from harness.backends.virtual.calls.processes import RUSAGE_BYTES
 from harness.backends.virtual.calls.table import handles
+from harness.backends.virtual.calls.timers import processor_ns
 from harness.backends.virtual.descriptors import Result
-from harness.backends.virtual.tracee import Thread
+from harness.backends.virtual.tracee import Thread, signed
 
 
 @handles("getrandom")
@@ -32,15 +33,17 @@ def tell_processor(thread: Thread, processor: int, node: int, *_: int) -> Result
 
 
 @handles("getrusage")
-def tell_usage(thread: Thread, who: int, address: int, *_: int) -> Result:
+def get_usage(thread: Thread, who: int, address: int, *_: int) -> Result:
     thread.write(address, bytes(RUSAGE_BYTES))
+    if signed(who) >= 0:  # not the children's
+        thread.write_ns(address, processor_ns(thread.machine), 1000)
     return 0
 
 
 @handles("times")
-def tell_times(thread: Thread, address: int, *_: int) -> Result:
+def get_times(thread: Thread, address: int, *_: int) -> Result:
     if address:
-        thread.write(address, bytes(32))
+        thread.write(address, struct.pack("q24x", processor_ns(thread.machine) // 10**7))
     return thread.machine.monotonic() // 10**7
 
 

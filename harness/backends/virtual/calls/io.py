@@ -20,6 +20,7 @@ from harness.backends.virtual.x86_64 import NUMBERS
 
 _LIST_INTERFACES, _INTERFACE_BYTES = 0x8912, 40
 _ASK_INTERFACE = (0x8910, 0x8913, 0x8915, 0x8917, 0x8919, 0x891B, 0x8921, 0x8927, 0x8933)
+_ASK_UNSENT = (termios.TIOCOUTQ, 0x894B)
 _CLOSE_ON_EXEC_ONLY = 4
 
 
@@ -103,9 +104,7 @@ def control(thread: Thread, fd: int, command: int, *_: int) -> Result:
     return UNSEEN
 
 
-@handles(
-    "ioctl", when=When(1, (termios.FIONBIO, termios.FIONREAD, termios.TIOCOUTQ, _LIST_INTERFACES, *_ASK_INTERFACE))
-)
+@handles("ioctl", when=When(1, (termios.FIONBIO, termios.FIONREAD, *_ASK_UNSENT, _LIST_INTERFACES, *_ASK_INTERFACE)))
 def control_device(thread: Thread, fd: int, request: int, address: int, *_: int) -> Result:
     request = signed(request)
     if request == termios.FIONBIO:
@@ -114,7 +113,7 @@ def control_device(thread: Thread, fd: int, request: int, address: int, *_: int)
     found = describe(thread, signed(fd))
     if not isinstance(found, InetSocket) or (request == termios.FIONREAD and not isinstance(found, UdpSocket)):
         return UNSEEN
-    if request == termios.TIOCOUTQ:
+    if request in _ASK_UNSENT:
         thread.write_int(address, found.queued()[0])
     elif request == termios.FIONREAD:
         thread.write_int(address, len(found.items[0].data) if found.items and found.items[0] else 0)

@@ -10,7 +10,7 @@ from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import Epoll, Result, describe
 from harness.backends.virtual.seccomp import When
 from harness.backends.virtual.tracee import Thread, Waiting, signed
-from harness.backends.virtual.waiting import TIMED_OUT, until_ready
+from harness.backends.virtual.waiting import BAD_DESCRIPTOR, TIMED_OUT, until_ready
 from harness.backends.virtual.x86_64 import NUMBERS
 
 _POLL_FD = struct.Struct("iHH")
@@ -79,8 +79,9 @@ def select_(thread: Thread, count: int, reads: int, writes: int, errors: int, ti
             bits ^= 1 << fd
             wanted[fd] = wanted.get(fd, 0) | events
     began_ns = thread.machine.monotonic()
-    timed_out = (yield from until_ready(thread, wanted, timeout_ns, mask, hang_ups=False)) == TIMED_OUT
-    if timed_out:
+    if (outcome := (yield from until_ready(thread, wanted, timeout_ns, mask, hang_ups=False))) == BAD_DESCRIPTOR:
+        return -errno.EBADF
+    if timed_out := outcome == TIMED_OUT:
         for address, _ in sets:
             thread.write(address, bytes(size))
     if timeout_ns is not None:

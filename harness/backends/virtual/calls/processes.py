@@ -20,7 +20,7 @@ from harness.backends.virtual.x86_64 import NOW, NUMBERS, SLICE_END
 
 RUSAGE_BYTES = 144
 FIRST_YIELDS, BOUNDED_YIELDS = 11, 12_000
-_SET_DEATH_SIGNAL, _SET_SECCOMP, _SET_TSC = 1, 22, 26
+_SET_DEATH_SIGNAL, _GET_DEATH_SIGNAL, _SET_SECCOMP, _SET_TSC = 1, 2, 22, 26
 _NEW_PID_OR_NETWORK, _NEW_TIME, _UNTRACED = 0x60000000, 0x80, 0x800000
 _CHILD_TIMES_IN_SIGINFO, _NICE_ZERO = 32, 20
 
@@ -121,10 +121,15 @@ def give_way(thread: Thread, *_: int) -> Waiting:
     return 0
 
 
-@handles("prctl", when=When(0, (_SET_DEATH_SIGNAL, _SET_SECCOMP, _SET_TSC)))
+@handles("prctl", when=When(0, (_SET_DEATH_SIGNAL, _GET_DEATH_SIGNAL, _SET_SECCOMP, _SET_TSC)))
 def configure(thread: Thread, option: int, value: int, *_: int) -> Result:
     if signed(option) == _SET_DEATH_SIGNAL:
-        thread.process.parent_death_signal = signed(value)
+        if not 0 <= value <= signal.SIGRTMAX:
+            return -errno.EINVAL
+        thread.process.parent_death_signal = value
+        return 0
+    if signed(option) == _GET_DEATH_SIGNAL:
+        thread.write_int(value, thread.process.parent_death_signal)
         return 0
     return refuse(thread, detail="seccomp" if signed(option) == _SET_SECCOMP else "rdtsc", error=errno.EINVAL)
 

@@ -165,7 +165,8 @@ def _simulated_option(thread: Thread, fd: int, found: TcpSocket | UdpSocket, key
     if key == (socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
         return found.linux_state() == LISTEN
     if key in (SEND_BUFFER, RECEIVE_BUFFER):
-        return found.options.buffer_bytes(key, BUFFER_BYTES)
+        default = 131_072 if key == RECEIVE_BUFFER else 87_040 if found.remote else 16_384
+        return found.options.buffer_bytes(key, default if isinstance(found, TcpSocket) else BUFFER_BYTES)
     connected = {(socket.IPPROTO_TCP, socket.TCP_MAXSEG): SEGMENT_BYTES, _PATH_MTU: 1500}
     return connected.get(key) if found.remote else None
 

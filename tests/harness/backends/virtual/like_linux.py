@@ -247,12 +247,20 @@ def like_linux_short_write():
     assert fcntl.ioctl(client, termios.TIOCOUTQ, bytes(4)) != bytes(4)
 
 
+def like_linux_user_timeout_when_the_peer_does_not_read():
+    client, _server = connected()
+    client.setsockopt(IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 100)
+    assert error_of(client.sendall, bytes(30_000_000)) == errno.ETIMEDOUT
+
+
 def like_linux_calls_that_never_wait():
     (client, _server), (reading, writing) = connected(), os.pipe()
     assert os.read(client.fileno(), 0) == os.read(reading, 0) == b"" and os.readv(reading, [bytearray()]) == 0
     assert error_of(os.read, writing, 1) == errno.EBADF
     assert error_of(client.recv, 1, socket.MSG_OOB) == errno.EINVAL
-    assert error_of(socket.socketpair()[0].accept) == errno.EINVAL
+    assert error_of(socket.socketpair()[0].accept) == error_of(os.read, os.eventfd(0), 4) == errno.EINVAL
+    os.close(closed := os.dup(reading))
+    assert error_of(select.select, [closed], [], [], HANG_S) == errno.EBADF
     assert libc.recv(reading, bytes(1), 1, 0) == libc.send(writing, b"x", 1, 0) == -1
     assert ctypes.get_errno() == errno.ENOTSOCK
 
