@@ -56,6 +56,8 @@ class SystemUsed(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     """The system object itself, if it was passed to the Python API and has no file that could stand for it."""
     images: dict[str, str] = {}
     """The name of each container image -> its digest. The plan runs only these images."""
+    directory: str = ""
+    """The working directory in which the user's file was named. It is used if the current one has no such file."""
 
 
 class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

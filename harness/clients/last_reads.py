@@ -72,7 +72,7 @@ class LastReads:
             asked_before, empty = request, answer is None
             answers.append(answer)
         system, workload = self.clients.system, self.clients.workload
-        weak = level_of(workload.model, workload.level, getattr(system, "consistency", None)) in WEAK
+        weak = level_of(workload.model, workload.level, system.consistency) in WEAK
         if not (system.quiet_s or system.final_reads_once or weak):  # else the run repeats all reads
             self._await_catch_up(client, answers)
         with suppress(TypeError, ValueError):  # the checkers report an answer of the wrong shape

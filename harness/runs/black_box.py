@@ -112,7 +112,7 @@ class BlackBoxProcedure:
         )
         name = choose_workload(asked, offered, system.name or type(system).__name__, checks_itself)
         workload = find_workload(name)
-        level = level_of(workload.model, workload.level, getattr(system, "consistency", None))
+        level = level_of(workload.model, workload.level, system.consistency)
         self._quiet_s = max(system.quiet_s, system.recovery_s if level in WEAK else 0)
         facts = {
             "name": name,

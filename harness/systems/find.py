@@ -80,7 +80,9 @@ def _named(text: str) -> SystemUsed:
     path, _, class_name = name.partition(".py:")
     if name.endswith(".py") or class_name:
         file = Path(path + ".py" if class_name else name)
-        return SystemUsed(name, tuple(arguments), _text_of(file))
+        return SystemUsed(
+            name, tuple(arguments), _text_of(file), directory="" if file.is_absolute() else str(Path.cwd())
+        )
     if name not in SHIPPED:
         here = f"; for your own file, write ./{name}.py" if Path(f"{name}.py").is_file() else ""
         there_are = (OURS, *SHIPPED)
@@ -102,12 +104,18 @@ def load(used: SystemUsed) -> System:
         file, text = FOLDER / f"{used.name}.py", None
     else:
         file, text = Path(path + ".py" if class_name else used.name), used.text
-    class_ = _class_of(_module(file, text), file, class_name)
+    class_ = _class_of(_module(file, text, located(file, used)), file, class_name)
     try:
         system = class_(used.arguments)
     except Exception as error:
         raise SystemMistake(f"{_where(error, file)}: {class_.__name__}() fails: {_said(error)}") from error
     return _with_settings(system, used)
+
+
+def located(file: Path, used: SystemUsed) -> Path:
+    """The absolute path of a file that a plan names: in the current directory, or else where the plan was made."""
+    there = Path(used.directory, file)
+    return (there if there.exists() and not file.exists() else file).absolute()
 
 
 def _complete(system: System) -> System:
@@ -191,18 +199,18 @@ def _text_of(path: Path) -> str:
         raise SystemMistake(f"{path} cannot be read: {error.strerror}") from None
 
 
-def _module(file: Path, text: str | None) -> ModuleType:
+def _module(file: Path, text: str | None, place: Path) -> ModuleType:
     """The file as a module; one of the user's is run from the text in the plan."""
     text = file.read_text() if text is None else text
     name = f"torture_system_{file.stem}_{hashlib.sha256(text.encode()).hexdigest()[:16]}"
-    if name in sys.modules and sys.modules[name].__file__ == str(file.absolute()):
+    if name in sys.modules and sys.modules[name].__file__ == str(place):
         return sys.modules[name]
     module = ModuleType(name)
-    module.__file__ = str(file.absolute())  # a node, which runs in its own folder, may be told to run this file
+    module.__file__ = str(place)  # a node, which runs in its own folder, may be told to run this file
     vars(module)[_NAMED_AS] = str(file)
     sys.modules[name] = module  # where pickle and inspect look for its classes
     linecache.cache[str(file)] = (len(text), None, text.splitlines(keepends=True), str(file))
-    beside = str(file.resolve().parent)
+    beside = str(place.resolve().parent)
     sys.path.insert(0, beside)
     try:
         exec(compile(text, str(file), "exec"), vars(module))

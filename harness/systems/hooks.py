@@ -18,6 +18,7 @@ import msgspec
 from harness.errors import UserError
 from harness.systems.image import Image
 from harness.systems.system import Cluster, Node, System
+from harness.workloads.consistency import ISOLATION, LEVELS
 
 CALLED_ONCE = ("setup", "prepare")
 """If the class calls one of these itself, the harness does not."""
@@ -112,6 +113,12 @@ def malformed(system: System) -> Iterator[str]:
     for name, parameters in PARAMETERS.items():
         if name in unused and callable(getattr(class_, name)) and not _takes(class_, name):
             yield f"{name} must be a method {name}(self, {', '.join(parameters)})"
+    if (
+        "consistency" in unused
+        and isinstance(system.consistency, str)
+        and system.consistency not in (*LEVELS, *ISOLATION)
+    ):
+        yield f"consistency is {system.consistency!r}, but the levels are {', '.join((*LEVELS, *ISOLATION))}"
     if "roles" in unused and system.roles and not roles_of(system):
         yield 'roles must give a number of nodes for each role, such as {"store": 3, "proxy": 2}'
     wanted = (system.client_roles,) if isinstance(system.client_roles, str) else system.client_roles

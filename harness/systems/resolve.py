@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import msgspec
 
-from harness.systems.find import load
+from harness.systems.find import load, located
 from harness.systems.system import System
 from nemesis.plan import Plan, SystemUsed
 
@@ -52,8 +54,12 @@ def system_words(plan: Plan) -> str:
 
 
 def system_used(plan: Plan) -> SystemUsed:
+    """A workload's file that is not here is looked for where the plan was made."""
     assert plan.system is not None, "the built-in Paxos has no system file"
-    return plan.system
+    file, suffix, rest = plan.system.workload.partition(".py")
+    if not suffix or Path(file + suffix).exists():
+        return plan.system
+    return msgspec.structs.replace(plan.system, workload=f"{located(Path(file + suffix), plan.system)}{rest}")
 
 
 def system_of(plan: Plan) -> System:

@@ -137,6 +137,10 @@ class System:
     read_only_after: tuple[str, ...] = ()
     """Fault kinds after which the system is documented to stay read-only until an operator steps in, such as
     ``("disk_full",)``. After such a fault, only reads must succeed again."""
+    consistency: str = "linearizable"
+    """What the system promises for registers and sets: ``linearizable``, ``sequential``, ``read-after-write``, ``session`` or
+    ``eventual``. For transactions, an isolation level such as ``snapshot-isolation``.
+    """
     quiet_s: float = 0.0
     """Seconds to wait before the final reads, for systems that replicate lazily, such as by gossip."""
     final_reads_once: bool = False

@@ -33,6 +33,7 @@ def after_first_write():
 """
 SYSTEM = """
 import os, socket
+from pathlib import Path
 
 from harness import System
 
@@ -51,7 +52,7 @@ class Client:
 class Habits(System):
     nodes = 1
     failover_s = 0
-    recovery_s = 1
+    recovery_s = 2
     def command(self, node, cluster):
         return [{python!r}, "-S", {server!r}, node.address]
     def connect(self, node, cluster):

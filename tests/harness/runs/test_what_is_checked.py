@@ -1,0 +1,71 @@
+"""A run uses the mix, the files and the consistency level that the plan and the system name."""
+
+import pytest
+from msgspec.structs import replace
+
+from harness.errors import UserError
+from harness.histories.export import export_run
+from harness.histories.files import check_file
+from harness.record.rows import RecordedRun
+from harness.runs.execute import execute
+from harness.systems.find import load, named
+from nemesis.plan import MILLISECOND
+from tests.harness.runs.habits import BACKENDS, plan_with, results_of, violations
+
+pytestmark = pytest.mark.parametrize("backend", BACKENDS)
+LAGGING = """
+class Lagging(dict):
+    def update(self, new):
+        _thread.start_new_thread(lambda: (time.sleep({delay}), dict.update(self, new)), ())
+held = Lagging()
+serve()
+"""
+
+
+def test_the_mix_of_a_plan_is_used_or_refused(tmp_path, backend):
+    plan = plan_with(tmp_path)
+    mixed = replace(plan, workload=replace(plan.workload, mix={"write": 1}))
+    history = RecordedRun(execute(mixed, tmp_path, backend=backend, report=False).directory).history()
+    functions = [op.f for op in history if op.type == "invoke"]
+    assert set(functions[: functions.index("read")]) == {"write"} == set(functions[:10])
+    with pytest.raises(UserError, match="its mix has read, write"):
+        execute(replace(plan, workload=replace(plan.workload, mix={"delete": 1})), tmp_path, backend=backend)
+
+
+def test_clients_that_only_write_need_a_check_of_the_logs(tmp_path, backend):
+    with pytest.raises(UserError, match=r"^Habits: .*--workload write-only"):
+        results_of(tmp_path, backend, client="read = None")
+    results = results_of(
+        tmp_path, backend, "print('epoch 1'); serve()", "agreement = {'epoch': r'epoch (?P<key>.)'}", "read = None"
+    )
+    assert results.verdict == "PASS", results.sentence
+    assert not {"linearizability", "durability"} & {check.name for check in results.checks}
+
+
+def test_a_lagging_store_passes_only_at_its_level_and_a_forgetful_one_never(tmp_path, backend):
+    def run(level, delay):
+        plan = plan_with(
+            tmp_path, LAGGING.format(delay=delay), f"consistency = {level!r}", duration_ns=1500 * MILLISECOND
+        )
+        result = execute(plan, tmp_path, backend=backend, report=False)
+        export_run(result.directory, tmp_path / "history.edn")
+        assert check_file(tmp_path / "history.edn").verdict == result.results.verdict
+        return result.results
+
+    assert run("eventual", 0.5).verdict == "PASS"
+    strict = next(check for check in run("read-after-write", 0.5).checks if check.name == "consistency")
+    assert strict.violations[0].rule == "consistency/stale-read"
+    assert "eventual" in strict.violations[0].details["weaker_levels"]
+    assert {"consistency/lost-write", "durability/lost-write"} <= violations(run("eventual", 1000)).keys()
+
+
+def test_a_plan_finds_the_files_beside_its_system_from_another_directory(tmp_path, backend, monkeypatch):
+    plan = plan_with(tmp_path, system="server = Path(__file__).with_name('server.py').read_text()")
+    (tmp_path / "mine.py").write_text(
+        "from harness.workloads import register\nclass Mine(register.PlainRegisters): pass"
+    )
+    monkeypatch.chdir(tmp_path)
+    used = replace(named("habits.py"), workload="mine.py")
+    monkeypatch.chdir("/")
+    assert "def serve" in load(used).server
+    assert execute(replace(plan, system=used), tmp_path, backend=backend, report=False).results.verdict == "PASS"
