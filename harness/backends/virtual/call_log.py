@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 import struct
 from collections.abc import Iterator
-from itertools import zip_longest
+from itertools import starmap, zip_longest
 from pathlib import Path
 from typing import NamedTuple
 
@@ -47,17 +47,17 @@ class Row(NamedTuple):
 
 class CallLog:
     def __init__(self, directory: Path) -> None:
-        self.rows: list[bytes] = []
+        self.rows: list[tuple[int, int, int, int, int]] = []
         self.count = 0
         (directory / FILE).parent.mkdir(exist_ok=True)
         self._file = (directory / FILE).open("wb", buffering=0)
         self._digest = hashlib.sha256()
 
     def add(self, time_ns: int, thread: Thread, kind: int, value: int) -> None:
-        self.rows.append(ROW.pack(time_ns, thread.machine.number, thread.tid, kind, value))
+        self.rows.append((time_ns, thread.machine.number, thread.tid, kind, value))
 
     def flush(self) -> None:
-        data = b"".join(self.rows)
+        data = b"".join(starmap(ROW.pack, self.rows))
         self.count += len(self.rows)
         self.rows.clear()
         self._digest.update(data)

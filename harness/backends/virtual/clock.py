@@ -23,7 +23,7 @@ from harness.backends.virtual.x86_64 import CLOCK_CODE, PAGE
 WALL_CLOCKS = (0, 5, 8, 11)
 """CLOCK_REALTIME, and its coarse, alarm and TAI variants."""
 _EVERYTHING = mmap.PROT_READ | mmap.PROT_WRITE | mmap.PROT_EXEC
-_FIXED = 0x10
+FIXED_ADDRESS = 0x10
 _AT_RANDOM, _AT_SYSINFO_EHDR = 25, 33
 _DYNAMIC_SYMBOLS, _FUNCTION = 11, 2
 
@@ -39,10 +39,12 @@ class NodeClock:
         self.floor_ns = 0
         """The latest reading that a program may have seen. A slow clock must not fall behind it."""
         self._since_ns = self._reading_ns = 0
+        self.ahead_ns = 0
+        """How far the monotonic clock was ahead of virtual time when its rate last changed."""
 
     def monotonic(self, now_ns: int) -> int:
         if self.rate == 1.0:
-            return self._reading_ns + now_ns - self._since_ns
+            return now_ns + self.ahead_ns
         return max(self.floor_ns, self._reading_ns + int((now_ns - self._since_ns) * self.rate))
 
     def wall(self, now_ns: int) -> int:
@@ -50,11 +52,15 @@ class NodeClock:
 
     def reaches(self, reading_ns: int, wall: bool = False) -> int:
         """The virtual time at which the clock shows that reading, unless it is changed before."""
-        ahead_ns = reading_ns - self._reading_ns - (self.wall_offset_ns if wall else 0)
-        return self._since_ns + (ahead_ns if self.rate == 1.0 else int(ahead_ns / self.rate) + 1)
+        if wall:
+            reading_ns -= self.wall_offset_ns
+        if self.rate == 1.0:
+            return reading_ns - self.ahead_ns
+        return self._since_ns + int((reading_ns - self._reading_ns) / self.rate) + 1
 
     def set_rate(self, rate: float, now_ns: int) -> None:
         self._reading_ns, self._since_ns, self.rate = self.monotonic(now_ns), now_ns, rate
+        self.ahead_ns = self._reading_ns - now_ns
 
 
 class ClockPages:
@@ -62,7 +68,7 @@ class ClockPages:
 
     def __init__(self, path: Path) -> None:
         self._path = os.fsencode(path)
-        code, addresses = bytearray(), {}
+        code, addresses = bytearray(x86_64.GO_CODE), {}
         for name, function in x86_64.clock_functions().items():
             addresses[name] = CLOCK_CODE + len(code)
             code += function
@@ -85,7 +91,7 @@ class ClockPages:
     def adopt(self, shared: bool) -> None:
         """Make this process read the virtual clock, or with ``shared`` false a private copy of it that stands still."""
         fd = os.open(self._path, os.O_RDWR)
-        flags = _FIXED | (mmap.MAP_SHARED if shared else mmap.MAP_PRIVATE)
+        flags = FIXED_ADDRESS | (mmap.MAP_SHARED if shared else mmap.MAP_PRIVATE)
         libc.mmap(ctypes.c_void_p(CLOCK_CODE), 2 * PAGE, _EVERYTHING, flags, fd, ctypes.c_long(0))
         os.close(fd)
         if not shared:
@@ -103,7 +109,7 @@ class ClockPages:
         thread.write(scratch, self._path + b"\0")
         calls = [
             ("open", scratch, os.O_RDWR),
-            ("mmap", CLOCK_CODE, 2 * PAGE, _EVERYTHING, _FIXED | mmap.MAP_SHARED, FIRST_RESULT, 0),
+            ("mmap", CLOCK_CODE, 2 * PAGE, _EVERYTHING, FIXED_ADDRESS | mmap.MAP_SHARED, FIRST_RESULT, 0),
             ("close", FIRST_RESULT),
             *([("arch_prctl", x86_64.ARCH_SET_CPUID, 0)] if trap_cpuid else []),
         ]

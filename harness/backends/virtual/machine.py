@@ -86,7 +86,8 @@ class Machine:
         return self.calls - self.prints
 
     def monotonic(self) -> int:
-        return self.clock.monotonic(self.scheduler.now)
+        clock, now_ns = self.clock, self.scheduler.now
+        return now_ns + clock.ahead_ns if clock.rate == 1.0 else clock.monotonic(now_ns)
 
     def wall(self) -> int:
         return self.clock.wall(self.scheduler.now)
@@ -98,9 +99,16 @@ class Machine:
         """What the node's programs see in place of an inode number that differs between runs."""
         return self.stable_numbers.setdefault((device, inode), len(self.stable_numbers) + 1)
 
+    def change_flags(self, *, may_block: bool) -> None:
+        """The flags of an open file change, which any of the node's processes may share."""
+        self.flags_changed += 1
+        for process in self.processes if may_block else ():
+            for fd in list(process.direct_reads):
+                process.trace_reads(fd)
+
     def log_data(self, thread: Thread, data: bytes) -> None:
         """Make bytes that a program has produced part of the digest."""
-        self.supervisor.log.add(self.scheduler.now, thread, call_log.DATA, crc32(data))
+        self.supervisor.log.rows.append((self.scheduler.now, self.number, thread.tid, call_log.DATA, crc32(data)))
 
     def clock_changed(self) -> None:
         self.supervisor.forget_clock()

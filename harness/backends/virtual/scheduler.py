@@ -23,7 +23,8 @@ FOREVER_NS = 10**18
 """A deadline later than this is not worth a timer."""
 YIELD_NS, LONGEST_YIELD_NS = 2_000, 2_000_000
 STALE_TIMERS_MAX = 20_000
-_IDLE_CALLS = frozenset(NUMBERS[name] for name in ("futex", "epoll_pwait", "nanosleep"))
+_NANOSLEEP = NUMBERS["nanosleep"]
+_IDLE_CALLS = frozenset({NUMBERS["futex"], NUMBERS["epoll_pwait"], _NANOSLEEP})
 """The Go runtime's idle threads wait in these. Their handlers rouse its monitor if other code calls them."""
 
 
@@ -44,7 +45,8 @@ class Scheduler:
         self.ready = select.epoll()
         self.on_ready: dict[int, Callable[[int], None]] = {}
         """Descriptor of ours -> what to do with its epoll events."""
-        self._timers: list[tuple[int, int, Callable[..., None], tuple[Any, ...]]] = []
+        self._timers: list[tuple[int, int, Callable[..., None] | None, tuple[Any, ...]]] = []
+        """Time, serial number, action and arguments. The timeout of a wait has no action, but the thread and its turn."""
         self._serial = 0
         self._sweep_at = STALE_TIMERS_MAX
         self._draw = self.stream("threads").random
@@ -71,13 +73,15 @@ class Scheduler:
             thread, self.suspended = self.suspended, None
             if thread.alive and not thread.machine.holds_back(thread, new_turn=False):
                 next(thread.life, None)
+        quiet = False  # no descriptor can have become ready since the last poll
         while not events and self.now < until_ns:
-            if found := poll(0, 256):
+            if found := () if quiet else poll(0, 256):
                 for fd, what in found:
                     if fd in on_ready:
                         on_ready[fd](what)
                 if not runnable:
                     continue  # an action may have made another descriptor ready
+            quiet = False
             if runnable and not (timers and timers[0][0] <= self.now):
                 thread = self.running = runnable.pop(int(draw() * len(runnable)) if len(runnable) > 1 else 0)
                 if thread.alive and not (thread.machine.hindered and thread.machine.holds_back(thread)):
@@ -86,13 +90,19 @@ class Scheduler:
                 time_ns, _, action, arguments = pop(timers)
                 if time_ns > self.now:
                     self.now = time_ns
-                action(*arguments)
+                if action is not None:
+                    action(*arguments)
+                    continue
+                thread, turn = arguments
+                if thread.turn == turn:
+                    self.wake(thread)
+                quiet = not found
             else:
                 self.now = until_ns
 
     def _sweep(self) -> None:
         """Drop the timers of waits that have ended, which long timeouts would otherwise pile up."""
-        self._timers[:] = [one for one in self._timers if one[2] != self._time_is_up or one[3][0].turn == one[3][1]]
+        self._timers[:] = [one for one in self._timers if one[2] is not None or one[3][0].turn == one[3][1]]
         heapq.heapify(self._timers)
         self._sweep_at = 2 * len(self._timers) + STALE_TIMERS_MAX
 
@@ -110,7 +120,7 @@ class Scheduler:
         """A thread is about to block while it may hold one of the Go runtime's processors."""
         if (monitor := process.monitor) is not None:
             monitor.naps = 0
-            if monitor.number == NUMBERS["nanosleep"]:
+            if monitor.number == _NANOSLEEP:
                 self.wake(monitor)
 
     def set_timer(self, thread: Thread) -> None:
@@ -119,12 +129,7 @@ class Scheduler:
             time_ns = thread.machine.clock.reaches(thread.deadline, thread.deadline_is_wall)
             if time_ns < FOREVER_NS:
                 self._serial += 1
-                heapq.heappush(self._timers, (time_ns, self._serial, self._time_is_up, (thread, thread.turn)))
-
-    def _time_is_up(self, thread: Thread, turn: int) -> None:
-        if thread.turn == turn and thread.waits:
-            thread.waits = False
-            self.runnable.append(thread)
+                heapq.heappush(self._timers, (time_ns, self._serial, None, (thread, thread.turn)))
 
     def wake(self, thread: Thread) -> None:
         if thread.waits:

@@ -42,7 +42,10 @@ class When(NamedTuple):
 def build_filter(passed: Collection[str], absent: Collection[str], conditions: Mapping[str, When]) -> bytes:
     """A BPF program. Every call that it does not name is intercepted, including those of future kernels."""
     program = [(_LOAD, 0, 0, 4), (_IF_EQUAL, 1, 0, x86_64.AUDIT_ARCH), (_RETURN, 0, 0, _ERRNO | errno.ENOSYS)]
-    program.append((_LOAD, 0, 0, 0))
+    program += [(_LOAD, 0, 0, 0), (_IF_EQUAL, 0, 6, x86_64.NUMBERS["read"])]
+    high, low = divmod(x86_64.AFTER_DIRECT_READ, 2**32)  # a read from there is passed
+    program += [(_LOAD, 0, 0, 8), (_IF_EQUAL, 0, 3, low), (_LOAD, 0, 0, 12), (_IF_EQUAL, 0, 1, high)]
+    program += [(_RETURN, 0, 0, _ALLOW), (_LOAD, 0, 0, 0)]
     blocks = {name: _conditional(when) for name, when in conditions.items()}
     blocks |= {name: [(_RETURN, 0, 0, _ERRNO | errno.ENOSYS)] for name in sorted(absent)}
     for name, block in blocks.items():

@@ -144,6 +144,7 @@ class Supervisor:
                 ptrace(CONT, tid, None, None)
         for thread in threads:
             self._forget(thread)
+        process.direct_reads.clear()  # its memory is gone
         process.forget_descriptors(list(process.files))
         process.timers.clear()
         for fd in (*process.last_files, process.handle, process.memory):
@@ -156,7 +157,7 @@ class Supervisor:
                 pass
         machine.processor_s += processor_s(resource.RUSAGE_CHILDREN) - before_s
         code = os.waitstatus_to_exitcode(status)
-        self.log.rows.append(call_log.ROW.pack(self.scheduler.now, machine.number, process.pid, call_log.EXIT, code))
+        self.log.rows.append((self.scheduler.now, machine.number, process.pid, call_log.EXIT, code))
         self._notify_relatives(process)
         self.on_end(process, code)
 
@@ -207,6 +208,7 @@ class Supervisor:
         for other in [one for one in process.threads if one is not thread]:
             self._forget(other)
         thread.tid, process.threads = process.pid, [thread]
+        process.direct_reads.clear()  # its memory is gone
         process.forget_descriptors(list(process.files))
         process.futexes.clear()
         process.signal_files.clear()
@@ -216,7 +218,7 @@ class Supervisor:
         ptrace(tracee.SYSCALL, thread.tid, None, None)
         os.waitpid(thread.tid, ALL_CHILDREN)
         self.pages.install(thread, self.until_stop, self.instructions.traps_cpuid)
-        go_runtime.prepare(thread)
+        go_runtime.prepare(thread, self.until_stop)
         self.breakpoints.executed(process)
         self._release_vfork_parent(process)
         return True
@@ -246,7 +248,7 @@ class Supervisor:
         """The hot path: everything that it needs is in local variables."""
         machine, scheduler, watchdog, listener = thread.machine, self.scheduler, self.watchdog, thread.process.listener
         words, events, log, clock = self.pages.words, scheduler.events, self.log.rows.append, machine.clock
-        pack_row, pack_response, unpack, ioctl = call_log.ROW.pack, RESPONSE.pack_into, NOTIFICATION.unpack, fcntl.ioctl
+        pack_response, unpack, ioctl = RESPONSE.pack_into, NOTIFICATION.unpack, fcntl.ioctl
         response, received, process = self._response, self._received, thread.process
         result: Any = None
         seen = unseen = 0
@@ -316,7 +318,7 @@ class Supervisor:
                 unseen += 1
                 continue
             scheduler.now = now = scheduler.now + CALL_NS
-            log(pack_row(now, machine.number, thread.tid, number, NO_RESULT if result is None else result))
+            log((now, machine.number, thread.tid, number, NO_RESULT if result is None else result))
             machine.calls += 1
             seen += 1
             if events:

@@ -208,6 +208,10 @@ class TcpSocket(InetSocket):
                 return self.answer_read(thread, ours, spans, flags)
         return Stream.read(self, thread, fd, spans, flags)
 
+    def kernel_can_answer_reads(self) -> bool:
+        """Whether the socket pair will give reads their right result until it reports an error."""
+        return self.state == OPEN and not self._unread and self._low_water_bytes <= 1
+
     def answer_read(self, thread: Thread, ours: int, spans: Spans, flags: int) -> int | None:
         """After the bytes in the socket pair come those that SHUT_RD or SO_RCVLOWAT has kept out of it, and then the error."""
         if not (self.error or self._unread) or flags & _URGENT or queued_bytes(ours):

@@ -50,7 +50,7 @@ _PIDFD_GETFD = x86_64.NUMBERS["pidfd_getfd"]
 
 def signed(value: int) -> int:
     """An argument of type int: the upper half of its register is undefined."""
-    return ((value + 0x80000000) & 0xFFFFFFFF) - 0x80000000
+    return value if 0 <= value <= 0x7FFFFFFF else ((value + 0x80000000) & 0xFFFFFFFF) - 0x80000000
 
 
 def bit(number: int) -> int:
@@ -95,6 +95,8 @@ class Process:
         self.handlers: dict[int, Callable[..., Any]] = {} if parent is None else parent.handlers
         self.monitor: Thread | None = None
         """The Go runtime's monitor thread."""
+        self.direct_reads: set[int] = set()
+        """Descriptors that it reads without the tracer; see ``go_runtime.py``."""
 
     def borrow(self, fd: int) -> int:
         """The same open file as a descriptor of ours; negative if there is none."""
@@ -115,6 +117,12 @@ class Process:
         for fd in fds:
             if found := self.files.pop(fd, None):
                 found.release()
+                self.trace_reads(fd)
+
+    def trace_reads(self, fd: int) -> None:
+        if fd in self.direct_reads:
+            self.direct_reads.remove(fd)
+            os.pwrite(self.memory, b"\0", x86_64.DIRECT_READS + fd)
 
 
 class Thread:

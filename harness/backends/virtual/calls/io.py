@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import fcntl
+import os
 import socket
 import struct
 import termios
@@ -77,6 +78,7 @@ def write_vector_with_flags(
 def close(thread: Thread, fd: int, *_: int) -> Result:
     if found := thread.process.files.pop(signed(fd), None):
         found.release()
+        thread.process.trace_reads(signed(fd))
         if isinstance(found, InetSocket) and found.is_local() and thread.number == NUMBERS["close"]:
             thread.perform()
             found.notice_close()
@@ -97,10 +99,10 @@ def close_range(thread: Thread, first: int, last: int, flags: int, *_: int) -> R
 
 
 @handles("fcntl", when=When(1, (fcntl.F_SETFL, fcntl.F_SETLKW, fcntl.F_OFD_SETLKW)))
-def control(thread: Thread, fd: int, command: int, *_: int) -> Result:
+def control(thread: Thread, fd: int, command: int, flags: int, *_: int) -> Result:
     if signed(command) != fcntl.F_SETFL:
         return retry_in_kernel(thread)
-    thread.machine.flags_changed += 1
+    thread.machine.change_flags(may_block=not flags & os.O_NONBLOCK)
     return UNSEEN
 
 
@@ -108,7 +110,7 @@ def control(thread: Thread, fd: int, command: int, *_: int) -> Result:
 def control_device(thread: Thread, fd: int, request: int, address: int, *_: int) -> Result:
     request = signed(request)
     if request == termios.FIONBIO:
-        thread.machine.flags_changed += 1
+        thread.machine.change_flags(may_block=True)
         return UNSEEN
     found = describe(thread, signed(fd))
     if not isinstance(found, InetSocket) or (request == termios.FIONREAD and not isinstance(found, UdpSocket)):

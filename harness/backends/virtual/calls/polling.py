@@ -9,6 +9,7 @@ import struct
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import Epoll, Result, describe
 from harness.backends.virtual.seccomp import When
+from harness.backends.virtual.tcp import TcpSocket
 from harness.backends.virtual.tracee import Thread, Waiting, signed
 from harness.backends.virtual.waiting import BAD_DESCRIPTOR, TIMED_OUT, until_ready
 from harness.backends.virtual.x86_64 import NUMBERS
@@ -51,13 +52,19 @@ def poll(thread: Thread, address: int, count: int, timeout: int, mask_at: int, *
     for fd, events, _returned in asked:
         if fd >= 0:
             wanted[fd] = wanted.get(fd, 0) | events
-    if (yield from until_ready(thread, wanted, timeout_ns, mask)) != TIMED_OUT:
+    if _can_send(thread, asked) or (yield from until_ready(thread, wanted, timeout_ns, mask)) != TIMED_OUT:
         return None if thread.number == _POLL or not timeout else _without_real_time(thread, timeout)
     if any(returned for _, _, returned in asked):
         thread.write(address, b"".join(_POLL_FD.pack(fd, events, 0) for fd, events, _ in asked))
     if thread.number != _POLL:
         thread.write_ns(timeout, 0)
     return 0
+
+
+def _can_send(thread: Thread, asked: list[tuple[int, ...]]) -> bool:
+    """A shortcut for the poll that many clients make before each send."""
+    found = thread.process.files.get(asked[0][0]) if asked and asked[0][1] & select.POLLOUT else None
+    return isinstance(found, TcpSocket) and found.is_open() and found.room_bytes() > 0
 
 
 @handles("select", "pselect6")
