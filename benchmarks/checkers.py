@@ -2,7 +2,7 @@
 
 Each figure is the best of a few runs in one process on one core; memory is the highest of the process so far. The time of
 making the histories is not counted. Porcupine's figures (commit 55508eb, Go 1.27) are of the same kinds of history on two cores
-of another day: compare the order of magnitude.
+of another day. They stand only beside rows that time the whole command, including start-up and reading the file.
 """
 
 from __future__ import annotations
@@ -186,18 +186,7 @@ def zones_rows(table: Table, size: int) -> None:
     row(table, "zones with compare-and-set, 1 key, 20 clients", size, best(lambda: check_columns(history)), "2 s")
 
 
-PORCUPINE = {
-    ("300 operations by 50 clients on one key (auto)", 300): "over 60 s, 3.5 GB",
-    ("22 parallel writes, then two reads (auto)", 24): "over 60 s, 1.4 GB",
-    ("24 pending compare-and-sets, then a stale read (auto)", 27): "over 60 s",
-    ("zones, reads and writes, 1 keys, 10 clients", 1_000_000): "out of memory at 21 GB",
-    ("zones, reads and writes, 100 keys, 10 clients", 1_000_000): "1.5 s",
-    ("zones with compare-and-set, 1 key, 20 clients", 1_000_000): "out of memory at 21 GB",
-}
-"""(Row, operations) -> what Porcupine takes for it."""
-
-
-def row(table: Table, what: str, size: int, seconds: float, goal: str) -> None:
+def row(table: Table, what: str, size: int, seconds: float, goal: str, porcupine: str = "") -> None:
     memory = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1e6
     rate = size / seconds
     table.add_row(
@@ -207,7 +196,7 @@ def row(table: Table, what: str, size: int, seconds: float, goal: str) -> None:
         f"{rate:,.0f}/s",
         goal,
         f"{memory:.2f} GB",
-        PORCUPINE.get((what, size), ""),
+        porcupine,
     )
 
 
@@ -295,25 +284,47 @@ def import_rows(table: Table, size: int) -> None:
 def judged_rows(table: Table, size: int) -> None:
     """``torture check FILE`` from a cold start: processor time of the command, all in all."""
     with tempfile.TemporaryDirectory() as folder:
-        lines, edn, transactions = (Path(folder) / name for name in ("h.jsonl", "h.edn", "transactions.edn"))
-        write_native(lines, events(size, 100))
+        edn, transactions = Path(folder) / "h.edn", Path(folder) / "transactions.edn"
         write_edn(edn, events(size, 100))
         write_edn(transactions, appends(size // 10), keyed=False)
         as_jepsen = (
             transactions.read_text().replace('":append"', ":append").replace('":r"', ":r").replace(', :key ""', "")
         )
         transactions.write_text(as_jepsen)
-        row(table, "check JSON lines, cold start", size, command_time(lines), "5 s")
         row(table, "check EDN, cold start", size, command_time(edn), "10 s")
         row(table, "check transactions of appends (EDN), cold start", size // 10, command_time(transactions), "10 s")
 
 
-def command_time(path: Path) -> float:
-    """Seconds of the processor that judging a legal history takes, the best of two."""
+def compared_rows(table: Table, size: int) -> None:
+    """The whole command, on the histories that Porcupine was given."""
+    with tempfile.TemporaryDirectory() as folder:
+        path = Path(folder) / "h.jsonl"
+        for what, generate, code, porcupine in (
+            ("1 key, 50 clients", lambda: operations(columns(300, 1, 50)), 0, "over 60 s, 3.5 GB"),
+            ("22 parallel writes, then two reads", lambda: parallel_writes(22), 1, "over 60 s, 1.4 GB"),
+            ("24 pending compare-and-sets, then a stale read", lambda: pending_sets(24), 1, "over 60 s"),
+            ("1 key, 10 clients", lambda: operations(columns(size, 1, 10)), 0, "out of memory at 21 GB"),
+            ("100 keys, 10 clients", lambda: operations(columns(size, 100, 10)), 0, "1.5 s"),
+        ):
+            write_native(path, as_events(ops := generate()))
+            comparable = len(ops) != size or size == 1_000_000
+            row(
+                table,
+                f"check JSON lines, cold start: {what}",
+                len(ops),
+                command_time(path, code),
+                "",
+                porcupine * comparable,
+            )
+
+
+def command_time(path: Path, exit_code: int = 0) -> float:
+    """The processor seconds of ``torture check``, the best of two."""
     times = []
     for _ in range(2):
         before = resource.getrusage(resource.RUSAGE_CHILDREN)
-        subprocess.run([sys.executable, "-m", "harness", "check", path], check=True, stdout=subprocess.DEVNULL)
+        done = subprocess.run([sys.executable, "-m", "harness", "check", path], check=False, stdout=subprocess.DEVNULL)
+        assert done.returncode == exit_code
         after = resource.getrusage(resource.RUSAGE_CHILDREN)
         times.append(after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime)
     return min(times)
@@ -321,8 +332,12 @@ def command_time(path: Path) -> float:
 
 def events(size: int, keys: int) -> Iterator[Operation]:
     """A legal history of registers by ten clients, in the order of time."""
-    ops = operations(columns(size, keys, 10))
-    moments = sorted([(op.call, 0, at) for at, op in enumerate(ops)] + [(op.ret, 1, at) for at, op in enumerate(ops)])
+    return as_events(operations(columns(size, keys, 10)))
+
+
+def as_events(ops: list[Op]) -> Iterator[Operation]:
+    returns = [(op.ret, 1, at) for at, op in enumerate(ops) if not op.pending]
+    moments = sorted([(op.call, 0, at) for at, op in enumerate(ops)] + returns)
     free, busy, more = list(range(10)), dict[int, int](), itertools.count(10)
     for time_ns, returned, at in moments:
         op = ops[at]
@@ -399,6 +414,7 @@ def main(quick: bool, huge: bool) -> None:
     record_rows(table, 1_000_000 // scale)
     import_rows(table, 100_000 // scale)
     judged_rows(table, 1_000_000 // scale)
+    compared_rows(table, 1_000_000 // scale)
     if huge:
         zones_rows(table, 10_000_000)
     Console(width=170).print(table)
