@@ -149,8 +149,6 @@ class ChainedScheduler(Scheduler):
         targets = self._targets(index, it)[0] if self.plan.faults[index].name else []
         super()._begin(index, now_ns, it)
         fault = self._fault(index)
-        if kind != VERIFY:
-            self.verification.note_fault(kind, now_ns)
         if kind == VERIFY and index in self._active:
             self._verifying, self._sample_ns = index, (now_ns // GRID_NS + 1) * GRID_NS
             self._verify()
@@ -223,7 +221,10 @@ class ChainedScheduler(Scheduler):
     def _end(self, index: int) -> None:
         if self.plan.faults[index].kind == VERIFY and isinstance(self.world, ClientHost):
             return  # its duration limits the verification, which may start later
+        active = self._active.get(index)
         super()._end(index)
+        if active is not None:
+            self.verification.note_fault(active)
         if self.plan.faults[index].until is not None:
             self._endings.forget(index)
             self._awaiting_service.pop(index, None)

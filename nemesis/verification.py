@@ -6,16 +6,19 @@ report into evidence, whose ``outcome`` is ``passed``, ``failed`` or ``skipped``
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
 from typing import Literal, cast
 
 import msgspec
 
-from nemesis.faults.clients import ClientHost
-from nemesis.faults.steps import Nodes
+from nemesis.faults.clients import DONE, ClientHost
+from nemesis.faults.steps import Active, Nodes
 from nemesis.port import Evidence
 
 PASSED, FAILED, SKIPPED = "passed", "failed", "skipped"
+REMOVES_NODE = re.compile(r"remove|decommission|leave|evict|expel|drain|retire|forget", re.IGNORECASE)
+"""After an operator action with such a name, or one that another undoes, its target need not serve clients."""
 
 
 class Order(msgspec.Struct, frozen=True):
@@ -23,10 +26,11 @@ class Order(msgspec.Struct, frozen=True):
 
     number: int
     nodes: list[int]
+    """The nodes to verify. They are up."""
     damaged: list[int]
     """Nodes that lost their data. They may refuse to serve."""
-    kinds: list[str]
-    """The kinds of fault so far."""
+    hit: dict[str, list[int]]
+    """Kind of fault so far -> its targets."""
     first_fault_ns: int | None
 
 
@@ -36,7 +40,7 @@ class Report(msgspec.Struct, frozen=True):
     number: int = 0
     stage: Literal["operations", "digests", "done"] = "operations"
     missing: list[tuple[str, int]] = []
-    """(kind of operation, node) that has not succeeded yet; node -1: at any node."""
+    """(kind of operation, node) that was tried and has not succeeded yet; node -1: at any node."""
     digests: Evidence = {}
 
 
@@ -45,55 +49,74 @@ class Verification:
 
     def __init__(self, nodes: Nodes, limit_ns: int) -> None:
         self.default_limit_ns = limit_ns
+        self.undoes: dict[str, str] = {}
+        """Operator action -> the action that it undoes."""
         self.running = False
         self.failed = False
         """A verification has failed. The run injects no further faults, which could cure the damage."""
         self._nodes = nodes
         self._host = cast(ClientHost, nodes.backend)
-        self._order = Order(0, [], [], [], None)
-        self._kinds: set[str] = set()
+        self._order = Order(0, [], [], {}, None)
+        self._hit: dict[str, list[int]] = {}
         self._first_fault_ns: int | None = None
+        self._removed: set[tuple[str, int]] = set()
+        """(action, node) that may have taken the node out of service."""
         self._stage = ""
         self._began_ns = self._stage_began_ns = self._limit_ns = 0
 
-    def note_fault(self, kind: str, now_ns: int) -> None:
-        self._kinds.add(kind)
-        if self._first_fault_ns is None:
-            self._first_fault_ns = now_ns
+    def note_fault(self, active: Active) -> None:
+        """Take account of a fault that has ended."""
+        kind, name = active.fault.kind, str(active.params.get("name", ""))
+        self._hit[kind] = sorted({*self._hit.get(kind, ()), *active.targets})
+        if self._first_fault_ns is None or active.begun_ns < self._first_fault_ns:
+            self._first_fault_ns = active.begun_ns
+        for node, outcome in zip(active.targets, active.evidence.get("outcomes", {}).values(), strict=False):
+            if outcome == DONE:
+                self._removed.discard((self.undoes.get(name, ""), node))
+            if name not in self.undoes and (REMOVES_NODE.search(name) or name in self.undoes.values()):
+                self._removed.add((name, node))
+
+    def exited(self) -> list[int]:
+        """The nodes in service that are down although they have their data."""
+        return [node for node in self._in_service(up=False) if node not in self._nodes.damaged]
+
+    def _in_service(self, *, up: bool) -> list[int]:
+        removed = {node for _, node in self._removed}
+        return [view.id for view in self._nodes.backend.agents() if view.up == up and view.id not in removed]
 
     def start(self, targets: Collection[int], limit_ns: int = 0) -> None:
         """``limit_ns`` applies to the operations, and then again to the digests."""
-        damaged = sorted(self._nodes.damaged)
-        self._order = Order(self._order.number + 1, sorted(targets), damaged, sorted(self._kinds), self._first_fault_ns)
         self._began_ns = self._stage_began_ns = self._nodes.backend.now_ns()
         self._limit_ns = limit_ns if limit_ns > 0 else self.default_limit_ns
         self.running, self._stage = True, "operations"
-        self._host.order_clients(f"verify {msgspec.json.encode(self._order).decode()}")
+        self._send(targets)
 
-    def exited(self) -> list[int]:
-        """The nodes that are down although they have their data."""
-        return [view.id for view in self._nodes.backend.agents() if not view.up and view.id not in self._nodes.damaged]
+    def _send(self, targets: Collection[int]) -> None:
+        nodes, damaged = [node for node in self._in_service(up=True) if node in targets], sorted(self._nodes.damaged)
+        self._order = Order(self._order.number + 1, nodes, damaged, self._hit, self._first_fault_ns)
+        self._host.order_clients(f"verify {msgspec.json.encode(self._order).decode()}")
 
     def poll(self) -> Evidence | None:
         """The evidence, once the verification is over."""
         now_ns, report = self._nodes.backend.now_ns(), self._report()
         if report.stage == "done":
             return self._finish(PASSED, report)
+        down = self._in_service(up=False)
+        if not set(down).isdisjoint(self._order.nodes):
+            self._send(self._order.nodes)
+            return None
         if report.stage != self._stage:
             self._stage, self._stage_began_ns = report.stage, now_ns
-        if exited := self._nodes.names(self.exited()):
-            return self.cancel(f"{', '.join(exited)} exited")
         if now_ns < self._stage_began_ns + self._limit_ns:
             return None
-        if down := [view.name for view in self._nodes.backend.agents() if not view.up]:
-            return self.cancel(f"{', '.join(down)} did not start after losing data")
-        if report.missing or report.digests.get("stable"):
+        if report.digests.get("stable") or (report.missing and not down):
             self.failed = True
             return self._finish(FAILED, report)
-        return self.cancel("the state digests kept changing" if report.digests else "the clients did not report")
+        why = f"{', '.join(self._nodes.names(down))} stayed down" if down else "the load sent too few operations"
+        return self._finish(SKIPPED, report) | {"why": "the state digests kept changing" if report.digests else why}
 
     def cancel(self, why: str) -> Evidence:
-        return self._finish(SKIPPED, Report()) | {"why": why} if self.running else {"outcome": SKIPPED, "why": why}
+        return (self._finish(SKIPPED, Report()) if self.running else {"outcome": SKIPPED}) | {"why": why}
 
     def _report(self) -> Report:
         report = msgspec.convert(self._host.client_report().get("verification", {}), Report)

@@ -16,12 +16,9 @@ class Operator:
         self._cluster = cluster
         self.outcomes: dict[str, str] = {}
         """Key of an action -> running, done, or the error that it raised."""
-        self.begun: set[tuple[str, int]] = set()
-        """(action, node)"""
 
     def begin(self, key: str, action: str, node: Node) -> None:
         self.outcomes[key] = RUNNING
-        self.begun.add((action, node.number))
         threading.Thread(target=self._perform, args=(key, action, node), name=action, daemon=True).start()
 
     def _perform(self, key: str, action: str, node: Node) -> None:

@@ -174,6 +174,10 @@ class BlackBoxClients:
         """Begin no more operations. Those in flight end by themselves."""
         self._running = False
 
+    @property
+    def running(self) -> bool:
+        return self._running
+
     def hold(self) -> None:
         """Begin no operations until ``release``."""
         self._released.clear()

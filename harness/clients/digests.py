@@ -21,14 +21,8 @@ LONGEST = 80
 """A longer digest, such as a whole state, is recorded as its hash."""
 
 
-def compare(system: System, cluster: Cluster, within_s: float) -> dict[str, Any]:
-    """The evidence of a ``digests`` note."""
-    rounds = Comparison(system, cluster).rounds([node.number for node in cluster.nodes])
-    return next(evidence for agreed, evidence in rounds if agreed or evidence["waited_s"] >= within_s)
-
-
 class Comparison:
-    """Compares the digests, once or several times in a run."""
+    """Compares the digests, in each verification of a run."""
 
     def __init__(self, system: System, cluster: Cluster) -> None:
         self._system, self._cluster = system, cluster

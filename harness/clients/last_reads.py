@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import threading
 import time
+from collections.abc import Collection
 from contextlib import suppress
 from typing import Any
 
@@ -29,12 +30,15 @@ WHOLE_CLUSTER = "the cluster"
 class LastReads:
     """Starts at once, with a thread for each node."""
 
-    def __init__(self, clients: BlackBoxClients) -> None:
+    def __init__(self, clients: BlackBoxClients, keys: Collection[Any] | None = None) -> None:
+        """``keys``: ask only for these."""
         self.clients = clients
         places = range(clients.plan.workload.clients)
         per_client = [clients.workload.last(place) for place in places]
         same = all(requests == per_client[0] for requests in per_client)
         self._requests = per_client[0] if same else [one for requests in per_client for one in requests]
+        if keys is not None:
+            self._requests = [one for one in self._requests if one.key is None or one.key in keys]
         names = [WHOLE_CLUSTER] if serves_cluster(clients.system) else [node.name for node in clients.nodes]
         self._states = dict.fromkeys(names, "asked")
         self._current: set[int] = set()

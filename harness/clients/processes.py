@@ -1,8 +1,7 @@
 """The processes on the clients' machine: one generates the load, and one polls readiness and leadership.
 
-Commands to the load process are ``[word, number]``. The words are start, mark, stop, read_back, finish, ``pause NODE``,
-``resume NODE``, ``surge ID NODE CLIENTS RATE``, ``end_surge ID``, ``act ID ACTION NODE``, ``restarted NODE``,
-``verify JSON`` and
+Commands to the load process are ``[word, number]``. The words are start, mark, stop, ``read_back [probed]``, finish, ``pause NODE``,
+``resume NODE``, ``surge ID NODE CLIENTS RATE``, ``end_surge ID``, ``act ID ACTION NODE``, ``verify JSON`` and
 ``end_verify``.
 
 Both processes report with a map when something has changed. Each node is asked by
@@ -26,7 +25,6 @@ from harness.clients.actions import Operator
 from harness.clients.black_box import LOOK_S, BlackBoxClients, close, told
 from harness.clients.context import open_system
 from harness.clients.declining import declines
-from harness.clients.digests import compare
 from harness.clients.last_reads import LastReads
 from harness.clients.restarts import Restarts
 from harness.clients.verifier import Verifier
@@ -64,7 +62,7 @@ def carry_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str
     asked = find_workload(workload)(stream(f"{plan.seed}/workload"), "v", plan.workload.clients)
     clients = BlackBoxClients(plan, system, cluster, asked, rows.append)
     operator = Operator(system, cluster)
-    verifier = Verifier(clients, operator)
+    verifier = Verifier(clients)
     restarts = Restarts(system, cluster)
     orders: dict[str, Callable[..., None]] = {
         "start": clients.start,
@@ -89,7 +87,7 @@ def carry_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str
             if word == "finish":
                 break
             if word == "read_back":
-                last_reads = LastReads(clients)
+                last_reads = LastReads(clients, verifier.keys if arguments else None)
             else:
                 orders[word](*arguments)
         clients.look()
@@ -259,12 +257,6 @@ def replace_node(line: SeqQueue, plan_text: bytes, cluster: Cluster, node: Node,
                 line.put(_encode(told(error)))
                 return
             time.sleep(ASK_S)
-
-
-def report_digests(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
-    """Report the nodes' state digests, once they agree or the time to recover is over."""
-    system = open_system(plan_text)[1]
-    line.put(_encode(compare(system, cluster, system.recovery_s + system.quiet_s)))
 
 
 def _offered(system: System, cluster: Cluster, ready: list[str]) -> tuple[str, ...]:

@@ -6,14 +6,13 @@ history. Then the load is held, so that the nodes can catch up, until their stat
 
 from __future__ import annotations
 
-import re
 import threading
 import time
 from collections import Counter
+from typing import Any
 
 import msgspec
 
-from harness.clients.actions import Operator
 from harness.clients.black_box import PATIENCE_NS, BlackBoxClients, Client, close
 from harness.clients.digests import Comparison
 from harness.clients.service import ANYWHERE, Pair
@@ -22,8 +21,6 @@ from harness.systems.declared import declared_by
 from nemesis.plan import SECOND
 from nemesis.verification import Order, Report
 
-REMOVES_NODE = re.compile(r"remove|decommission|leave|evict|expel|drain|retire|forget", re.IGNORECASE)
-"""Names of operator actions after which their target need not serve clients."""
 RETRY_S = 0.05
 BACKOFF = 0.2
 """A probe that fails is repeated after this share of the time so far, at least ``RETRY_S`` and at most a second."""
@@ -32,30 +29,28 @@ OBSOLETE_AFTER = 500
 
 
 class Verifier:
-    def __init__(self, clients: BlackBoxClients, operator: Operator) -> None:
-        self._clients = clients
-        self._operator = operator
-        self._digests = Comparison(clients.system, clients.cluster)
-        self._compares = declared_by(clients.system).digest
-        self._order = Order(0, [], [], [], None)
+    def __init__(self, clients: BlackBoxClients) -> None:
         self.report = Report(stage="done")
+        self.keys: set[Any] = set()
+        """The keys that the probes of the latest verification used."""
+        self._clients = clients
+        self._digests = Comparison(clients.system, clients.cluster) if declared_by(clients.system).digest else None
+        self._order = Order(0, [], [], {}, None)
         self._lock = threading.Lock()
-        self._began_ns = 0
+        self._began_ns = self._invoked_before = 0
         self._served_ns: dict[str, int | None] = {}
         """The required kinds -> when one was first seen to succeed again."""
         self._probes: dict[int, Client] = {}
-        self._required: list[int] = []
         self._attempts: Counter[Pair] = Counter()
 
     def begin(self, order: str) -> None:
+        self.end()
         clients = self._clients
         self._order = msgspec.json.decode(order, type=Order)
-        removed = {node for action, node in self._operator.begun if REMOVES_NODE.search(action)}
-        self._required = [node for node in self._order.nodes if node not in {*removed, *self._order.damaged}]
         with clients.lock:
-            kinds = [kind for kind in clients.service.kinds() if kind in READS or not self._stays_read_only()]
-        self._served_ns = dict.fromkeys(kinds)
-        self._began_ns = time.monotonic_ns()
+            kinds = clients.service.kinds() if clients.running or clients.workload.can_probe() else []
+            self._served_ns = dict.fromkeys(kind for kind in kinds if kind in READS or not self._read_only())
+        self.keys, self._began_ns, self._invoked_before = set(), time.monotonic_ns(), clients.counts["invoke"]
         self.report = Report(self._order.number)
 
     def end(self) -> None:
@@ -63,30 +58,36 @@ class Verifier:
             self.report = Report(stage="done")
             self._clients.release()
 
-    def _stays_read_only(self) -> bool:
-        return not set(self._clients.system.read_only_after).isdisjoint(self._order.kinds)
+    def _read_only(self) -> set[int]:
+        """The nodes that a fault has entitled to stay read-only."""
+        hit, declared = self._order.hit, self._clients.system.read_only_after
+        return {node for kind in declared if kind in hit for node in hit[kind] or self._order.nodes}
 
     def look(self) -> None:
         """Advance the verification. Call it every ``LOOK_S``."""
+        clients, number = self._clients, self._order.number
         if self.report.stage != "operations":
             return
-        missing = self._missing()
-        compares = self._compares and not self._stays_read_only()
-        self.report = Report(
-            self._order.number, "operations" if missing else "digests" if compares else "done", missing
-        )
-        if self.report.stage == "digests":
-            self._clients.hold()
-            threading.Thread(target=self._compare, args=(self._order.number,), name="digests", daemon=True).start()
-        for place, node in enumerate(self._clients.numbers) if self._clients.workload.can_probe() else ():
-            if any(where in (node, ANYWHERE) for _, where in missing) and not self._is_probing(node):
-                self._probes[node] = probe = self._clients.probe_client(place)
+        if missing := self._missing():
+            tried = [pair for pair in missing if clients.last_invoked[pair[0]] >= self._invoked_before]
+            self.report = Report(number, "operations", tried)
+        elif self._digests is None:
+            self.report = Report(number, "done")
+        else:
+            self.report = Report(number, "digests")
+            clients.hold()
+            threading.Thread(target=self._compare, args=(self._digests, number), name="digests", daemon=True).start()
+        for place, node in enumerate(clients.numbers) if clients.workload.can_probe() else ():
+            wanted = any(where in (node, ANYWHERE) for _, where in missing)
+            if wanted and not self._is_probing(node):
+                self._probes[node] = probe = clients.probe_client(place)
                 threading.Thread(target=self._probe, args=(probe, node), name="probe", daemon=True).start()
 
     def _missing(self) -> list[Pair]:
         clients, first_fault_ns = self._clients, self._order.first_fault_ns
         healthy_until_ns = self._began_ns if first_fault_ns is None else clients.started_ns + first_fault_ns
-        nodes = [node for node in clients.numbers if node in self._required] if clients.workload.can_probe() else []
+        required = set(self._order.nodes) - set(self._order.damaged) if clients.workload.can_probe() else set()
+        nodes = [node for node in clients.numbers if node in required]
         with clients.lock:
             for kind, served_ns in list(self._served_ns.items()):
                 if clients.counts["invoke"] - clients.last_invoked.get(kind, 0) > OBSOLETE_AFTER:
@@ -103,31 +104,34 @@ class Verifier:
         return probe is not None and not probe.relieved
 
     def _probe(self, probe: Client, node: int) -> None:
-        clients = self._clients
         while not probe.relieved and self.report.stage == "operations":
             if not (kinds := self._missing_at(node)):
                 break
             kind = min(kinds, key=lambda one: self._attempts[one, node])
             self._attempts[kind, node] += 1
-            with clients.lock:
-                request = clients.workload.next_of(probe.index, clients.methods[kind])
-            if request is None or clients.ask(probe, request, time.monotonic_ns())[0] != "ok":
-                waited_s = (time.monotonic_ns() - self._began_ns) / SECOND
-                if kind in self._missing_at(node):
-                    time.sleep(min(max(RETRY_S, BACKOFF * waited_s), 1.0))
+            if not self._ask(probe, kind) and kind in self._missing_at(node):
+                time.sleep(min(max(RETRY_S, BACKOFF * (time.monotonic_ns() - self._began_ns) / SECOND), 1.0))
         probe.relieved = True
         close(probe.connection)
 
     def _missing_at(self, node: int) -> list[str]:
         return [kind for kind, where in self._missing() if where in (node, ANYWHERE)]
 
-    def _compare(self, number: int) -> None:
+    def _ask(self, probe: Client, kind: str) -> bool:
+        """Send one request, of this kind if the workload can choose. Returns whether it succeeded."""
+        clients = self._clients
+        with clients.lock:
+            request = clients.workload.next_of(probe.index, clients.methods[kind])
+        if request is None:
+            return False
+        self.keys.add(request.key)
+        return clients.ask(probe, request, time.monotonic_ns())[0] == "ok"
+
+    def _compare(self, digests: Comparison, number: int) -> None:
         nudged = False
-        for agreed, evidence in self._digests.rounds(self._required):
+        for agreed, evidence in digests.rounds(set(self._order.nodes) - self._read_only()):
             with self._lock:
                 if self.report.number != number:
-                    # Digests that keep changing on an idle system would make every verification wait to its limit.
-                    self._compares = evidence["stable"] or evidence["waited_s"] < self._clients.system.recovery_s / 2
                     return
                 self.report = Report(number, "done" if agreed else "digests", [], evidence)
                 if agreed:
@@ -140,12 +144,11 @@ class Verifier:
     def _nudge(self) -> None:
         """Some followers learn that an entry is committed only from the next one, so send a read through each node."""
         clients = self._clients
-        reads = [kind for kind in self._served_ns if kind in READS and clients.workload.can_probe()]
-        for place in range(len(clients.numbers)) if reads else ():
+        reads = [
+            kind for kind in self._served_ns if kind in READS and clients.methods[kind] in clients.workload.weights
+        ]
+        for place in range(len(clients.numbers)) if reads and clients.workload.can_probe() else ():
             probe = clients.probe_client(place)
-            with clients.lock:
-                request = clients.workload.next_of(probe.index, clients.methods[reads[0]])
-            if request is not None:
-                clients.ask(probe, request, time.monotonic_ns())
+            self._ask(probe, reads[0])
             probe.relieved = True
             close(probe.connection)

@@ -1,6 +1,6 @@
 """The steps of a run whose system is a black box: the harness knows only what its ``System`` class says.
 
-The system is ready when clients are served, has recovered when every client is served again, and is durable if every
+The system is ready when clients are served, has recovered when it passes a verification, and is durable if every
 acknowledged write is still there after the last power cut.
 """
 
@@ -14,12 +14,11 @@ from harness.backends.contract import BackendError, BlackBoxBackend
 from harness.backends.output import FIRST_BYTES
 from harness.backends.set_up import SetUp
 from harness.record.rows import NOT_TESTED
-from harness.runs.digests import note_digests
 from harness.runs.run import Run
 from harness.runs.scheduling import must_know_targets, unavailable_kinds
 from harness.systems import declared
 from harness.systems.container import image_digests
-from harness.systems.hooks import has_hook
+from harness.systems.hooks import has_hook, undoing_actions
 from harness.systems.resolve import system_of, system_used
 from harness.workloads.catalogue import choose_workload, find_workload, with_options
 from harness.workloads.consistency import WEAK, level_of
@@ -67,6 +66,7 @@ class BlackBoxProcedure:
         self._quiet_s = self._system.quiet_s
         """How long the final reads may take to converge."""
         run.scheduler.verification.default_limit_ns += int(self._system.quiet_s * SECOND)
+        run.scheduler.verification.undoes = undoing_actions(self._system)
 
     @staticmethod
     def validate(plan: Plan) -> None:
@@ -149,7 +149,7 @@ class BlackBoxProcedure:
         return True
 
     def verify(self) -> bool:
-        """This comes before the final power cut, which would cure a node that is stuck."""
+        """This comes before the final power cut, which would cure a node that is stuck, and again after it."""
         run, verification = self._run, self._run.scheduler.verification
         if not verification.failed and not run.scheduler.active() and isinstance(run.backend, ClientHost):
             verification.start(range(len(run.names)))
@@ -178,15 +178,17 @@ class BlackBoxProcedure:
         run = self._run
         if self._final_fault:
             evidence = self._backend.restart(list(range(len(run.names))))
-            run.record("end", -1, self._final_fault, run.names, evidence | self._final_reads())
+            evidence |= self._final_reads()
+            run.record("end", -1, self._final_fault, run.names, evidence)
+            back = evidence["read_back"] or bool(run.scheduler.nodes.damaged)
+            if back and self.verify() and isinstance(run.backend, ClientHost):
+                self._final_reads("read_back probed")  # so that the history still ends with complete reads
         elif not run.plan.final_power_cut:
             run.note("last_reads", run.names, self._final_reads())
-        else:
-            return  # the system serves nobody
-        if not run.scheduler.verification.failed:
-            note_digests(run)
+            if run.plan.heal == "majority":  # some nodes were still broken at the first verification
+                self.verify()
 
-    def _final_reads(self) -> Evidence:
+    def _final_reads(self, order: str = "read_back") -> Evidence:
         """Send the workload's final reads to every node, and repeat them while the system may still be converging."""
         run, backend = self._run, self._backend
         quiet_ends_ns, pause_ns = backend.now_ns() + int(self._quiet_s * SECOND), LOOK_AGAIN_NS
@@ -195,7 +197,7 @@ class BlackBoxProcedure:
         while True:
             late = self._system.final_reads_once or backend.now_ns() >= quiet_ends_ns
             run.note("last_questions", run.names, {})
-            backend.order_clients("read_back")
+            backend.order_clients(order)
             answered = self._until_all_answered()
             if late or backend.all_is_there():
                 return {"read_back": answered, "last_reads": backend.last_reads()}

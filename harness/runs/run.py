@@ -379,7 +379,8 @@ class Run:
         if self.complete:
             works = self._procedure.verify()
             self.backend.order_clients("mark")
-            progressed = self.until(self._all_clients_progressed, self.plan.settle_ns if works else SECOND)
+            bound_ns = self.plan.settle_ns if works else 2 * self.plan.timing.operation_timeout_ns
+            progressed = self.until(self._all_clients_progressed, bound_ns)
             if works:
                 self.note("settled", (), {"every_client_progressed": progressed})
             self._procedure.under_load()

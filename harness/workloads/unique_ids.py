@@ -11,5 +11,8 @@ class UniqueIds(Workload):
     needs = ("generate",)
     model = "unique-ids"
 
+    def can_probe(self) -> bool:
+        return True
+
     def next(self, client: int) -> Request:
         return Request("generate")

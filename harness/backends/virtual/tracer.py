@@ -27,7 +27,7 @@ from harness.backends.virtual.messages import Binary, Failure, Points, Reply, Se
 from harness.backends.virtual.simulation import Simulation
 from harness.backends.virtual.watchdog import Unsupported
 
-PRELOADED = ("harness.clients.processes", "harness.clients.digests", "http.client", "json", "encodings.idna")
+PRELOADED = ("harness.clients.processes", "http.client", "json", "encodings.idna")
 SHARERS_MAX = 64
 STACK_BYTES = 8 << 20
 

@@ -51,6 +51,7 @@ _OTHERWISE = {
 _WITHOUT_OPERATIONS = {
     **dict.fromkeys(("recovery/no-progress", "recovery/operation-stuck", "recovery/node-lost"), "Outage"),
     "recovery/node-ended": "Crash",
+    "durability/lost-transfer": LOST,
 }
 _OF_HISTORY = ("durability/", "linearizability/")
 _FAILOVER_NOTICED_NS = 1_000_000_000
@@ -104,7 +105,7 @@ class Explainer:
     def _explain(self, violation: Violation) -> Violation:
         calls = (self._case.call_of.get((one.get("process", -1), one.get("seq", -1))) for one in violation.operations)
         ops = [self._run.operation(call) for call in calls if call is not None]
-        if ops and violation.rule.startswith(_OF_HISTORY):
+        if ops and violation.rule.startswith(_OF_HISTORY) and violation.rule not in _WITHOUT_OPERATIONS:
             found = self._of_history(violation, ops)
             events = [event_of(op) for op in found.ops]
             details = violation.details | {"proof": violation.sentence}

@@ -176,7 +176,7 @@ def _digests(case: Case) -> tuple[list[Violation], str, str]:
                 "",
                 "",
             )
-        if len(holders) > 1:
+        if len(holders) > 1 and row is rows[-1]:
             gap = (
                 "the state digests kept changing after the load stopped; exclude timestamps and similar values from "
                 "digest()"

@@ -24,7 +24,10 @@ def check(case: Case, since_ns: int, name: str, about: str) -> CheckResult:
     violations.sort(key=lambda one: -one.time_ns)
     acknowledged = sum(call.f == "enqueue" and call.type == "ok" for call in case.calls)
     stats = {"acknowledged_changes": acknowledged, "lost": len(violations)}
+    delivered = {str(call.result) for call in case.calls if call.f == "dequeue" and call.type == "ok"}
+    gone = sum(call.f == "enqueue" and call.type == "ok" and str(call.value) not in delivered for call in case.calls)
     summary = f"the final drain returned every remaining value ({acknowledged:,} enqueued)"
+    summary += f", except for {gone:,} that dequeues without an answer may have taken" if gone else ""
     return conclude(name, about, case, ("history", "end"), violations, summary, stats)
 
 
@@ -45,6 +48,7 @@ def _lost(case: Case, queue: str, last: Call) -> Iterable[Violation]:
         call
         for call in case.calls
         if call.f == "enqueue" and call.key == queue and call.type == "ok" and str(call.value) not in came_out
+        if (call.ret_ns or 0) < last.call_ns
     ]
     unanswered = sum(call.type == "info" for call in dequeues)
     if len(missing) <= unanswered:

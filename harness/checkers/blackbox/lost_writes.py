@@ -7,7 +7,8 @@ At the consistency levels that ignore real time, any write to a register may be 
 
 Rules
 -----
-* durability/lost-write: the final reads reflect every acknowledged write, compare-and-set, append and add.
+* durability/lost-write: the final reads reflect every acknowledged write, compare-and-set, append, add and transaction.
+* durability/lost-transfer: the final balances reflect the acknowledged transfers.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from typing import Any
 
 import msgspec
 
-from harness.checkers.blackbox import lost_from_queues
+from harness.checkers.blackbox import lost_from_queues, lost_transactions
 from harness.checkers.blackbox.facts import last_blow, last_reads, note, notes
 from harness.checkers.case import Call, Case, conclude
 from harness.record.results import CheckResult, Verdict, Violation
@@ -49,7 +50,11 @@ def check(case: Case) -> CheckResult | None:
     for call in case.calls:
         by_key.setdefault(call.key, []).append(call)
     last = [call for call in case.calls if call.type == "ok" and call.call_ns >= since_ns]
-    reads = list({(read.node, read.key): read for call in last for read in as_read(call)}.values())
+    # The verification after the final reads writes again, which must not hide what they found.
+    probed_ns = blow[1].time_ns if blow is not None else case.ended_ns
+    reads = list(
+        {(read.node, read.key, call.call_ns > probed_ns): read for call in last for read in as_read(call)}.values()
+    )
     lost: dict[int, tuple[Call, Call]] = {}
     """Index of a change -> the change, and the read that misses it."""
     for read in reads:
@@ -57,14 +62,19 @@ def check(case: Case) -> CheckResult | None:
         for change in () if any_may_win else missing(by_key[read.key], read):
             lost.setdefault(change.index, (change, read))
     violations = [_violation(case, change, read, since_ns, blow is not None) for change, read in lost.values()]
+    transactional = blow is not None and any(call.f in ("txn", "transfer") for call in case.calls) and bool(last)
+    violations += lost_transactions.lost(case.calls, last) if transactional else ()
     violations.sort(key=lambda one: -one.time_ns)
     acknowledged = sum(call.type == "ok" and changed_to(call) is not None for call in case.calls)
     stats: dict[str, Any] = {"acknowledged_changes": acknowledged, "last_reads": len(reads), "lost": len(lost)}
-    if violations:
+    if lost:
         stats["lost_share"] = len(lost) / acknowledged
+    if transactional:
+        summary = "the final reads show no lost transaction"
+        return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats)
     counted = {call.key for call in case.calls if call.f == "add" and isinstance(call.value, int)}
     if not any(changed_to(call) for call in case.calls) or (counted and reads and not violations):
-        summary = "this workload's writes cannot be traced one by one; linearizability checks its final reads"
+        summary = "only the workload's model checks the final reads; see linearizability"
         summary = summary if last else "the workload writes nothing that can be read back"
         return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)
     if not reads:

@@ -95,6 +95,7 @@ def test_a_lagging_node_gets_time_and_order_does_not_matter() -> None:
         def digest(self, node: Node, cluster: Cluster) -> object:
             return next(answers[node.name])
 
-    found = digests.compare(Lagging(), Cluster(tuple(Node(name, 0, "", Path()) for name in answers)), within_s=60)
+    comparison = digests.Comparison(Lagging(), Cluster(tuple(Node(name, 0, "", Path()) for name in answers)))
+    found = next(evidence for agreed, evidence in comparison.rounds([0]) if agreed)
     assert found["digests"]["n1"] == found["digests"]["n2"]
     assert not found["errors"]
