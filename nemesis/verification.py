@@ -73,7 +73,8 @@ class Verification:
         for node, outcome in zip(active.targets, active.evidence.get("outcomes", {}).values(), strict=False):
             if outcome == DONE:
                 self._removed.discard((self.undoes.get(name, ""), node))
-            if name not in self.undoes and (REMOVES_NODE.search(name) or name in self.undoes.values()):
+            undoable = name in self.undoes.values() and not name.startswith(("add", "create"))
+            if undoable or (REMOVES_NODE.search(name) and name not in self.undoes):
                 self._removed.add((name, node))
 
     def exited(self) -> list[int]:

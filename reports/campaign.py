@@ -198,18 +198,23 @@ def situations(campaign: Campaign) -> list[tuple[str, str, int]]:
     ]
 
 
+ROLES = ("leader", "follower", "node")
+"""The columns of a system under test, besides ``all``. ``node``: no leader was known."""
+
+
 def possible(kind: str, target: str) -> bool:
     """Whether a plan can aim that kind at that target: only partitions divide the whole cluster."""
-    return target != "cluster" or kind == "partition"
+    return target not in ("cluster", "node") or (target, kind) == ("cluster", "partition")
 
 
 def grid(cells: dict[str, int]) -> Grid | None:
-    """Kinds by targets, of what was planned; None if the campaign did not count it."""
+    """Kinds by targets, or by the roles that the nodes had; None if the campaign did not count it."""
     if not cells:
         return None
     counted = {tuple(name.split(" ", 1)): number for name, number in cells.items()}
     known = {target for _, target in counted}
-    targets = tuple(target for target in TARGET_CLASSES if target in known)
+    order = (*ROLES, "all") if known <= {*ROLES, "all"} else TARGET_CLASSES
+    targets = tuple(target for target in order if target in known)
     kinds = [kind for kind in KINDS if any(kind == one for one, _ in counted)]
     rows = tuple((kind, tuple(counted.get((kind, target), 0) for target in targets)) for kind in kinds)
     missing = {

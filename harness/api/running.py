@@ -16,7 +16,7 @@ from harness.api.options import Duration, Options, PathLike, SystemLike, must_be
 from harness.api.planning import TaskMaker, system_label, task_maker
 from harness.backends.registry import find_backend
 from harness.errors import UserError
-from harness.runs.checking import index_store, render_campaign
+from harness.runs.checking import index_store, render, render_campaign
 from harness.runs.execute import execute
 from harness.runs.result import RunResult
 from harness.runs.run import with_time_to_settle
@@ -25,6 +25,7 @@ from harness.search.campaign import run_campaign
 from harness.search.dask_cluster import DaskExecutor, cluster_threads
 from harness.search.interrupt import interruptible
 from harness.search.memory import CampaignMemory
+from harness.search.reruns import explain_first_failure, find_causes
 from harness.search.runner import HANG_S, runner_for
 from harness.search.tally import CampaignResult
 from harness.search.tasks import Task
@@ -189,7 +190,12 @@ def _single(task: Task, backend: str | None, store: Path, listener: Listener) ->
     )
     for warning in done.warnings:
         listener.warning(warning)
-    result = RunResult(done.directory, done.results)
+    results = done.results
+    if results.verdict == "FAIL" and (explained := find_causes(runner_for(backend), done.directory, listener.step)):
+        results = explained
+        for warning in render(done.directory):
+            listener.warning(warning)
+    result = RunResult(done.directory, results)
     if done.results.interrupted:
         raise Interrupted(result)
     return result
@@ -237,6 +243,8 @@ def _campaign(
             fail_fast=fail_fast,
             memory=memory,
         )
+        if not result.interrupted:
+            explain_first_failure(runner, result, listener.step)
         kept = [Path(one.directory) for one in (*result.clusters, *result.undecided)]
         warnings = [
             f"could not write {one}; free some disk space, or choose another directory with --store"

@@ -82,6 +82,7 @@ class RecordedRunner:
             events=results.counts.get("operations", 0),
             cause_ns=min(_ends_ns(found[0], results.started_ns), default=first.time_ns) if found else 0,
             reached=_reached(results),
+            by_role=next((check.stats["by_role"] for check in results.checks if "by_role" in check.stats), None),
             untested=tuple(f"{kind}: {why}" for kind, why in results.not_tested.items()),
             backend_processor_s=results.environment.get("processor_s", 0.0),
         )

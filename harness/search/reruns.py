@@ -5,8 +5,10 @@ This is done only on a deterministic backend and for a short plan that somebody 
 
 from __future__ import annotations
 
+import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -17,6 +19,7 @@ from harness.record.results import RERUNS, Reruns, Results, Verdict, read_result
 from harness.record.rows import RecordedRun
 from harness.runs.checking import check_run
 from harness.search.runner import Runner
+from harness.search.tally import CampaignResult
 from nemesis.plan import Plan, PlanError, load_plan
 
 MOST_RERUNS = 12
@@ -28,9 +31,11 @@ def find_causes(runner: Runner, directory: Path, announce: Callable[[str], None]
     """The run's results with the causes in them; None if there are no reruns for this run."""
     if not runner.deterministic or runner.in_memory or not (directory / "results.json").is_file():
         return None
+    if threading.current_thread() is not threading.main_thread():  # backends fork and handle signals
+        return None
     plan, results = load_plan(directory / "plan.json"), read_results(directory)
     failure = runner.read(results, directory)
-    if not failure.rule or plan.built_in or any(fault.scenario for fault in plan.faults):
+    if not failure.rule or results.interrupted or plan.built_in or any(fault.scenario for fault in plan.faults):
         return None
     candidates = {
         fault.index: replace(plan, faults=plan.faults[: fault.index] + plan.faults[fault.index + 1 :])
@@ -43,12 +48,26 @@ def find_causes(runner: Runner, directory: Path, announce: Callable[[str], None]
         return None
     announce(f"rerunning without each fault, to find the cause (up to {len(candidates)} runs)")
     until_s = time.monotonic() + BUDGET_S
-    recurs = {
-        index: _recurs(runner, one, failure.rule) for index, one in candidates.items() if time.monotonic() < until_s
-    }
+    recurs: dict[int, bool | None] = {}
+    with suppress(KeyboardInterrupt):  # the verdict stands
+        for index, candidate in candidates.items():
+            recurs[index] = _recurs(runner, candidate, failure.rule) if time.monotonic() < until_s else None
     needed, not_needed = (tuple(index for index in recurs if recurs[index] is outcome) for outcome in (False, True))
-    (directory / RERUNS).write_bytes(msgspec.json.encode(Reruns(failure.rule, needed, not_needed)))
-    return check_run(directory)
+    with suppress(OSError):
+        (directory / RERUNS).write_bytes(msgspec.json.encode(Reruns(failure.rule, needed, not_needed)))
+        return check_run(directory)
+    return None
+
+
+def explain_first_failure(runner: Runner, campaign: CampaignResult, announce: Callable[[str], None]) -> None:
+    """Find the causes of the campaign's most frequent failure, and put them into its sentence."""
+    for cluster in campaign.clusters[:1]:
+        if results := find_causes(runner, directory := Path(cluster.directory), announce):
+            cluster.first = replace(cluster.first, sentence=runner.read(results, directory).sentence)
+            with suppress(OSError):
+                Path(campaign.directory, "campaign.json").write_bytes(
+                    msgspec.json.format(msgspec.json.encode(campaign))
+                )
 
 
 def _after_final_cut(directory: Path, time_ns: int) -> bool:

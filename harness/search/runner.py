@@ -65,6 +65,8 @@ class Attempt(msgspec.Struct, frozen=True):
     """The run's record, if there is one. The caller keeps or discards it."""
     backend_processor_s: float = 0.0
     """The processor time of the run's processes that are not children of the caller."""
+    by_role: dict[str, int] | None = None
+    """``kind role`` -> the faults that took effect on such a node; None if the roles are not known."""
 
     @property
     def rules(self) -> tuple[str, ...]:

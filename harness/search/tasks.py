@@ -134,6 +134,7 @@ def _processor_s() -> float:
 def _row(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
     plan = attempt.plan or plan
     faults = [fault for fault in plan.faults if fault.kind != VERIFY]
+    planned = dict(Counter(f"{fault.kind} {target_class(fault)}" for fault in faults))
     passed = not attempt.rule and attempt.verdict is Verdict.PASS
     return RunRow(
         plan.strategy or task.strategy,
@@ -147,7 +148,7 @@ def _row(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
         plan.cluster.deployment,
         len(faults),
         undecided="" if passed or attempt.rule else str(attempt.verdict),
-        cells=dict(Counter(f"{fault.kind} {target_class(fault)}" for fault in faults)),
+        cells=planned if attempt.by_role is None else attempt.by_role,
         situations=tuple(name for name, count in attempt.reached.items() if count),
         missed=tuple(name for name, count in attempt.reached.items() if not count),
         untested=attempt.untested,
