@@ -51,7 +51,8 @@ def _lost_transfers(calls: Sequence[Call], final: Sequence[Call]) -> Iterator[Vi
         return
     first = next(call for call in reads if call.index in held)
     lowest = min(balance for found in held.values() for balance in found.values())
-    if 0 <= lowest < 2 * max(call.value[2] for call in transfers):
+    changed = any(found != held[first.index] for found in held.values())
+    if changed and 0 <= lowest < 2 * max(call.value[2] for call in transfers):
         return  # the system may have skipped transfers for lack of funds
     certain = [
         call
