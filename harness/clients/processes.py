@@ -1,8 +1,8 @@
 """The processes on the clients' machine: one generates the load, and one polls readiness and leadership.
 
 Commands to the load process are ``[word, number]``. The words are start, mark, stop, finish, ``read_back [probed]``,
-``pause NODE``, ``resume NODE``, ``surge ID NODE CLIENTS RATE``, ``end_surge ID``, ``act ID ACTION NODE``, ``verify JSON`` and
-``end_verify``.
+``pause NODE``, ``resume NODE``, ``surge ID NODE CLIENTS RATE``, ``end_surge ID``, ``act ID ACTION NODE``,
+``restarted NODE``, ``verify JSON`` and ``end_verify``.
 
 Both processes report with a map when something has changed. Each node is asked by
 its own thread, so that a node that hangs holds up no other.

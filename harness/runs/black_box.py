@@ -182,7 +182,8 @@ class BlackBoxProcedure:
             run.record("end", -1, self._final_fault, run.names, evidence)
             back = evidence["read_back"] or bool(run.scheduler.nodes.damaged)
             if back and self.verify() and isinstance(run.backend, ClientHost):
-                self._final_reads("read_back probed")  # so that the history still ends with complete reads
+                # The verification wrote, so read again: the history must end with complete reads.
+                self._final_reads("read_back" if self._quiet_s else "read_back probed")
         elif not run.plan.final_power_cut:
             run.note("last_reads", run.names, self._final_reads())
             if run.plan.heal == "majority":  # some nodes were still broken at the first verification

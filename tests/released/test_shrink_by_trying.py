@@ -64,7 +64,9 @@ def test_a_caller_that_knows_its_bug_keeps_the_plan_from_sliding_to_another(
     def two_bugs(self: RecordedRunner, plan: Plan, scratch: Path) -> Attempt:
         check = CheckResult("durability", Verdict.FAIL, "", (stale, gone) if plan.final_power_cut else (stale,))
         facts = {"started_ns": 0, "healed_ns": 0, "counts": {}, "environment": {}, "sentence": "", "not_tested": {}}
-        return self.read(SimpleNamespace(checks=[check], faults=(), verifications=(), verdict=Verdict.FAIL, **facts), tmp_path)
+        return self.read(
+            SimpleNamespace(checks=[check], faults=(), verifications=(), verdict=Verdict.FAIL, **facts), tmp_path
+        )
 
     monkeypatch.setattr(RecordedRunner, "attempt", two_bugs)
     assert not TryingShrinker(plan(), 20, tmp_path).shrink(None).plan.final_power_cut
