@@ -33,6 +33,8 @@ LISTEN_NS = 10 * SECOND
 SILENCE = 2
 """A system that serves nobody for this many times its recovery time is considered dead. On a busy machine, faults keep even a
 healthy one silent for longer than it needs without them."""
+FIRST_SUCCESS_NS = 4 * SECOND
+"""Without faults, an operation must succeed within this time plus one operation timeout."""
 LONGEST_READ_BACK = 10
 """The final reads may take this many times the recovery time, as long as answers keep coming."""
 LOOK_AGAIN_NS = SECOND // 2
@@ -88,7 +90,8 @@ class BlackBoxProcedure:
             self._backend.start()
         except BackendError as error:
             raise self._set_up.not_started(error) from error
-        if has_hook(self._system, "setup") and self._backend.nodes_listen:  # so that its first call is likely to work
+        hooks = (has_hook(self._system, name) for name in ("setup", "client_command"))
+        if any(hooks) and self._backend.nodes_listen:  # so that the first call is likely to work
             self._run.until(self._set_up.all_listen, LISTEN_NS)
         self._backend.ask_nodes()
         self._run.until(self._set_up.settled, int(self._system.start_timeout_s * SECOND))
@@ -99,6 +102,8 @@ class BlackBoxProcedure:
                 f"the process that runs the clients did not start within {CLIENTS_START_NS / 1e9:g} s; check that the system "
                 "file loads quickly, and that the machine is not overloaded"
             )
+        if plan.durable_first_boot:
+            self._backend.sync_disks()
 
     def _workload(self) -> str:
         """The workload that the plan names, or else the first one that the system's clients support."""
@@ -130,6 +135,9 @@ class BlackBoxProcedure:
         """Whether the system has been silent for too long. A generated plan then ends early; a user's plan always runs to
         its end.
         """
+        if self._nothing_works():
+            self._run.abandoned = True
+            return True
         limit_s = SILENCE * self._system.recovery_s
         if self._run.plan.storm is not None and self._run.scheduler.active():
             self._silence = Silence()  # its faults last as long as the system needs
@@ -140,6 +148,16 @@ class BlackBoxProcedure:
             return False
         self._run.note("nobody_served", self._run.names, {"for_s": limit_s})
         return True
+
+    def _nothing_works(self) -> bool:
+        """Whether a run without faults has had its time, and no operation has succeeded. Its set-up is then wrong."""
+        plan, now_ns = self._run.plan, self._backend.now_ns()
+        limit_ns = FIRST_SUCCESS_NS + plan.timing.operation_timeout_ns
+        if plan.faults or plan.storm is not None or now_ns < min(limit_ns, plan.duration_ns):
+            return False
+        if not self._run.until(lambda: bool(self._backend.client_report().get("ok")), limit_ns - now_ns):
+            return bool(self._backend.client_report().get("invoke"))
+        return False
 
     def _succeeded(self) -> int:
         return (self._backend.client_totals() or {}).get("ok", 0)
@@ -222,6 +240,8 @@ class BlackBoxProcedure:
     def stop(self) -> None:
         """After an interrupt the nodes get no time to shut down: closing the backend kills them."""
         self._run.note("disks", self._run.names, self._set_up.disks())
+        if remarks := self._backend.client_report().get("remarks"):
+            self._run.note("client_remarks", (), {"remarks": remarks})
         if floods := self._set_up.floods():
             self._run.note("flood", tuple(floods), {"first_bytes": FIRST_BYTES})
         if not self._run.interrupted:

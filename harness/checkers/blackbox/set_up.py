@@ -57,8 +57,9 @@ def _never_served(case: Case) -> Iterator[tuple[str, dict[str, int]]]:
             continue
         errors = Counter(NO_ANSWER if call.error == TIMED_OUT else call.error or "no answer" for call in calls)
         said, times = errors.most_common(1)[0]
+        first = "" if (error := next(iter(errors))) == said else f"; the first with: {error}"
         what = f"operations {function}".rstrip()
-        yield f"all {len(calls):,} {what} failed, {times:,} of them with: {said}", dict(errors.most_common(10))
+        yield f"all {len(calls):,} {what} failed, {times:,} of them with: {said}{first}", dict(errors.most_common(10))
 
 
 def _remarks(case: Case) -> Iterable[str]:
@@ -70,6 +71,7 @@ def _remarks(case: Case) -> Iterable[str]:
     ended = {row.targets[0] for row in notes(case, "exit") if row.time_ns <= (case.healed_ns or 0)}
     if ended:
         yield f"{', '.join(sorted(ended))} exited while faults were active; see logs/"
+    yield from note(case, "client_remarks").get("remarks", ())
     for row in notes(case, "flood"):
         kept = row.evidence["first_bytes"] >> 20
         yield f"{', '.join(row.targets)} printed more than {kept} MB: only the first and the last lines are kept"
