@@ -188,6 +188,8 @@ def print_verdict(results: Results, directory: Path, warnings: list[str]) -> Non
         listed = list({one.rule: one for one in reversed(check.violations)}.values())[::-1][:3]
         for violation in listed:
             click.echo(f"      {violation.rule}: {shown(violation.sentence, LONGEST_SENTENCE)}")
+            if weaker := violation.details.get("weaker_levels"):
+                click.echo(f"      weaker levels: {weaker}")
     for line in reach_lines(directory):
         click.echo(f"  {shown(line, LONGEST_SENTENCE)}")
     for warning in warnings:

@@ -22,6 +22,7 @@ from harness.backends.boxes.image_root import written_to_image
 from harness.backends.boxes.network import node_address
 from harness.backends.contract import BackendError, BlackBoxBackend, Note, WatchedEvent
 from harness.backends.leaders import Leaders
+from harness.backends.virtual.client_starter import RUN_DIRECTORY
 from harness.backends.virtual.code_sites import CodeSites
 from harness.backends.virtual.fingerprint import hashes
 from harness.backends.virtual.inspection import INSPECTION, Frozen, describe_frozen
@@ -271,7 +272,7 @@ class VirtualBackend(WithLoad):
 
     def start_clients(self, workload: str) -> None:
         self._load = self.run_in_clients_box(
-            carry_load, self._plan_for_clients(), self.cluster, workload, str(self.directory)
+            carry_load, self._plan_for_clients(), self.cluster, workload, RUN_DIRECTORY
         )
 
     def _hear_clients(self) -> None:

@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from harness.backends.virtual.tracee import Thread
 from harness.backends.virtual.x86_64 import NAMES
+from nemesis.links import CLIENTS
 
 FILE = Path("trace", "calls.bin")
 ROW = struct.Struct("<qiiiq")
@@ -100,6 +101,11 @@ def _likely_cause(one: Row | None, other: Row | None, spins: dict[int, Row]) -> 
         return (
             f"Only the time differs, by {abs(one.time_ns - other.time_ns):,} ns: the program read its clock more often in one "
             "run. It may have read something from the host, or have run with another environment."
+        )
+    if one[:4] == other[:4] and one.node == CLIENTS:
+        return (
+            "A client sent or got other data. If that depends on memory addresses, it repeats only with the same environment "
+            "variables and the same files in the directories that it imports from."
         )
     if one[:4] == other[:4]:
         return (

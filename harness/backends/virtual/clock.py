@@ -88,6 +88,10 @@ class ClockPages:
             self.words = memoryview(mmap.mmap(file.fileno(), 2 * PAGE))[PAGE:].cast("q")
         self.words[x86_64.SLICE_END] = 2**63 - 1
 
+    def __getstate__(self) -> dict[str, object]:
+        """Enough for ``adopt`` in another process."""
+        return {name: value for name, value in vars(self).items() if name not in ("words", "created_ns")}
+
     def adopt(self, shared: bool) -> None:
         """Make this process read the virtual clock, or with ``shared`` false a private copy of it that stands still."""
         fd = os.open(self._path, os.O_RDWR)

@@ -2,15 +2,10 @@
 
 from __future__ import annotations
 
-import gc
 import os
-import pickle
-import random
 import resource
 import signal
-import socket
-import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -22,6 +17,7 @@ from harness.backends.output import OutputLog, open_streams
 from harness.backends.virtual import faults, sandbox
 from harness.backends.virtual.call_log import CallLog
 from harness.backends.virtual.calls.signals import send_signal
+from harness.backends.virtual.client_starter import ClientStarter
 from harness.backends.virtual.clock import ClockPages
 from harness.backends.virtual.debugging import CallPrinter, freeze
 from harness.backends.virtual.descriptors import Output
@@ -33,9 +29,8 @@ from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.messages import FOLDERS, Ended, Program, Setup
 from harness.backends.virtual.network import Address, Network
 from harness.backends.virtual.scheduler import Scheduler
-from harness.backends.virtual.supervisor import Supervisor, processor_s
+from harness.backends.virtual.supervisor import Supervisor, become_tracee, processor_s
 from harness.backends.virtual.tracee import Process
-from harness.ipc.seq_queue import SeqQueue
 from harness.record import assertions
 from nemesis.draws import stream
 from nemesis.faults.messages import CLIENTS
@@ -45,14 +40,12 @@ CALLS_PER_TURN = (10**9, 10**9, 40, 5)
 """Each run has one of these: threads run until they wait, or are preempted after so many calls on average."""
 RECENT_CALLS = 300
 """A program that ends within so many calls of a refused one has probably ended because of it. Printing does not count."""
-OPEN_FILES, MOST_OPEN_FILES = 16_384, 65_536
-"""The soft and the hard limit. Some programs call close for every possible descriptor."""
 FLUSH_ROWS = 20_000
 
 
 class Simulation:
-    def __init__(self, setup: Setup) -> None:
-        self.setup = setup
+    def __init__(self, setup: Setup, starter: ClientStarter) -> None:
+        self.setup, self._starter = setup, starter
         self.directory = Path(setup.directory)
         sandbox.prepare(self.directory, setup.virtual.processors)
         pages, instructions = ClockPages(sandbox.CLOCK), Instructions()
@@ -134,35 +127,24 @@ class Simulation:
             if program.user:
                 become_user(program.user, program.group)
 
-        run = partial(os.execvpe, program.command[0], program.command, program.environment)
-        return self._spawn(machine, program.name, program.log, prepare, run, program.terminal)
+        def fork(fds: Sequence[int]) -> int:
+            run = partial(os.execvpe, program.command[0], program.command, program.environment)
+            return os.fork() or become_tracee(fds, prepare, run)
+
+        return self._spawn(machine, program.name, program.log, fork, program.terminal)
 
     def start_helper(self, name: str, call: bytes, line: int) -> int:
-        """A copy of this process, on the clients' machine, that calls the pickled function with the queue ``line``."""
-
-        def prepare() -> None:
-            gc.freeze()  # the tracer's objects must never close their descriptors here
-            os.dup2(line, 3)
-            os.closerange(4, 2**31 - 1)
-            self.supervisor.pages.adopt(shared=True)
-            os.environ.update(self.setup.environment, PYTHONDONTWRITEBYTECODE="1")
-            os.environ[assertions.VARIABLE] = str(sandbox.ASSERTIONS / f"{name}.1.jsonl")
-            sys.dont_write_bytecode = True  # the next run would import differently
-            sys.stdout, sys.stderr = (os.fdopen(fd, "w", buffering=1, closefd=False) for fd in (1, 2))
-
-        def run() -> None:
-            random.seed()
-            gc.collect()
-            gc.enable()
-            function, arguments = pickle.loads(call)
-            function(SeqQueue(socket.socket(fileno=3)), *arguments)
-
+        """A process on the clients' machine that calls the pickled function with the queue ``line``."""
+        environment = self.setup.environment | {assertions.VARIABLE: str(sandbox.ASSERTIONS / f"{name}.1.jsonl")}
+        fork = partial(self._starter.start, self.supervisor.pages, environment, call, line, self.directory)
         try:
-            return self._spawn(self.clients, name, f"{name}.log", prepare, run)
+            return self._spawn(self.clients, name, f"{name}.log", fork, terminal=False)
         finally:
             os.close(line)
 
-    def _spawn(self, machine: Machine, name: str, log_name: str, prepare: Any, run: Any, terminal: bool = False) -> int:
+    def _spawn(
+        self, machine: Machine, name: str, log_name: str, fork: Callable[[Sequence[int]], int], terminal: bool
+    ) -> int:
         ours, theirs = open_streams(terminal)
         started_ns = self.scheduler.now if self._started_ns is None else self._started_ns
         events = self.setup.log_events if machine.number >= 0 else {}
@@ -179,19 +161,9 @@ class Simulation:
                 self.scheduler.sites.count(machine.number, f"said:{event}")
                 self.scheduler.report(machine.number, f"said:{event}")
 
-        def prepare_all() -> None:
-            os.setpgid(0, 0)
-            for fd, source in enumerate(theirs):
-                os.dup2(source, fd)
-            os.umask(0o022)
-            resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-            most = min(MOST_OPEN_FILES, resource.getrlimit(resource.RLIMIT_NOFILE)[1])
-            resource.setrlimit(resource.RLIMIT_NOFILE, (min(OPEN_FILES, most), most))
-            prepare()
-
         streams = {os.fstat(far).st_ino: near for near, far in zip(ours, theirs[1:], strict=False)}
         machine.known_files.update({inode: Output(partial(take, inode)) for inode in streams})
-        process = self.supervisor.spawn(machine, name, prepare_all, run)
+        process = self.supervisor.spawn(machine, name, lambda wait_for_tracer: fork([wait_for_tracer, *theirs]))
         for fd in theirs:
             os.close(fd)
         if process is None:

@@ -8,7 +8,7 @@ import os
 import resource
 import signal
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 from types import GeneratorType
@@ -44,11 +44,45 @@ EXAMINED_PER_S = 4000
 """The longer a thread computes, the longer the loops that are looked for."""
 KILLED = "was killed from outside the simulation, perhaps for lack of memory"
 CANNOT_RUN = 127
+OPEN_FILES, MOST_OPEN_FILES = 16_384, 65_536
+"""The soft and the hard limit. Some programs call close for every possible descriptor."""
 _NO_ADDRESS_RANDOMIZATION, _PIDFD_THREAD = 0x40000, os.O_EXCL
 
 
 def processor_s(who: int) -> float:
     return sum(resource.getrusage(who)[:2])
+
+
+def become_tracee(fds: Sequence[int], prepare: Callable[[], None], run: Callable[[], object]) -> NoReturn:
+    """In a new process: call ``prepare`` freely, and then ``run`` under the filter.
+
+    ``fds``: the pipe on which to wait for the tracer, and standard input, output and error."""
+    code = CANNOT_RUN
+    try:
+        for number in (signal.SIGCHLD, signal.SIGALRM, signal.SIGINT):
+            signal.signal(number, signal.SIG_DFL)
+        os.read(fds[0], 1)
+        seccomp.libc.personality(_NO_ADDRESS_RANDOMIZATION)
+        os.setpgid(0, 0)
+        for fd, source in enumerate(fds[1:]):
+            os.dup2(source, fd)
+        os.umask(0o022)
+        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+        most = min(MOST_OPEN_FILES, resource.getrlimit(resource.RLIMIT_NOFILE)[1])
+        resource.setrlimit(resource.RLIMIT_NOFILE, (min(OPEN_FILES, most), most))
+        stop_for_tracer = native_function(x86_64.BREAKPOINT_FUNCTION)
+        prepare()
+        listener = seccomp.install(FILTER)
+        stop_for_tracer(listener)
+        os.close(listener)
+        run()
+        code = 0
+    except OSError as error:
+        os.write(2, f"{error}\n".encode())
+    except BaseException:
+        traceback.print_exc()
+    finally:
+        os._exit(code)
 
 
 class Supervisor:
@@ -71,18 +105,13 @@ class Supervisor:
         self.tracer: Callable[[Thread, tuple[int, ...], Any], None] | None = None
         self._clock_of: Machine | None = None
         self._response, self._received = bytearray(RESPONSE.size), bytearray(NOTIFICATION.size)
-        self._breakpoint = native_function(x86_64.BREAKPOINT_FUNCTION)
 
     # -- starting and ending processes
 
-    def spawn(
-        self, machine: Machine, program: str, prepare: Callable[[], None], run: Callable[[], object]
-    ) -> Process | None:
-        """Fork a process that calls ``prepare`` freely and then ``run`` under the filter. None if ``prepare`` failed."""
+    def spawn(self, machine: Machine, program: str, fork: Callable[[int], int]) -> Process | None:
+        """``fork`` starts a process that passes its argument to ``become_tracee``. None if that process could not be set up."""
         wait_for_tracer, release = os.pipe()
-        pid = os.fork()
-        if pid == 0:
-            self._become_tracee(wait_for_tracer, prepare, run)
+        pid = fork(wait_for_tracer)
         seized = ptrace(tracee.SEIZE, pid, None, tracee.OPTIONS) == 0
         error = seccomp.last_error()
         os.write(release, b"!")
@@ -102,26 +131,6 @@ class Supervisor:
         process.listener = process.borrow(thread.registers[x86_64.ARGUMENTS[0]])
         seccomp.prefer_same_core(process.listener)
         return process
-
-    def _become_tracee(self, wait_for_tracer: int, prepare: Callable[[], None], run: Callable[[], object]) -> NoReturn:
-        code = CANNOT_RUN
-        try:
-            for number in (signal.SIGCHLD, signal.SIGALRM, signal.SIGINT):
-                signal.signal(number, signal.SIG_DFL)
-            os.read(wait_for_tracer, 1)
-            seccomp.libc.personality(_NO_ADDRESS_RANDOMIZATION)
-            prepare()
-            listener = seccomp.install(FILTER)
-            self._breakpoint(listener)
-            os.close(listener)
-            run()
-            code = 0
-        except OSError as error:
-            os.write(2, f"{error}\n".encode())
-        except BaseException:
-            traceback.print_exc()
-        finally:
-            os._exit(code)
 
     def _adopt(self, tid: int, process: Process) -> Thread:
         thread = Thread(tid, process)

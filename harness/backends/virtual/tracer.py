@@ -22,6 +22,7 @@ from operator import attrgetter
 from typing import NoReturn
 
 from harness.backends.boxes.namespaces import die_with_parent, leave_the_machine, name_this_process
+from harness.backends.virtual.client_starter import ClientStarter
 from harness.backends.virtual.limits import LimitExceeded
 from harness.backends.virtual.messages import Binary, Failure, Points, Reply, Setup
 from harness.backends.virtual.simulation import Simulation
@@ -42,27 +43,28 @@ def launch_tracers(requests: socket.socket, packages: list[str]) -> None:
     gc.collect()
     gc.freeze()
     gc.disable()
-    while fds := socket.recv_fds(requests, 1, 3)[1]:
+    taken, tell = os.pipe()
+    os.write(tell, b"!")
+    while os.read(taken, 1) == b"!":  # the child reads the request, because that would change this process's memory
         if os.fork() == 0:
+            die_with_parent()
+            fds = socket.recv_fds(requests, 1, 3)[1]
+            os.write(tell, b"!" if fds else b".")
             requests.close()
-            _enter_namespaces(*fds)
-        for fd in fds:
-            os.close(fd)
+            _enter_namespaces(*fds) if fds else os._exit(0)
 
 
 def _enter_namespaces(calls: int, heartbeats: int, output: int) -> NoReturn:
     line = Connection(calls)
     try:
-        die_with_parent()
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
         os.dup2(output, 1)
-        claim = _take_a_core()
+        claim = socket.socket(socket.AF_UNIX)  # in the host's network namespace
         leave_the_machine()
         die_with_parent()
         if (pid := os.fork()) == 0:
             die_with_parent()
-            claim.close()
-            _serve(line, heartbeats)
+            _serve(line, heartbeats, claim)
         else:
             os.close(calls)
             os.waitpid(pid, 0)
@@ -78,9 +80,8 @@ def _enter_namespaces(calls: int, heartbeats: int, output: int) -> NoReturn:
         os._exit(0)
 
 
-def _take_a_core() -> socket.socket:
+def _take_a_core(claim: socket.socket, starter: int) -> None:
     """The tracer and its tracees take turns, which is fastest on one core. A bound name tells other runs that it is taken."""
-    claim = socket.socket(socket.AF_UNIX)
     cores = sorted(os.sched_getaffinity(0))
     with open("/proc/self/stat", "rb") as status:  # noqa: PTH123
         present = int(status.read().rpartition(b")")[2].split()[36])
@@ -89,26 +90,30 @@ def _take_a_core() -> socket.socket:
         with suppress(OSError):
             claim.bind(f"\0paxos-torture/core/{core}/{sharers}")
             break
-    os.sched_setaffinity(0, {core})
-    with suppress(OSError):
-        os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))  # a woken process waits until its waker sleeps
-    return claim
+    for pid in (0, starter):
+        os.sched_setaffinity(pid, {core})
+        with suppress(OSError):
+            os.sched_setscheduler(
+                pid, os.SCHED_BATCH, os.sched_param(0)
+            )  # a woken process waits until its waker sleeps
 
 
-def _serve(line: Connection, heartbeats: int) -> None:
+def _serve(line: Connection, heartbeats: int, claim: socket.socket) -> None:
     name_this_process("torture-tracer")
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     with suppress(ValueError):
         resource.setrlimit(resource.RLIMIT_STACK, (STACK_BYTES, resource.getrlimit(resource.RLIMIT_STACK)[1]))
+    gc.set_threshold(20_000, 20, 100)
+    starter = ClientStarter()
+    _take_a_core(claim, starter.pid)
     _send_descriptor(line, os.pidfd_open(os.getpid()))
     setup: Setup = line.recv()
     os.chdir(setup.working_directory)
-    simulation = Simulation(setup)
+    simulation = Simulation(setup, starter)
     scheduler = simulation.scheduler
     simulation.supervisor.watchdog.start(heartbeats, lambda: scheduler.now)
     simulation.breakpoints.ask = partial(_ask, line)
-    gc.set_threshold(20_000, 20, 100)
     gc.enable()
     while True:
         name, arguments = pickle.loads(line.recv_bytes())

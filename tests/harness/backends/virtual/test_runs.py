@@ -17,6 +17,7 @@ from harness.runs.execute import execute
 from harness.runs.system_plan import Asked, plan_for
 from harness.systems.find import SHIPPED
 from nemesis.plan import SECOND, load_plan
+from tests.harness.runs.habits import plan_with
 
 pytestmark = pytest.mark.usefixtures("virtual_time")
 STORE = Path(harness.__file__).parent / "examples" / "my_store.py"
@@ -121,3 +122,10 @@ def test_a_bundled_system_runs_and_replays_exactly(name, tmp_path):
     again = run(load_plan(first.directory / "plan.json"), tmp_path)
     assert first.results.verdict != "ERROR" and RecordedRun(first.directory).history()
     assert again.results.environment["digest"] == first.results.environment["digest"]
+
+
+def test_the_memory_addresses_of_clients_repeat(tmp_path):
+    client = "def read(self, key): return self.ask(f'{id([key])}-{id(bytes(len(key) * 999))}') or self.ask(key)"
+    one = plan_with(tmp_path, client=client)
+    digests = {run(one, tmp_path / "store" / ("long" * size)).results.environment["digest"] for size in (1, 9, 30)}
+    assert len(digests) == 1

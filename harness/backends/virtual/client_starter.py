@@ -1,0 +1,102 @@
+"""Starts the clients' processes as copies of a process whose memory is the same in every run.
+
+The tracer's heap depends on real time, on paths and on what it has been asked. A copy of it would get other addresses in each
+replay, and libraries that walk sets of objects or tables of pointers would then send other bytes. So a *starter* is forked
+before the tracer knows anything about the run. It only forks; a client reads its orders after that.
+"""
+
+from __future__ import annotations
+
+import gc
+import os
+import pickle
+import random
+import socket
+import sys
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import NoReturn
+
+from harness.backends.virtual.clock import ClockPages
+from harness.backends.virtual.instructions import Instructions
+from harness.backends.virtual.supervisor import become_tracee
+from harness.ipc.seq_queue import SeqQueue
+
+RUN_DIRECTORY = "/proc/self/fd/4"
+"""The run's directory in a client's process, by a name that does not change."""
+SHELL_STATE = ("_", "OLDPWD", "PWD", "SHLVL", "PYTEST_CURRENT_TEST")
+"""Variables that differ between commands of one shell. They would move the clients' memory."""
+
+
+class ClientStarter:
+    """Create it in the tracer, as the first process of its namespace, so that it becomes the parent of the clients."""
+
+    def __init__(self) -> None:
+        self._socket, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        self.pid = os.fork()
+        if self.pid == 0:
+            _serve(far)
+        far.close()
+
+    def start(
+        self,
+        pages: ClockPages,
+        environment: Mapping[str, str],
+        call: bytes,
+        line: int,
+        directory: Path,
+        fds: Sequence[int],
+    ) -> int:
+        """A process that calls the pickled function with the queue ``line``. ``fds``: for ``become_tracee``."""
+        kept = sorted(item for item in environment.items() if item[0] not in SHELL_STATE)
+        with os.fdopen(os.memfd_create("orders"), "w+b") as orders:
+            pickle.dump((pages, kept, call), orders)
+            orders.seek(0)
+            places = [os.open(place, os.O_PATH) for place in (directory, ".")]
+            socket.send_fds(self._socket, [b"!"], [orders.fileno(), line, *places, *fds])
+        for fd in places:
+            os.close(fd)
+        pid = int(self._socket.recv(16))
+        self._socket.recv(1)  # its first parent is gone
+        return pid
+
+
+def _serve(requests: socket.socket) -> NoReturn:
+    os.closerange(3, requests.fileno())
+    os.closerange(requests.fileno() + 1, 2**31 - 1)
+    while fds := socket.recv_fds(requests, 1, 16)[1]:
+        if (parent := os.fork()) == 0:
+            if (client := os.fork()) == 0:
+                _become_client(*fds)
+            os._exit(0 if requests.send(b"%d" % client) else 1)
+        os.waitpid(parent, 0)
+        requests.send(b"!")
+        for fd in fds:
+            os.close(fd)
+    os._exit(0)
+
+
+def _become_client(orders: int, line: int, directory: int, working_directory: int, *fds: int) -> NoReturn:
+    with os.fdopen(orders, "rb") as file:
+        pages, environment, call = pickle.load(file)
+
+    def prepare() -> None:
+        gc.freeze()  # inherited objects must never close their descriptors here
+        os.fchdir(working_directory)
+        moved = os.dup2(directory, 100)
+        os.dup2(line, 3)
+        os.dup2(moved, 4, inheritable=False)
+        os.closerange(5, 2**31 - 1)
+        pages.adopt(shared=True)
+        Instructions().forbid()
+        os.environ.update(environment, PYTHONDONTWRITEBYTECODE="1")
+        sys.dont_write_bytecode = True  # the next run would import differently
+        sys.stdout, sys.stderr = (os.fdopen(fd, "w", buffering=1, closefd=False) for fd in (1, 2))
+
+    def run() -> None:
+        random.seed()
+        gc.enable()
+        function, arguments = pickle.loads(call)
+        function(SeqQueue(socket.socket(fileno=3)), *arguments)
+
+    become_tracee(fds, prepare, run)
