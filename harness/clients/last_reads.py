@@ -14,8 +14,8 @@ from contextlib import suppress
 from typing import Any
 
 from harness.clients.black_box import BlackBoxClients, Client, close
+from harness.consistency_levels import WEAK, level_of
 from harness.systems.system import serves_cluster
-from harness.workloads.consistency import WEAK, level_of
 from harness.workloads.workload import Request
 
 AGAIN_S = 0.1

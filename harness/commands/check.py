@@ -11,8 +11,8 @@ import click
 
 from harness.commands.control_characters import one_line
 from harness.commands.options import Choice, Name, emit, json_option
+from harness.consistency_levels import ISOLATION, LEVELS
 from harness.errors import UserError
-from harness.workloads.consistency import ISOLATION, LEVELS
 
 if TYPE_CHECKING:
     from harness.record.results import CheckResult

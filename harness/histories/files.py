@@ -15,6 +15,7 @@ from harness.checkers.linearizability.outcome import to_check_result
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.search import DEFAULT_CONFIGURATIONS, DEFAULT_STEPS
 from harness.checkers.linearizability.shrink import condensed
+from harness.consistency_levels import LEVELS, WEAK
 from harness.histories import faults
 from harness.histories.events import Fails, Nothing
 from harness.histories.limits import refusing_excess
@@ -25,7 +26,6 @@ from harness.histories.own_exports import Export, read_export
 from harness.histories.reader import Format, Given, Stream
 from harness.histories.source import HEAD, Stored
 from harness.record.results import RANK, CheckResult, Verdict
-from harness.workloads.consistency import LEVELS, WEAK
 
 LOOK_INTO = HEAD
 _WITHOUT_INITIAL_VALUE = ("owned-lock", "log", "watch", "unique-ids", "echo", "leader")

@@ -12,8 +12,8 @@ from harness.checkers.linearizability.choice import COUNTS
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, freeze, show_value
 from harness.checkers.linearizability.models import Counter, Model, MultiRegister
 from harness.checkers.linearizability.result import Result
+from harness.consistency_levels import WEAK
 from harness.histories import edn
-from harness.workloads.consistency import WEAK
 
 
 def parse_init(text: str | None) -> Any:

@@ -13,6 +13,7 @@ import msgspec
 from harness.backends.contract import BackendError, BlackBoxBackend
 from harness.backends.output import FIRST_BYTES
 from harness.backends.set_up import SetUp
+from harness.consistency_levels import WEAK, level_of
 from harness.record.rows import NOT_TESTED
 from harness.runs.run import Run
 from harness.runs.scheduling import must_know_targets, unavailable_kinds
@@ -21,7 +22,6 @@ from harness.systems.container import image_digests
 from harness.systems.hooks import has_hook, undoing_actions
 from harness.systems.resolve import system_of, system_used
 from harness.workloads.catalogue import choose_workload, find_workload, with_options
-from harness.workloads.consistency import WEAK, level_of
 from nemesis.chained_scheduler import GRID_NS
 from nemesis.faults.clients import ClientHost
 from nemesis.faults.verify import VERIFY

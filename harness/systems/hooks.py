@@ -15,10 +15,10 @@ from typing import Any
 
 import msgspec
 
+from harness.consistency_levels import ISOLATION, LEVELS
 from harness.errors import UserError
 from harness.systems.image import Image
 from harness.systems.system import Cluster, Node, System
-from harness.workloads.consistency import ISOLATION, LEVELS
 
 CALLED_ONCE = ("setup", "prepare")
 """If the class calls one of these itself, the harness does not."""

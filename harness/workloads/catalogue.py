@@ -7,9 +7,9 @@ from collections.abc import Collection
 from contextlib import suppress
 from typing import Any
 
+from harness import consistency_levels
 from harness.errors import UserError
 from harness.own_files import is_own_file, load_class
-from harness.workloads import consistency
 from harness.workloads.bank import Bank
 from harness.workloads.counter import Counting, DownAndUp, StaleCounting
 from harness.workloads.decisions import Decisions
@@ -113,7 +113,11 @@ def _share(text: str) -> float | None:
 
 
 def _level(workload: type[Workload], name: str) -> str:
-    levels = consistency.LEVELS if workload.model in (*consistency.MODELS, "stale-set") else consistency.ISOLATION
+    levels = (
+        consistency_levels.LEVELS
+        if workload.model in (*consistency_levels.MODELS, "stale-set")
+        else consistency_levels.ISOLATION
+    )
     if name not in levels and (workload.model == "multi-register" or not is_own_file(workload.model)):
         raise UserError(
             f"workload {workload.name}: unknown level {name!r}{did_you_mean(name, levels)}; the levels are {', '.join(levels)}"

@@ -37,7 +37,7 @@ LAYERS = (
     {"harness.workloads", "harness.systems"},
     {"harness.maelstrom"},
     {"harness.own_files", "harness.lines", "harness.images"},
-    {"harness.errors"},
+    {"harness.errors", "harness.consistency_levels"},
     {"nemesis", "paxos_impl"},
     {"harness.ipc"},
 )

@@ -21,8 +21,8 @@ import msgspec
 from harness.checkers.blackbox import lost_from_queues, lost_transactions
 from harness.checkers.blackbox.facts import last_blow, last_reads, note, notes
 from harness.checkers.case import Call, Case, conclude
+from harness.consistency_levels import EVENTUAL, SEQUENTIAL, SESSION
 from harness.record.results import CheckResult, Verdict, Violation
-from harness.workloads.consistency import EVENTUAL, SEQUENTIAL, SESSION
 
 NAME = "durability"
 ABOUT = "Every acknowledged write is still there when all nodes are read after the final power loss."

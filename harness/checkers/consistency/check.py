@@ -26,7 +26,7 @@ from harness.checkers.linearizability.models import CasRegister, Model, SetModel
 from harness.checkers.linearizability.models.own_check import Broken
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.search import search
-from harness.workloads.consistency import EVENTUAL, MODELS, READ_AFTER_WRITE, SEQUENTIAL, SESSION, WEAKER
+from harness.consistency_levels import EVENTUAL, MODELS, READ_AFTER_WRITE, SEQUENTIAL, SESSION, WEAKER
 
 NAME = "consistency"
 ABOUT = "The results satisfy the declared consistency level, and the final reads have converged."

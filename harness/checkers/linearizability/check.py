@@ -34,7 +34,7 @@ from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.search import DEFAULT_CONFIGURATIONS, DEFAULT_STEPS, SearchResult, search
 from harness.checkers.linearizability.zones import Zones, check_columns
 from harness.checkers.transactions.check import check_level
-from harness.workloads.consistency import WEAK
+from harness.consistency_levels import WEAK
 
 Engine = Literal["auto", "zones", "search"]
 

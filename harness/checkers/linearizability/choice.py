@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 
+from harness import consistency_levels
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.containers import Counter
 from harness.checkers.linearizability.history import UNKNOWN, History, Op
@@ -16,7 +17,6 @@ from harness.checkers.linearizability.models.semaphore import permits
 from harness.checkers.linearizability.registers import STEPS_THAT_READ, STEPS_THAT_WRITE
 from harness.checkers.linearizability.result import Result
 from harness.own_files import is_own_file, load_class
-from harness.workloads import consistency
 from nemesis.suggest import did_you_mean
 
 ANY = "any"
@@ -160,7 +160,7 @@ def make_model(name: str, init: Any = None, level: str | None = None) -> Model:
     ``level``: the isolation level of transactions, or the consistency level of a register or a set. Raises ValueError
     naming the models there are, and UserError for a file that does not fit.
     """
-    if name == "stale-set" and level in consistency.LEVELS:
+    if name == "stale-set" and level in consistency_levels.LEVELS:
         name = "set"
     if is_own_file(name):
         model: type[Model] = load_class(name, Model, "a model")
@@ -174,11 +174,11 @@ def make_model(name: str, init: Any = None, level: str | None = None) -> Model:
         takers = ", ".join(name for name, model in MODELS.items() if model.takes_any_first)
         raise ValueError(f"the model {name} needs a known initial value; --init any works with {takers}")
     made = model() if init is None else model(UNKNOWN if init == ANY else init)
-    if level in consistency.LEVELS:
-        made.consistency = consistency.LEVELS[level]
-        if made.consistency in consistency.WEAK and name not in consistency.MODELS:
+    if level in consistency_levels.LEVELS:
+        made.consistency = consistency_levels.LEVELS[level]
+        if made.consistency in consistency_levels.WEAK and name not in consistency_levels.MODELS:
             raise ValueError(
-                f"the level {level} applies only to the models {', '.join(consistency.MODELS)}, not to {name}"
+                f"the level {level} applies only to the models {', '.join(consistency_levels.MODELS)}, not to {name}"
             )
     elif level is not None:
         if not hasattr(made, "level"):

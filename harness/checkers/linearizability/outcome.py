@@ -11,8 +11,8 @@ from harness.checkers.linearizability.explain import assumed
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, show_value
 from harness.checkers.linearizability.models import Model
 from harness.checkers.linearizability.result import Result
+from harness.consistency_levels import WEAK
 from harness.record.results import CheckResult, Verdict, Violation
-from harness.workloads.consistency import WEAK
 
 NAME = "linearizability"
 ABOUT = "Some order of the operations that respects real time explains every result."

@@ -7,7 +7,7 @@ from typing import Any, ClassVar
 
 from harness.checkers.linearizability.history import History, Op, show_value
 from harness.checkers.linearizability.result import Result
-from harness.workloads.consistency import LINEARIZABLE
+from harness.consistency_levels import LINEARIZABLE
 
 State = Hashable
 

@@ -8,6 +8,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from statistics import fmean, median
 
+from harness.paxos.mutation.aim import strategy_for
 from harness.paxos.mutation.record import Recorded
 from harness.paxos.mutation.summary import MatrixRow
 from harness.paxos.mutation.trial import is_equivalent
@@ -20,6 +21,7 @@ def document(recorded: Recorded) -> str:
     rows = [row for row in recorded.rows if row.strategy == "portfolio"]
     real = [row for row in rows if not is_equivalent(find(row.mutant))]
     killed = [row for row in real if row.killed == row.trials]
+    aimed = sum(strategy_for("portfolio", find(row.mutant)) != "portfolio" for row in real)
     typical = _number(median(_or_infinite(row.schedules_median) for row in real)) if real else "-"
     lines = [
         "# The kill matrix",
@@ -29,10 +31,10 @@ def document(recorded: Recorded) -> str:
         "A *trial* is one search with its own seeds. A kill counts only if the same plan passes on the unmodified",
         "code. *Fired first* is the rule that detected the bug. *Clients* is the share of kills that are visible in "
         "the client history alone.",
-        "A bug in an optional feature gets most of its plans from [the strategy for that "
-        "feature](mutants.md#measure-many).",
+        f"The harness reads the code of each bug. The {aimed} bugs in optional features get three quarters of their plans from "
+        "[the strategy for that feature](mutants.md#measure-many), which you could not choose for an unknown bug.",
         "",
-        f"{len(real)} planted bugs and pairs were measured with the default strategy, {len(killed)} of them killed "
+        f"{len(real)} planted bugs and pairs were measured, {len(killed)} of them killed "
         f"in every trial. The median bug takes {typical} schedules. {_within(real)}{_outlived(real)}",
         "",
         "This is a score after tuning: strategies were improved with the surviving bugs in view. A few trials say little",

@@ -9,7 +9,7 @@ import pytest
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op
-from harness.workloads.consistency import WEAK
+from harness.consistency_levels import WEAK
 
 HISTORIES = [250, pytest.param(20_000, marks=pytest.mark.nightly)]
 INITIAL = Op(-1, None, "write", None, None, None, -2, -1)
