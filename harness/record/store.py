@@ -7,6 +7,7 @@ import os
 import platform
 import sys
 import tempfile
+from functools import cache
 from importlib import metadata
 from pathlib import Path
 from typing import Any
@@ -97,10 +98,14 @@ def environment() -> dict[str, Any]:
         "machine": platform.machine(),
         "cpus": os.cpu_count(),
         "command": " ".join(["torture", *sys.argv[1:]]),
-        "version": _version("paxos-torture"),
-        "commit": own_commit(),
-        "packages": {name: _version(name) for name in PACKAGES},
+        **_versions(),
     }
+
+
+@cache
+def _versions() -> dict[str, Any]:
+    packages = {name: _version(name) for name in PACKAGES}
+    return {"version": _version("paxos-torture"), "commit": own_commit(), "packages": packages}
 
 
 def find_run(path: Path) -> Path:

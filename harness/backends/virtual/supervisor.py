@@ -219,7 +219,6 @@ class Supervisor:
         thread.tid, process.threads = process.pid, [thread]
         process.direct_reads.clear()  # its memory is gone
         process.forget_descriptors(list(process.files))
-        process.futexes.clear()
         process.signal_files.clear()
         process.timers = {key: timer for key, timer in process.timers.items() if key < 0}  # alarms survive
         os.close(process.memory)

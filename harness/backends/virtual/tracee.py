@@ -127,7 +127,7 @@ class Process:
 
 class Thread:
     __slots__ = (
-        "alive", "calls", "deadline", "deadline_is_wall", "held", "life", "loop", "machine", "naps", "notification",
+        "alive", "calls", "deadline", "deadline_is_wall", "futex", "held", "life", "loop", "machine", "naps", "notification",
         "number", "process", "registers", "retry_until", "signal", "signalled", "spins", "streak", "tid", "turn", "waits",
     )  # fmt: skip
 
@@ -152,6 +152,8 @@ class Thread:
         """Counts its waits, so that the timer of an earlier wait cannot end a later one."""
         self.deadline: int | None = None
         self.deadline_is_wall = False
+        self.futex: tuple[dict[int, list[Thread]], int] | None = None
+        """The table and key of the queue in which it waits."""
         self.retry_until: int | None = None
         """Deadline of a call that the kernel restarts again and again."""
         self.signalled = False

@@ -1,7 +1,7 @@
 """Futexes, as wait queues of the tracer.
 
-A futex may wake its waiters spuriously, and the model uses that twice. Futexes that processes can share are told apart only by
-their offset in the page, which is the same in every mapping. And requeueing wakes the waiters instead of moving them.
+Futexes that processes can share are told apart only by their offset in the page, which is the same in every mapping. So all
+waiters at that offset are woken, also by a requeue. Programs must expect such spurious wake-ups.
 """
 
 from __future__ import annotations
@@ -46,8 +46,16 @@ def futex(thread: Thread, address: int, operation: int, value: int, timeout: int
     if kind == WAKE_BITSET:
         return _wake(thread, address, private, signed(value) if third & ANY_BIT == ANY_BIT else ALL)
     if kind in (REQUEUE, CMP_REQUEUE):
-        changed = kind == CMP_REQUEUE and thread.read_int(address) != signed(third)
-        return -errno.EAGAIN if changed else _wake(thread, address, private, ALL)
+        if kind == CMP_REQUEUE and thread.read_int(address) != signed(third):
+            return -errno.EAGAIN
+        if not private:
+            return _wake(thread, address, private, signed(value) + signed(timeout))
+        woken = _wake(thread, address, private, signed(value)) if signed(value) else 0
+        moved = thread.process.futexes.get(address, [])[: signed(timeout)]
+        for one in moved:
+            _dequeue(one)
+            _enqueue(one, thread.process.futexes, second)
+        return woken + len(moved)
     if kind == WAKE_OP:
         operand = ((third >> 12 & 0xFFF) ^ 0x800) - 0x800
         operand = 1 << (operand & 31) if third >> 28 & 8 else operand
@@ -70,25 +78,36 @@ def _wake(thread: Thread, address: int, private: int, most: int) -> int:
     if not queue:
         return 0
     woken = queue[: max(most, 1)] if private else queue[:]
-    del queue[: len(woken)]
     for one in woken:
+        _dequeue(one)
         thread.machine.scheduler.wake(one)
     return min(len(woken), max(most, 1))
 
 
 def wake_all_shared(machine: Machine) -> None:
     """A thread has ended, so the kernel may have changed futexes: that for pthread_join, and those of its robust locks."""
-    for queue in machine.shared_futexes.values():
-        for thread in queue:
-            machine.scheduler.wake(thread)
-        queue.clear()
+    for thread in [one for queue in machine.shared_futexes.values() for one in queue]:
+        _dequeue(thread)
+        machine.scheduler.wake(thread)
+
+
+def _enqueue(thread: Thread, queues: dict[int, list[Thread]], key: int) -> None:
+    queues.setdefault(key, []).append(thread)
+    thread.futex = queues, key
+
+
+def _dequeue(thread: Thread) -> None:
+    if thread.futex is not None:
+        (queues, key), thread.futex = thread.futex, None
+        queues[key].remove(thread)
+        if not queues[key]:
+            del queues[key]
 
 
 def _wait(thread: Thread, address: int, private: int, deadline: int | None, wall: bool) -> Waiting:
     machine = thread.machine
     queues, key = (thread.process.futexes, address) if private else (machine.shared_futexes, address & 0xFFF)
-    queue = queues.setdefault(key, [])
-    queue.append(thread)
+    _enqueue(thread, queues, key)
     thread.streak = 0
     try:
         while True:
@@ -98,13 +117,10 @@ def _wait(thread: Thread, address: int, private: int, deadline: int | None, wall
                 return -errno.ETIMEDOUT
             machine.scheduler.block(thread, deadline, wall)
             yield
-            if thread not in queue:
+            if thread.futex is None:
                 return 0
     finally:
-        if thread in queue:
-            queue.remove(thread)
-        if not queue and queues.get(key) is queue:
-            del queues[key]
+        _dequeue(thread)
 
 
 def _lock(thread: Thread, address: int, private: int, deadline: int | None, wall: bool) -> Waiting:

@@ -419,6 +419,22 @@ def like_linux_waiting_for_signals():
     assert struct.unpack_from("I8xI", os.read(fd, 128)) == (signal.SIGUSR2, child)
 
 
+def like_linux_futex_requeue_moves_waiters():
+    words = (ctypes.c_int * 2)()
+    first, second = (ctypes.c_long(ctypes.addressof(words) + offset) for offset in (0, 4))
+    wait, wake, requeue = (128 | operation for operation in (0, 1, 4))
+    waiters = [threading.Thread(target=libc.syscall, args=(202, first, wait, 0, None)) for _ in range(3)]
+    for waiter in waiters:
+        waiter.start()
+    moved = 0
+    while moved < len(waiters):
+        time.sleep(0.001)
+        moved += libc.syscall(202, first, requeue, 0, ctypes.c_long(2), second, 0)
+    assert libc.syscall(202, first, wake, 9) == 0
+    assert libc.syscall(202, second, requeue, 1, ctypes.c_long(1), first, 0) == 2
+    assert [libc.syscall(202, word, wake, 9) for word in (first, second)] == [1, 1]
+
+
 def like_linux_timers():
     fd, began = libc.timerfd_create(time.CLOCK_MONOTONIC, 0), time.monotonic()
     assert libc.timerfd_settime(fd, 0, struct.pack("4q", 0, 10**7, 0, 10**7), None) == 0
