@@ -11,8 +11,12 @@ import posixpath
 from bisect import bisect_right
 from collections.abc import Callable, Iterator
 from operator import itemgetter
+from typing import Any
 
+from elftools.dwarf.compileunit import CompileUnit
+from elftools.dwarf.die import DIE
 from elftools.dwarf.lineprogram import LineProgram
+from elftools.dwarf.ranges import RangeEntry
 from elftools.elf.elffile import ELFFile
 
 from harness.lines.symbols import Routine
@@ -20,6 +24,8 @@ from harness.lines.symbols import Routine
 Row = tuple[int, int, int]
 COPY, ADVANCE_PC, ADVANCE_LINE, SET_FILE, _, NEGATE_STATEMENT, _, CONST_ADD_PC, FIXED_ADVANCE_PC = range(1, 10)
 END_SEQUENCE, SET_ADDRESS = 1, 2
+INLINED_CALLS_BYTES = 3 << 20
+"""How much of a binary's debug information is searched for inlined calls. pyelftools needs seconds for each megabyte."""
 
 
 def add_lines(debug: ELFFile, routines: list[Routine], is_own: Callable[[str], bool]) -> None:
@@ -32,20 +38,42 @@ def add_lines(debug: ELFFile, routines: list[Routine], is_own: Callable[[str], b
 
     dwarf = debug.get_dwarf_info(relocate_dwarf_sections=False, follow_links=False)
     found: list[tuple[int, str, int]] = []
+    bytes_left = INLINED_CALLS_BYTES
     for unit in dwarf.iter_CUs():
-        attributes = unit.get_top_DIE().attributes
-        directory, name = (
-            _text(getattr(attributes.get(key), "value", b"")) for key in ("DW_AT_comp_dir", "DW_AT_name")
-        )
+        top = unit.get_top_DIE()
+        directory, name, producer = (_text(_value(top, key)) for key in ("comp_dir", "name", "producer"))
         if not is_own(_joined(directory, name)) or (program := dwarf.line_program_for_CU(unit)) is None:
             continue
         files = {number: path for number, path in _files(program, directory) if is_own(path)}
-        for start, rows in sequences(program):
-            if routine_at(start):  # the linker leaves the rows of code that it has discarded, near address 0
-                found += [(address, files[file], line) for address, file, line in rows if line and file in files]
+        # The linker leaves the rows of code that it has discarded, near address 0.
+        rows = [row for start, some in sequences(program) if routine_at(start) for row in some]
+        if files and not producer.startswith("GNU") and unit.size <= bytes_left:
+            bytes_left -= unit.size
+            statements = {address for address, _, _ in rows}
+            rows += [row for row in _inlined_calls(unit) if row[0] in statements]
+        found += [(address, files[file], line) for address, file, line in rows if line and file in files]
     for address, path, line in sorted(found, key=itemgetter(0)):
         if routine := routine_at(address):
             routine.lines.setdefault((path, line), address)
+
+
+def _inlined_calls(unit: CompileUnit) -> Iterator[Row]:
+    """Unlike GCC, LLVM writes no row for a line that consists of inlined calls."""
+    lists, unit_base = unit.dwarfinfo.range_lists(), _value(unit.get_top_DIE(), "low_pc") or 0
+    for entry in unit.iter_DIEs():
+        if entry.tag == "DW_TAG_inlined_subroutine":
+            address, base = _value(entry, "low_pc"), unit_base
+            if lists is not None and (offset := _value(entry, "ranges")) is not None:
+                for one in lists.get_range_list_at_offset(offset, unit):
+                    if isinstance(one, RangeEntry):
+                        address = one.begin_offset + (0 if one.is_absolute else base)
+                        break
+                    base = one.base_address
+            yield address, _value(entry, "call_file"), _value(entry, "call_line")
+
+
+def _value(entry: DIE, attribute: str) -> Any:
+    return getattr(entry.attributes.get(f"DW_AT_{attribute}"), "value", None)
 
 
 def _text(value: object) -> str:

@@ -1,5 +1,6 @@
 """Nodes that run in images, on both backends."""
 
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -16,6 +17,7 @@ from harness.systems.container import containers
 from harness.systems.incarnation import incarnation, make_cluster
 from harness.systems.resolve import system_of
 from nemesis.plan import load_plan
+from reports.line_coverage import summary_line
 from tests.harness.images.building import docker_archive, entry, tar
 
 SYSTEM = """
@@ -226,3 +228,21 @@ def test_users_by_name_and_number(tmp_path, user, ids):
 def test_mistakes_are_named(tmp_path, options, message):
     with pytest.raises(UserError, match=message):
         described(tmp_path, options)
+
+
+def test_a_library_inside_an_image_has_line_coverage(tmp_path):
+    (tmp_path / "raft.c").write_text("int term;\n__attribute__((constructor)) void elect(void) {\n    term++;\n}\n")
+    library = tmp_path / "libraft.so"
+    if (
+        not shutil.which("cc")
+        or subprocess.run(["cc", "-g", "-shared", "-fPIC", "-o", library, "raft.c"], cwd=tmp_path).returncode
+    ):
+        pytest.skip("cc does not work here")
+    dynamic = compiled(tmp_path, "cc", f"-L{tmp_path}", "-Wl,--no-as-needed,-rpath,/opt/lib", "-lraft")
+    needed = re.findall(r"(/\S+) \(0x", subprocess.check_output(["ldd", tmp_path / "kv"], text=True))
+    files = [entry(path.lstrip("/"), Path(path).read_bytes()) for path in needed]
+    files += [entry("opt/bin/kv", dynamic), entry("opt/lib/libraft.so", library.read_bytes())]
+    docker_archive(tmp_path / "kv.tar", tar(*FILES, *files), config=CONFIG)
+    library.unlink()
+    summary = summary_line(run(plan(tmp_path), tmp_path, "virtual").directory)
+    assert "3 of 3 lines of libraft.so" in summary and "functions of kv" in summary

@@ -187,6 +187,14 @@ def test_other_languages_have_their_own_lines_only(build, files, command, site, 
             assert entry in [offset for address in addresses for offset in elf.address_offsets(address)]
 
 
+@pytest.mark.slow
+def test_an_optimized_rust_line_of_inlined_calls_is_on_the_usual_path(build):
+    source = "#[inline(never)]\nfn put(lock: &std::sync::Mutex<u8>) {\n    *lock.lock().unwrap() += 1;\n}\n"
+    source += "fn main() { put(&0.into()) }"
+    table = table_of(build({"db.rs": source}, "rustc -g -O db.rs -o server"))
+    assert 0 <= table.offsets("line:db.rs:3")[0] - table.offsets("function:put")[0] < 32
+
+
 def test_a_table_is_cached_by_content(build, tmp_path, monkeypatch):
     monkeypatch.setattr(binaries, "CACHED_FROM_LINES", 1)
     program = build(C_FILES, gcc("-g"))
