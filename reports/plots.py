@@ -115,6 +115,7 @@ def availability_png(model: RunModel) -> bytes:
             _draw_success_share(panel, model, kind)
             _shade(panel, lanes)
             _time_axis(panel, model)
+            panel.xaxis.label.set_visible(kind == kinds[-1])
         _draw_recovery(panels[-1], model)
         return png_bytes(figure)
 

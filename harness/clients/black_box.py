@@ -131,12 +131,11 @@ class BlackBoxClients:
         self._reader_rate = read_share and (rate * read_share / len(self.nodes) or READS_WITHOUT_RATE)
         self._next_ns = 0
         """Due time of the next operation that no client has taken."""
-        self._running = False
+        self.running = False
         self._timeout_ns = plan.timing.operation_timeout_ns
         self._latency_ns = 0.0
         self._clients: list[Client] = []
-        self._answers = [0] * len(self.nodes) if self._pinned and workload.stateless_clients else []
-        """By node: operations that it has served or declined. Only pinned clients make sure that every node is asked."""
+        self._asks_every_node = self._pinned and workload.stateless_clients
         self._declining = Declining()
         self._pauses: dict[int, threading.Event] = {}
         """Node -> the end of the pause of its clients."""
@@ -158,7 +157,7 @@ class BlackBoxClients:
     def start(self) -> None:
         """Begin the load."""
         threading.stack_size(STACK_BYTES)
-        self._running = True
+        self.running = True
         self._next_ns = self.started_ns = time.monotonic_ns()
         roaming = len(self.ok_counts)
         for index in range(roaming):
@@ -172,11 +171,7 @@ class BlackBoxClients:
 
     def stop(self) -> None:
         """Begin no more operations. Those in flight end by themselves."""
-        self._running = False
-
-    @property
-    def running(self) -> bool:
-        return self._running
+        self.running = False
 
     def hold(self) -> None:
         """Begin no operations until ``release``."""
@@ -223,7 +218,7 @@ class BlackBoxClients:
                 client.relieved |= replace or client.given_up
                 if client.relieved and not client.began_ns:
                     self._clients.remove(client)
-            if replace and self._running and self.lost <= LOST_MAX:
+            if replace and self.running and self.lost <= LOST_MAX:
                 self._add_client(client.index, client.turn + (client.role == "roaming"), client.role, client.rate)
 
     def progress(self) -> dict[str, Any]:
@@ -238,7 +233,6 @@ class BlackBoxClients:
             "lost": self.lost,
             "paused": self.paused,
             "surges": dict(self._surges),
-            **{f"answers {self.nodes[place].number}": count for place, count in enumerate(self._answers)},
         }
 
     def mark(self) -> None:
@@ -273,7 +267,7 @@ class BlackBoxClients:
             if not self._released.is_set():
                 self._released.wait()
                 continue
-            if not self._running or client.relieved:
+            if not self.running or client.relieved:
                 break
             node = client.turn % len(self.nodes)
             with self.lock:
@@ -310,7 +304,7 @@ class BlackBoxClients:
         if client.role in ("pinned", "reader"):
             usual_s = AFTER_FAILURE_S if client.connection is not None else RECONNECT_S
             return usual_s + min(BACKOFF * failing_s, LONGEST_BACKOFF_S)
-        return min(AFTER_FAILURE_S + 2 * failing_s, ROAMING_BACKOFF_S) if self._answers else AFTER_FAILURE_S
+        return min(AFTER_FAILURE_S + 2 * failing_s, ROAMING_BACKOFF_S) if self._asks_every_node else AFTER_FAILURE_S
 
     def _wait_until_due(self, client: Client, draw: Draw, *, retry: bool) -> int:
         """Sleeps until the client's next operation is due, and returns that time."""
@@ -412,8 +406,6 @@ class BlackBoxClients:
         elif client.index != NOBODY and type_ == "fail":
             self.workload.refused(client.index, request)
         declined = client.declined and error != TIMED_OUT
-        if self._answers and (type_ == "ok" or declined):
-            self._answers[client.turn % len(self.nodes)] += 1
         kind = kind_of(request.function, request.value)
         self.service.observe(kind, self._number(client), type_ == "ok", declined, now_ns - latency_ns, now_ns)
         self._tell(client, type_, now_ns, answer, error=error)

@@ -47,8 +47,10 @@ class Verifier:
         self.end()
         clients = self._clients
         self._order = msgspec.json.decode(order, type=Order)
+        workload = clients.workload
         with clients.lock:
-            kinds = clients.service.kinds() if clients.running or clients.workload.can_probe() else []
+            kinds = clients.service.kinds() if clients.running or workload.can_probe() else []
+            kinds = [kind for kind in kinds if not workload.weights or workload.weights.get(clients.methods[kind])]
             self._served_ns = dict.fromkeys(kind for kind in kinds if kind in READS or not self._read_only())
         self.keys, self._began_ns, self._invoked_before = set(), time.monotonic_ns(), clients.counts["invoke"]
         self.report = Report(self._order.number)
@@ -78,8 +80,7 @@ class Verifier:
             clients.hold()
             threading.Thread(target=self._compare, args=(self._digests, number), name="digests", daemon=True).start()
         for place, node in enumerate(clients.numbers) if clients.workload.can_probe() else ():
-            wanted = any(where in (node, ANYWHERE) for _, where in missing)
-            if wanted and not self._is_probing(node):
+            if any(where in (node, ANYWHERE) for _, where in missing) and not self._is_probing(node):
                 self._probes[node] = probe = clients.probe_client(place)
                 threading.Thread(target=self._probe, args=(probe, node), name="probe", daemon=True).start()
 
@@ -90,7 +91,7 @@ class Verifier:
         nodes = [node for node in clients.numbers if node in required]
         with clients.lock:
             for kind, served_ns in list(self._served_ns.items()):
-                if clients.counts["invoke"] - clients.last_invoked.get(kind, 0) > OBSOLETE_AFTER:
+                if clients.counts["invoke"] - max(clients.last_invoked[kind], self._invoked_before) > OBSOLETE_AFTER:
                     del self._served_ns[kind]
                 elif served_ns is None and clients.service.served_since(kind, self._began_ns):
                     self._served_ns[kind] = time.monotonic_ns()
@@ -109,7 +110,8 @@ class Verifier:
                 break
             kind = min(kinds, key=lambda one: self._attempts[one, node])
             self._attempts[kind, node] += 1
-            if not self._ask(probe, kind) and kind in self._missing_at(node):
+            steered = self._attempts[kind, node] % 4  # an operation may need one of another kind before it
+            if not self._ask(probe, kind if steered else "") and kind in self._missing_at(node):
                 time.sleep(min(max(RETRY_S, BACKOFF * (time.monotonic_ns() - self._began_ns) / SECOND), 1.0))
         probe.relieved = True
         close(probe.connection)
@@ -121,7 +123,7 @@ class Verifier:
         """Send one request, of this kind if the workload can choose. Returns whether it succeeded."""
         clients = self._clients
         with clients.lock:
-            request = clients.workload.next_of(probe.index, clients.methods[kind])
+            request = clients.workload.next_of(probe.index, clients.methods.get(kind, ""))
         if request is None:
             return False
         self.keys.add(request.key)
@@ -144,9 +146,7 @@ class Verifier:
     def _nudge(self) -> None:
         """Some followers learn that an entry is committed only from the next one, so send a read through each node."""
         clients = self._clients
-        reads = [
-            kind for kind in self._served_ns if kind in READS and clients.methods[kind] in clients.workload.weights
-        ]
+        reads = [kind for kind in self._served_ns if kind in READS and clients.workload.weights]
         for place in range(len(clients.numbers)) if reads and clients.workload.can_probe() else ():
             probe = clients.probe_client(place)
             self._ask(probe, reads[0])

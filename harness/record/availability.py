@@ -101,7 +101,13 @@ def by_kind(
         if gaps_ns := [after - before for before, after in pairwise(served_ns)]:
             span_ns = max(span_ns, min(GAPS_PER_WINDOW * median_low(gaps_ns), duration_ns // 20) * WINDOWS_AT_MOST)
     width_ns = window_width_ns(span_ns)
-    return {kind: availability(found, duration_ns, width_ns, until_ns) for kind, found in kinds.items() if found}
+
+    def measure(found: list[tuple[int, int, bool]]) -> Availability:
+        """An outage that outlasts the final heal counts to its end."""
+        served_ns = (ended_ns for _, ended_ns, ok in found if ok and until_ns is not None and ended_ns >= until_ns)
+        return availability(found, duration_ns, width_ns, min(served_ns, default=None))
+
+    return {kind: measure(found) for kind, found in kinds.items() if found}
 
 
 def _window(time_ns: int, width_ns: int, windows: int) -> int:

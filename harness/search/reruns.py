@@ -18,6 +18,7 @@ from harness.errors import HarnessFault, UserError
 from harness.record.results import RERUNS, Reruns, Results, Verdict, read_results
 from harness.record.rows import RecordedRun
 from harness.runs.checking import check_run
+from harness.search.recorded_runner import RecordedRunner
 from harness.search.runner import Runner
 from harness.search.tally import CampaignResult
 from nemesis.plan import Plan, PlanError, load_plan
@@ -29,7 +30,7 @@ BUDGET_S = 30.0
 
 def find_causes(runner: Runner, directory: Path, announce: Callable[[str], None]) -> Results | None:
     """The run's results with the causes in them; None if there are no reruns for this run."""
-    if not runner.deterministic or runner.in_memory or not (directory / "results.json").is_file():
+    if not isinstance(runner, RecordedRunner) or not runner.deterministic or not (directory / "results.json").is_file():
         return None
     if threading.current_thread() is not threading.main_thread():  # backends fork and handle signals
         return None
@@ -62,8 +63,9 @@ def find_causes(runner: Runner, directory: Path, announce: Callable[[str], None]
 def explain_first_failure(runner: Runner, campaign: CampaignResult, announce: Callable[[str], None]) -> None:
     """Find the causes of the campaign's most frequent failure, and put them into its sentence."""
     for cluster in campaign.clusters[:1]:
-        if results := find_causes(runner, directory := Path(cluster.directory), announce):
-            cluster.first = replace(cluster.first, sentence=runner.read(results, directory).sentence)
+        if results := find_causes(runner, Path(cluster.directory), announce):
+            found = (one for check in results.checks for one in check.violations if one.rule == cluster.rule)
+            cluster.first = replace(cluster.first, sentence=next(found).sentence)
             with suppress(OSError):
                 Path(campaign.directory, "campaign.json").write_bytes(
                     msgspec.json.format(msgspec.json.encode(campaign))

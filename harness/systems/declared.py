@@ -9,6 +9,7 @@ from collections.abc import Iterator
 import msgspec
 
 from harness.systems.system import System
+from nemesis.faults import KINDS
 
 NOTE = "checks"
 """The kind of the note that holds it in the record."""
@@ -24,6 +25,7 @@ class Declared(msgspec.Struct, frozen=True, omit_defaults=True):
     expected_errors: str = ""
     checkers: tuple[str, ...] = ()
     digest: bool = False
+    read_only_after: tuple[str, ...] = ()
 
 
 def declared_by(system: System) -> Declared:
@@ -35,6 +37,7 @@ def declared_by(system: System) -> Declared:
         system.expected_errors,
         tuple(checker_name(one) for one in system.checkers),
         type(system).digest is not System.digest,
+        tuple(system.read_only_after),
     )
 
 
@@ -63,6 +66,8 @@ def mistakes(system: System) -> Iterator[str]:
     for attribute in ("expected_errors", "include_code", "exclude_code"):
         if mistake := _pattern_mistake(attribute, getattr(system, attribute)):
             yield f"{attribute} {mistake}"
+    if isinstance(system.read_only_after, str) or not set(system.read_only_after) <= KINDS.keys():
+        yield f'read_only_after must list kinds of fault, such as ("disk_full",), not {system.read_only_after!r}'
     if not isinstance(system.undoes, dict):
         yield 'undoes must be a dict from an action to the one that it undoes, such as {"rejoin": "decommission"}'
     elif unknown := [name for pair in system.undoes.items() for name in pair if not hasattr(system, str(name))]:

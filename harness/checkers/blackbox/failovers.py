@@ -40,12 +40,15 @@ def check(case: Case) -> CheckResult | None:
     ]
     times_ns = [took_ns for old, new in changes if (took_ns := _took_ns(case, old, new)) is not None]
     median_ns = int(statistics.median(times_ns)) if times_ns else None
-    reached = {"failover": len(changes), "restart during catch-up": _crashes_before_serving(case)}
-    stats = {"failovers": len(changes), "median_failover_ns": median_ns, "reached": reached}
-    if not changes:
-        return CheckResult(NAME, Verdict.PASS, f"{NONE}: {_advice(case, leaders[-1])}", (), stats, ABOUT)
     took = "" if median_ns is None else f", a median of {median_ns / 1e9:.2g} s after the fault"
-    return CheckResult(NAME, Verdict.PASS, f"{_counted(len(changes))}{took}", (), stats, ABOUT)
+    summary = f"{_counted(len(changes))}{took}" if changes else f"{NONE}: {_advice(case, leaders[-1])}"
+    return _result(case, summary, len(changes), median_ns)
+
+
+def _result(case: Case, summary: str, failovers: int, median_ns: int | None) -> CheckResult:
+    reached = {"failover": failovers, "restart during catch-up": _crashes_before_serving(case)}
+    stats = {"failovers": failovers, "median_failover_ns": median_ns, "reached": reached}
+    return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)
 
 
 def _without_leader(case: Case) -> CheckResult:
@@ -55,8 +58,6 @@ def _without_leader(case: Case) -> CheckResult:
     stalls_ns = [_stall_ns(run, fault, writes) for fault in outages]
     times_ns = [stall_ns for stall_ns in stalls_ns if stall_ns]
     median_ns = int(statistics.median(times_ns)) if times_ns else None
-    reached = {"failover": len(times_ns), "restart during catch-up": _crashes_before_serving(case)}
-    stats = {"failovers": len(times_ns), "median_failover_ns": median_ns, "reached": reached}
     longest_s = max((one.end_ns - one.start_ns for one in outages), default=0) / 1e9
     if median_ns is not None:
         summary = (
@@ -76,7 +77,7 @@ def _without_leader(case: Case) -> CheckResult:
             f"{NONE}: no write succeeded while a node was away, for up to {longest_s:.3g} s; if the system needs longer, "
             "lengthen the faults or raise failover_s in its file, and if it never fails over, set failover_s = 0"
         )
-    return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)
+    return _result(case, summary, len(times_ns), median_ns)
 
 
 def _stall_ns(run: Recording, fault: InjectedFault, writes: list[Op]) -> int | None:

@@ -22,7 +22,7 @@ from harness.checkers.recording import listed, seconds
 from harness.record.availability import kind_of
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.rows import FaultEvent
-from nemesis.verification import FAILED, PASSED
+from nemesis.verification import FAILED
 
 NAME = "recovery"
 ABOUT = "After the faults, every kind of operation succeeds again and every node is back, within the recovery time."
@@ -52,8 +52,12 @@ def check(case: Case) -> CheckResult:
     stuck = [one for row in verified if row.evidence["outcome"] == FAILED for one in _stuck(case, row)]
     violations = [*_ended(case), *stuck, *_no_progress(case, bound_s), *_lost_nodes(case, bound_s)]
     summary = f"every client was served and every node was back within {bound_s:g} s"
-    if verified and verified[-1].fault < 0 and verified[-1].evidence["outcome"] == PASSED:
-        summary = f"every kind of operation succeeded again, {summary}"
+    final = [row.evidence for row in verified if row.fault < 0]
+    if skipped := [evidence["why"] for evidence in final if "why" in evidence]:
+        summary += f"; not every kind of operation was verified, because {skipped[0]}"
+    elif final:
+        excused = any(row.kind in declared(case).read_only_after for row in case.faults)
+        summary = f"{'reads' if excused else 'every kind of operation'} succeeded again, {summary}"
     return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats)
 
 

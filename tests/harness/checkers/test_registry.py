@@ -385,3 +385,14 @@ def test_a_read_chosen_twice_may_return_what_stood_at_either_place(good: Any, to
     good.operate(5, "write", "again", "c")
     good.complete(read, value=told)
     assert ("witness/answer-differs" not in rules_of(good.case())) is fine
+
+
+@pytest.mark.parametrize("recovers", [False, True])
+def test_reads_alone_are_no_recovery(good: Any, recovers: bool) -> None:
+    for number in range(3):
+        good.complete(good.invoke(8, "write", "k", f"q{number}"), "fail", error="no quorum")
+    good.operate(8, "write" if recovers else "read", "k", "later" if recovers else None)
+    case = good.case()
+    case.deterministic = True
+    case.__dict__["calls"] = [call for call in case.calls if call.process == 8 or call.f == "read"]
+    assert ("liveness/writes-stuck" in {one.rule for one in results_of(case)["liveness"].violations}) != recovers

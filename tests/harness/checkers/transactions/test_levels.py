@@ -165,3 +165,12 @@ def test_a_long_history_with_many_readers_and_writers_in_one_place() -> None:
     judgement = judge(ops)
     assert judgement.weakest_broken is None
     assert sum(map(len, judgement.found.graph.out)) < 10 * many
+
+
+def test_a_read_that_began_before_the_write_it_missed_is_not_called_stale() -> None:
+    steps = (r("x", ()), r("y", (2,)))
+    long_read = Op(2, 2, "txn", None, steps, steps, -1, 9)
+    overlapping = check(History([long_read, *one_by_one([a("x", 1)], [a("y", 2)])], []), MultiRegister())
+    afterwards = check(History(one_by_one([a("x", 1)], [r("x", ())]), []), MultiRegister())
+    assert overlapping.legal is False and "stale" not in overlapping.sentence
+    assert afterwards.legal is False and "stale" in afterwards.sentence
