@@ -6,7 +6,6 @@ import hashlib
 import io
 import os
 import re
-import struct
 import zlib
 from collections import defaultdict
 from collections.abc import Container
@@ -15,7 +14,7 @@ from functools import cache
 from pathlib import Path
 
 import msgspec
-from elftools.common.exceptions import DWARFError, ELFError
+from elftools.common.exceptions import ELFError
 from elftools.elf.elffile import ELFFile
 from elftools.elf.sections import Section
 
@@ -25,8 +24,6 @@ from harness.lines.own_code import GENERIC_NAME, OwnCode
 from harness.lines.symbols import Routine, function_symbols, routines
 from harness.lines.table import EMPTY, Function, Line, LineTable, Outline
 
-UNREADABLE = (ELFError, DWARFError, zlib.error, struct.error, LookupError, ValueError, RuntimeError, AssertionError)
-"""What damaged or unusual binaries make the parsers raise."""
 UNSAFE = re.compile(rb"[\xcc\xcd\x9c]|\x0f[\x05\x31\xa2\x01\x34]|[\x66]?[\xf2\xf3][\x40-\x4f]?[\xa4-\xaf]")
 """Instructions that cannot be single-stepped: traps, pushf, system calls, those that the tracer emulates, and repeated ones."""
 CACHED_FROM_LINES, CACHED_MAX = 1000, 100
@@ -62,7 +59,7 @@ def read_table(file: Path, path: str, root: Path, own: OwnCode, needs_debug: boo
             return msgspec.msgpack.decode(cached.read_bytes(), type=LineTable)
         found = go_routines(elf, image, own)
         table = _assemble(key, name, _native_routines(elf, debug, name, own) if found is None else found, elf, image)
-    except UNREADABLE:
+    except Exception:  # a damaged or unusual binary must still run
         return EMPTY
     if len(table.outline.lines) >= CACHED_FROM_LINES:
         _store(cached, msgspec.msgpack.encode(table))
@@ -72,14 +69,13 @@ def read_table(file: Path, path: str, root: Path, own: OwnCode, needs_debug: boo
 def loader_table(file: Path) -> LineTable:
     """The dynamic loader has one place of interest: the empty function that it calls for debuggers. Raises OSError."""
     image = file.read_bytes()
-    with suppress(*UNREADABLE):
+    with suppress(Exception):
         elf = _Elf(image)
         for name, address, _ in function_symbols(elf, ".dynsym"):
             if name == "_dl_debug_state":
                 offset = next(elf.address_offsets(address))
-                return LineTable(
-                    f"loader {offset} {image[offset]}", EMPTY.outline, {}, {}, {offset: image[offset]}, (offset,)
-                )
+                original = {offset: image[offset]}
+                return LineTable(f"loader {original}", EMPTY.outline, {}, {}, original, (offset,))
     return EMPTY
 
 
@@ -105,7 +101,7 @@ def _native_routines(elf: ELFFile, debug: ELFFile | None, name: str, own: OwnCod
     """With their lines, or else each with one line 0 at its entry."""
     found = routines(elf, debug or elf, name)
     if debug is not None:
-        with suppress(*UNREADABLE):
+        with suppress(Exception):
             dwarf.add_lines(debug, found, cache(own.has_file))
     if not any(routine.lines for routine in found) and own.has_file(name, default=True):
         for routine in found:
@@ -158,7 +154,7 @@ def _authors(found: list[Routine]) -> dict[tuple[str, int], str]:
     for routine in sorted((one for one in found if one.name in starts), key=lambda one: starts[one.name]):
         home, first = starts[routine.name]
         body = sorted(line for line in routine.lines if line[0] == home and line[1] >= first > 0)
-        inliners = {routine.name}.union(*(containers[line] for line in body[:2] if routine.is_entry))
+        inliners = {routine.name}.union(*(containers[line] for line in body[:2]))
         authors |= {line: routine.name for line in body if containers[line] <= inliners}
     return authors
 

@@ -96,11 +96,8 @@ def _own_routines(data: bytes, tables: list[int], count: int, text: int, own: Ow
 def _package(function: str) -> str:
     """go.etcd.io/bbolt for go.etcd.io/bbolt.(*DB).Close. Generated functions such as type:.eq.T are in none."""
     directory, slash, rest = function.rpartition("/")
-    return (
-        ""
-        if re.match(r"(type|go)[.:]+(eq|hash|itab|struct|\()", function)
-        else unquote(directory + slash + rest.partition(".")[0])
-    )
+    generated = re.match(r"(type|go)[.:]+(eq|hash|itab|struct|\()", function)
+    return "" if generated else unquote(directory + slash + rest.partition(".")[0])
 
 
 def _steps(table: memoryview, address: int) -> Iterator[tuple[int, int]]:

@@ -14,6 +14,7 @@ from itertools import pairwise
 from elftools.elf.elffile import ELFFile
 
 _FUNCTION = 2
+_load = cache(ctypes.CDLL)
 _USUAL_FRAME_HEADER = b"\x01\x1b\x03\x3b"
 _RUST_ESCAPES = {"$LT$": "<", "$GT$": ">", "$RF$": "&", "$C$": ",", "$LP$": "(", "$RP$": ")", "$BP$": "*", "..": "::"}
 
@@ -30,7 +31,7 @@ class Routine:
 
 
 def function_symbols(elf: ELFFile, table: str) -> Iterator[tuple[str, int, int]]:
-    """Name, address and size. pyelftools' own iterator takes 30 times as long."""
+    """Name, address and size. pyelftools' own iterator is too slow for large programs."""
     section = elf.get_section_by_name(table)
     if section is not None and section["sh_type"] != "SHT_NOBITS":
         names = elf.get_section(section["sh_link"]).data()
@@ -88,16 +89,12 @@ def _identifiers(symbol: str) -> list[str]:
     return names
 
 
-@cache
-def _cpp_library() -> ctypes.CDLL:
-    return ctypes.CDLL("libstdc++.so.6")
-
-
 def _demangled_cpp(symbol: str) -> str:
-    demangle = _cpp_library()["__cxa_demangle"]
+    library = _load("libstdc++.so.6")
+    demangle = library["__cxa_demangle"]
     demangle.restype = ctypes.POINTER(ctypes.c_char)
     if not (text := demangle(symbol.encode(), None, None, None)):
         return symbol
     name = ctypes.string_at(text).decode(errors="replace")
-    _cpp_library().free(text)
+    library.free(text)
     return name

@@ -230,10 +230,6 @@ class VirtualBackend(WithLoad):
         """What the survey has found since the last call: the time as ``now_ns`` counts it, the node and the site."""
         return [(time_ns - self.started_ns, node, site) for time_ns, node, site in self._code.hits()]
 
-    def code_function(self, site: str) -> str:
-        """The qualified name of the function that contains a site, or ""."""
-        return self._code.function_of(site)
-
     def fault_begins(self) -> None:
         self._code.fault_begins()
 

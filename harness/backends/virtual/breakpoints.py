@@ -32,7 +32,7 @@ class Image:
     """The breakpoints that one binary should have, by their offsets in its file."""
 
     def __init__(self, points: Points) -> None:
-        self.number, self.original, self.loader = points.table, points.original, points.loader
+        self.key, self.original, self.loader = points.table, points.original, points.loader
         self.uncovered = set(points.cover)
         self.watched = points.watch
         self.survey(points.survey)
@@ -59,35 +59,35 @@ class Breakpoints:
         self.ask: Callable[[Binary], Points | None] = lambda binary: None
         """Asks the harness about a binary that the run has not used before."""
         self._known: dict[tuple[str, str, int, int], Image | None] = {}
-        self._images: dict[int, Image] = {}
+        self._images: dict[str, Image] = {}
         self._mappings: WeakKeyDictionary[Process, list[Mapping]] = WeakKeyDictionary()
-        self._covered: list[tuple[int, int]] = []
-        self._surveyed: list[tuple[int, int, int, int]] = []
+        self._covered: list[tuple[str, int]] = []
+        self._surveyed: list[tuple[int, int, str, int]] = []
 
-    # -- for the harness; binaries are named by the numbers of their tables
+    # -- for the harness; binaries are named by the keys of their tables
 
-    def watch(self, watched: dict[int, dict[int, tuple[str, ...]]]) -> None:
+    def watch(self, watched: dict[str, dict[int, tuple[str, ...]]]) -> None:
         """For each binary: offset -> the kinds of event to report there."""
         for process, mapping in self._everywhere():
-            _write(process, mapping, watched[mapping.image.number].keys() - mapping.image.watched.keys())
-        for number, image in self._images.items():
-            image.watched = watched[number]
+            _write(process, mapping, watched[mapping.image.key].keys() - mapping.image.watched.keys())
+        for key, image in self._images.items():
+            image.watched = watched[key]
 
-    def survey(self, offsets: dict[int, list[int]]) -> None:
-        for number, image in self._images.items():
-            image.survey(offsets[number])
+    def survey(self, offsets: dict[str, list[int]]) -> None:
+        for key, image in self._images.items():
+            image.survey(offsets[key])
         self._renew()
 
-    def take_surveyed(self) -> list[tuple[int, int, int, int]]:
+    def take_surveyed(self) -> list[tuple[int, int, str, int]]:
         """Time, node, binary and offset of each hit since the last call."""
         hits, self._surveyed = self._surveyed, []
         return hits
 
-    def take_covered(self, unwanted: dict[int, list[int]]) -> list[tuple[int, int]]:
-        """Binary and offset of each hit since the last call. Coverage of the ``unwanted`` offsets ends."""
-        for number, offsets in unwanted.items():
-            self._images[number].uncovered.difference_update(offsets)
-        if any(unwanted.values()):
+    def take_covered(self, wanted: dict[str, list[int]]) -> list[tuple[str, int]]:
+        """Binary and offset of each hit since the last call. From now on, only the ``wanted`` offsets need coverage."""
+        for key, offsets in wanted.items():
+            self._images[key].uncovered.intersection_update(offsets)
+        if wanted:
             self._renew()
         hits, self._covered = self._covered, []
         return hits
@@ -120,16 +120,12 @@ class Breakpoints:
         thread.store_registers()
         if offset in image.unsurveyed[node]:
             image.unsurveyed[node].remove(offset)
-            self._surveyed.append((scheduler.now, node, image.number, offset))
+            self._surveyed.append((scheduler.now, node, image.key, offset))
         if offset in image.uncovered:
             image.uncovered.remove(offset)
-            self._covered.append((image.number, offset))
-            for other, same in self._everywhere():
-                if (
-                    same.image is image
-                    and offset not in image.watched
-                    and offset not in image.unsurveyed[other.machine.number]
-                ):
+            self._covered.append((image.key, offset))
+            for other, same in self._everywhere() if offset not in image.watched else ():
+                if same.image is image and offset not in image.unsurveyed[other.machine.number]:
                     _write(other, same, (), (offset,))
         if offset in image.loader:
             self._plant_new(process)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from functools import lru_cache
 from pathlib import Path
@@ -29,6 +29,7 @@ TABLES_MAX = 200
 _NOTHING = Coverage()
 _KNOWN: ContextVar[Coverage | None] = ContextVar("known_coverage", default=_NOTHING)
 _tables: dict[object, LineTable | None] = {}
+_offsets = lru_cache(maxsize=4096)(LineTable.offsets)
 
 
 @contextmanager
@@ -48,11 +49,10 @@ class CodeSites:
         self._own, self._call, self._known = own, call, _KNOWN.get()
         self.reading = False
         """A line table is being read, which can take long."""
-        self._tables: list[LineTable] = []
+        self._tables: dict[str, LineTable] = {}
         self._watched: frozenset[str] = frozenset()
         self._skip: frozenset[str] | None = None
-        self._surveyed: set[tuple[int, str]] = set()
-        self._before_faults: list[tuple[int, int]] | None = None
+        self._before_faults: list[tuple[str, int]] | None = None
 
     def answer(self, binary: Binary, tracer_root: Path) -> Points | None:
         key = (self._own, binary.path, binary.program, binary.size, binary.changed_ns)
@@ -60,25 +60,20 @@ class CodeSites:
             if len(_tables) >= TABLES_MAX:
                 _tables.clear()
             self.reading = True
-            try:
-                _tables[key] = _read(binary, tracer_root, self._own)
-            finally:
-                self.reading = False
+            _tables[key] = _read(binary, tracer_root, self._own)
+            self.reading = False
         if (table := _tables[key]) is None:
             return None
-        number = next(
-            (number for number, other in enumerate(self._tables) if other.key == table.key), len(self._tables)
-        )
-        self._tables[number : number + 1] = [table]
-        cover = [] if self._known is None else _offsets_except(table, self._known_lines(table))
-        return Points(number, table.original, table.loader, cover, self._to_survey(table), self._to_watch(table))
+        self._tables[table.key] = table
+        wanted = self._to_cover(table), self._to_survey(table), self._to_watch(table)
+        return Points(table.key, table.original, table.loader, *wanted)
 
     # -- events
 
     def watch(self, kinds: Iterable[str]) -> None:
         if (watched := frozenset(kind for kind in kinds if kind.startswith(CODE))) != self._watched:
             self._watched = watched
-            self._call("breakpoints.watch", dict(enumerate(map(self._to_watch, self._tables))))
+            self._call("breakpoints.watch", {key: self._to_watch(table) for key, table in self._tables.items()})
 
     def _to_watch(self, table: LineTable) -> dict[int, tuple[str, ...]]:
         kinds: dict[int, tuple[str, ...]] = {}
@@ -91,27 +86,17 @@ class CodeSites:
         """Raises UserError if a fault that the user wrote waits for a line that the running programs do not have."""
         if any(fault.kind == "upgrade" for fault in plan.faults):
             return  # it may be in a program that has not started yet
+        tables = list(self._tables.values())
         for index, fault in enumerate(plan.faults):
             for field, kind in (("trigger", event_of(fault.trigger)), ("until", event_of(fault.until))):
-                if not fault.scenario and kind.startswith(CODE) and (why := site_mistake(kind, self._tables)):
+                if not fault.scenario and kind.startswith(CODE) and (why := site_mistake(kind, tables)):
                     raise UserError(f"faults[{index}].{field}: {why}")
-
-    def function_of(self, site: str) -> str:
-        for table in self._tables:
-            for offset in _offsets(table, site):
-                lines = [table.outline.lines[line] for line in table.lines_at.get(offset, ())]
-                function = next(
-                    (one.function for one in lines if site.endswith(f":{one.number}")), table.entries.get(offset)
-                )
-                return "" if function is None else table.outline.functions[function].name
-        return ""
 
     # -- survey
 
     def survey(self, skip: Collection[str] | None) -> None:
         self._skip = None if skip is None else frozenset(skip)
-        self._surveyed.clear()
-        self._call("breakpoints.survey", dict(enumerate(map(self._to_survey, self._tables))))
+        self._call("breakpoints.survey", {key: self._to_survey(table) for key, table in self._tables.items()})
 
     def _to_survey(self, table: LineTable) -> list[int]:
         if self._skip is None:
@@ -119,41 +104,36 @@ class CodeSites:
         return _offsets_except(table, {line for line, site in enumerate(table.sites) if site in self._skip})
 
     def hits(self) -> list[tuple[int, int, str]]:
-        found = []
-        for time_ns, node, number, offset in self._call("breakpoints.take_surveyed"):
-            table = self._tables[number]
-            for site in (table.sites[line] for line in table.lines_at[offset]):
-                if (node, site) not in self._surveyed and site not in (self._skip or ()):
-                    self._surveyed.add((node, site))
-                    found.append((time_ns, node, site))
-        return found
+        return [
+            (time_ns, node, site)
+            for time_ns, node, key, offset in self._call("breakpoints.take_surveyed")
+            for line in self._tables[key].lines_at[offset]
+            if (site := self._tables[key].sites[line]) not in (self._skip or ())
+        ]
 
     # -- coverage
 
-    def _known_lines(self, table: LineTable) -> set[int]:
+    def _to_cover(self, table: LineTable) -> list[int]:
         """Before the first fault, a line that has so far run only under faults is still news."""
-        if self._known is None or (known := self._known.programs.get(table.key)) is None:
-            return set()
-        return from_bits(known.without_faults if self._before_faults is None else known.reached)
+        if self._known is None:
+            return []
+        known = self._known.programs.get(table.key, ProgramCoverage(b""))
+        return _offsets_except(table, from_bits(known.without_faults if self._before_faults is None else known.reached))
 
     def fault_begins(self) -> None:
         if self._before_faults is None:
             self._before_faults = []
-            unwanted = {
-                number: [offset for offset, lines in table.lines_at.items() if known.issuperset(lines)]
-                for number, table in enumerate(self._tables)
-                if (known := self._known_lines(table))
-            }
-            self._before_faults = self._call("breakpoints.take_covered", unwanted)
+            wanted = {key: self._to_cover(table) for key, table in self._tables.items()}
+            self._before_faults = self._call("breakpoints.take_covered", wanted)
 
     def write_coverage(self, directory: Path) -> None:
-        if self._known is None or not any(table.lines_at for table in self._tables):
+        if self._known is None or not any(table.lines_at for table in self._tables.values()):
             return
         late = self._call("breakpoints.take_covered", {})
         early = late if self._before_faults is None else self._before_faults
         programs = {
-            table.key: ProgramCoverage(_packed(table), _bits(table, number, early + late), _bits(table, number, early))
-            for number, table in enumerate(self._tables)
+            key: ProgramCoverage(_packed(table), _bits(table, early + late), _bits(table, early))
+            for key, table in self._tables.items()
             if table.lines_at
         }
         partial = any(key in self._known.programs for key in programs)
@@ -168,21 +148,14 @@ def _read(binary: Binary, tracer_root: Path, own: OwnCode) -> LineTable | None:
         return None
     from harness.lines import binaries  # slow to import, and not needed for interpreters
 
-    try:
+    with suppress(OSError):  # a program may be executable and yet not readable
         if binary.path == binary.program:
             return binaries.read_table(file, binary.path, root, own) if own.has_program(program) else EMPTY
         if re.match(r"ld-.*\.so", Path(binary.path).name):
             return binaries.loader_table(file)
         if (wanted := own.has_library(binary.path, program)) is not False:
             return binaries.read_table(file, binary.path, root, own, needs_debug=wanted is None)
-    except OSError:
-        pass  # a program may be executable and yet not readable
     return None
-
-
-@lru_cache(maxsize=4096)
-def _offsets(table: LineTable, kind: str) -> list[int]:
-    return table.offsets(kind)
 
 
 @lru_cache(maxsize=16)
@@ -194,6 +167,6 @@ def _offsets_except(table: LineTable, skipped: set[int]) -> list[int]:
     return [offset for offset, lines in table.lines_at.items() if not skipped.issuperset(lines)]
 
 
-def _bits(table: LineTable, number: int, hits: list[tuple[int, int]]) -> bytes:
-    lines = (line for hit, offset in hits if hit == number for line in table.lines_at[offset])
+def _bits(table: LineTable, hits: list[tuple[str, int]]) -> bytes:
+    lines = (line for key, offset in hits if key == table.key for line in table.lines_at[offset])
     return to_bits(lines, len(table.outline.lines))

@@ -79,7 +79,7 @@ class Binary(NamedTuple):
 class Points(NamedTuple):
     """Where a binary may get breakpoints, and where it needs them now, as offsets in its file."""
 
-    table: int
+    table: str
     original: dict[int, int]
     loader: tuple[int, ...]
     cover: list[int]

@@ -39,7 +39,6 @@ class Client:
 
 class Counter(System):
     nodes = 1
-    log_events = {{"value": "value"}}
     agreement = {{"increment": r"value (?P<key>\\d+) by (?P<value>\\d+)"}} if {checked} else {{}}
     def command(self, node, cluster):
         return ["sh", "-c", "mkdir -p data && exec {program}"]
@@ -102,7 +101,7 @@ def test_a_stall_exposes_a_race_and_its_evidence_names_the_line(run):
 
 def test_a_stalled_node_can_be_killed_and_its_restart_has_breakpoints(run):
     kill = {"kind": "kill", "target": "all", "at": "100ms", "duration": "50ms"}
-    result = run(stall("2nd said:value"), kill, stall("function:recover", "10ms"))
+    result = run(stall("2nd log:value *"), kill, stall("function:recover", "10ms"))
     assert not broken(result) and [one.landed for one in result.results.faults] == [True, True, True]
     coverage = read_coverage(result.directory)
     assert line("RECOVER") in reached(coverage) - reached(coverage, "without_faults")
@@ -177,4 +176,4 @@ def test_lines_of_a_loaded_library_are_reached_in_forked_processes(cluster, tmp_
     code.watch([])
     code.survey([])
     assert cluster.finish(0) == cluster.finish(1) == ["own trap"]
-    assert len(surveyed()) == 4 and code.function_of(site) == "vote"
+    assert len(surveyed()) == 4
