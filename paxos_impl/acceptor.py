@@ -345,9 +345,9 @@ class Acceptor(Grants):
                 self.recover_promise(record)
         self.voted = self.promised  # an upper bound, since compacted votes are not in the log
         if not self.context.forgot:
-            self.tell_recovered()
+            self.trace_recovered()
 
-    def tell_recovered(self) -> None:
+    def trace_recovered(self) -> None:
         """Trace the recovered promise and votes."""
         votes = [(slot, vote[0]) for slot, vote in sorted(self.votes.items())]
         self.trace("recovered", self.promised, self.floor, None, votes)

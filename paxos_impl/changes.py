@@ -124,7 +124,7 @@ class Changes(Leases):
             return BUSY, "another change is not in force yet"
         if self.would_undo(members.after(change)):
             return BUSY, "another operator still waits for the opposite"
-        why = self.why_not(change, members.after(change))
+        why = self.reason_to_wait(change, members.after(change))
         if why:
             return BUSY, why
         if NO_BEAT < self.beat_of.get(change.add, NO_BEAT) <= self.beat_before(message):  # it may have a new disk since
@@ -175,7 +175,7 @@ class Changes(Leases):
         applied, _ = self.local.progress()
         return applied >= self.last_open
 
-    def why_not(self, change: Change, members: Membership) -> str:
+    def reason_to_wait(self, change: Change, members: Membership) -> str:
         """Why the change must wait to keep the cluster available, or ""."""
         if change.add >= 0 and not self.has_caught_up(change.add):
             return f"{self.config.names[change.add]} has not caught up"

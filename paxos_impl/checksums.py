@@ -48,7 +48,7 @@ class Checksums(SnapshotTransfer):
         self.summed_at = 0
         """The applied slot when the last checksum was finished."""
         self.sum_began_ns = 0
-        self.stood_at = 0
+        self.applied_when_asked = 0
         """The applied slot when the peers were last asked for their checksums."""
         self.told: dict[int, dict[int, int]] = {}
         """Slot -> learner -> checksum of its state after that slot."""
@@ -97,7 +97,7 @@ class Checksums(SnapshotTransfer):
     def is_needed_for(self, slot: int) -> bool:
         """Whether to abandon the running checksum for this one, because peers in doubt may be waiting for it. A member that
         has lost its memory could not lead in their place, so it does not wait for two differing checksums."""
-        cannot_lead = self.context.forgot and self.node in self.judges()
+        cannot_lead = self.context.forgot and self.node in self.checksum_voters()
         return len(set(self.told.get(slot, {}).values())) > (0 if cannot_lead else 1)
 
     def begin_checksum(self) -> None:
@@ -160,10 +160,10 @@ class Checksums(SnapshotTransfer):
         if message.asks and self.node in told:
             self.send(source, StateChecksum(message.slot, told[self.node]))
         elif message.asks:
-            self.make_up_for(message.slot)
+            self.compute_skipped_checksum(message.slot)
         self.compare(message.slot)
 
-    def make_up_for(self, slot: int) -> None:
+    def compute_skipped_checksum(self, slot: int) -> None:
         """A peer asks for a checksum that was skipped here: compute it if the state is still at that slot. A learner in
         doubt may have no leader, so it also learns from the request that the slot is chosen."""
         if slot == self.applied and self.summing is None and not self.damaged:
@@ -189,11 +189,11 @@ class Checksums(SnapshotTransfer):
 
     def agreed_by_majority(self, told: Mapping[int, int]) -> int | None:
         """The checksum of a majority of all learners, not just of those that have answered; None if there is none yet."""
-        judges = self.judges()
-        told_by_judges = Counter(checksum for learner, checksum in told.items() if learner in judges)
-        return next((one for one, count in told_by_judges.items() if count > len(judges) // 2), None)
+        voters = self.checksum_voters()
+        counts = Counter(checksum for learner, checksum in told.items() if learner in voters)
+        return next((one for one, count in counts.items() if count > len(voters) // 2), None)
 
-    def judges(self) -> Collection[int]:
+    def checksum_voters(self) -> Collection[int]:
         """The learners whose majority counts: the current members, because a removed node may never return. In the classic
         deployment, all learners."""
         return self.machine.members.latest if self.config.collapsed else self.config.learners
@@ -212,7 +212,7 @@ class Checksums(SnapshotTransfer):
             if learner not in told:
                 self.send(learner, StateChecksum(self.undecided, told[self.node], asks=True))
         self.set_timer("compare", self.config.election_timeout_ns)
-        stands_still, self.stood_at = self.stood_at == self.applied, self.applied
+        stands_still, self.applied_when_asked = self.applied_when_asked == self.applied, self.applied
         if self.doubted and stands_still and self.applied > self.undecided and self.summing is None:
             self.begin_checksum()
 
@@ -241,11 +241,11 @@ class Checksums(SnapshotTransfer):
         """A checksum of the state after this slot is about to be computed."""
         return slot == self.decree_slot and self.summing is None and not (self.damaged or self.recovering)
 
-    def is_worth_it(self, slot: int) -> bool:
+    def is_large_snapshot_due(self, slot: int) -> bool:
         """Decrees are unevenly spaced and may always miss this process's turn, so it waits at most one round."""
         outgrown = self.config.checksum_every and self.grown_bytes() >= len(self.snapshot_data)
         self.turns_waited = self.turns_waited + 1 if outgrown else 0
-        return super().is_worth_it(slot) or self.turns_waited >= len(self.config.learners)
+        return super().is_large_snapshot_due(slot) or self.turns_waited >= len(self.config.learners)
 
     def take_snapshot(self) -> None:
         self.turns_waited = 0

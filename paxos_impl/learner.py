@@ -71,7 +71,7 @@ class Learner(Checksums):
             StateChecksum: self.on_state_checksum,
         }
         self.on_timer("catch_up", self.on_catch_up_due)
-        self.on_timer("position", self.tell_position)
+        self.on_timer("position", self.report_position)
 
     # -- learning -----------------------------------------------------------------------------------------------------
 
@@ -87,9 +87,9 @@ class Learner(Checksums):
         if not self.config.collapsed:
             self.send(source, HeartbeatReply(message.ballot, message.beat, self.applied, self.durable_slot))
             if "position" not in self.context.timers:
-                self.tell_position()
+                self.report_position()
 
-    def tell_position(self) -> None:
+    def report_position(self) -> None:
         """With separate roles and a large state, report the applied slot, so that the next phase 1 can skip up to it."""
         if self.is_large():
             for proposer in self.config.proposers:
@@ -236,9 +236,9 @@ class Learner(Checksums):
         if self.learned > before:
             self.news_ns = self.context.now_ns
             if self.learned < self.known_commit:
-                self.go_on_asking(source, message)
+                self.request_more_values(source, message)
 
-    def go_on_asking(self, source: int, message: Learn) -> None:
+    def request_more_values(self, source: int, message: Learn) -> None:
         """Send the next request once all pages of this one have arrived. A lost page is requested again after a timeout."""
         self.pages_came += 1
         if self.pages_came >= self.config.pages_at_once or message.slot + len(message.values) > message.commit:

@@ -80,7 +80,7 @@ class LearnerWatch(OwnDecrees):
         durable = sorted((self.learner_durable.get(learner, 0) for learner in self.config.learners), reverse=True)
         return durable[len(self.config.learners) // 2]
 
-    def count_without_the_gone(self) -> None:
+    def count_stable_of_reachable(self) -> None:
         """Called with each heartbeat. ``count_stable`` scans all kept values, so it is skipped if nothing would change."""
         stable = self.stable_without_the_gone()
         if stable > self.stable or self.stable > self.commit:

@@ -105,7 +105,7 @@ class OwnDecrees(Changes):
         if self.may_lead():
             super().answer_reads()
 
-    def heed_state(self) -> None:
+    def step_down_if_unsound(self) -> None:
         """Step down if the state has been found damaged or is in doubt."""
         if self.state != FOLLOWING and not self.may_lead():
             self.step_down("its state is damaged, or may be")

@@ -131,8 +131,8 @@ class Proposer(LearnerWatch):
         since, told = self.ballot, self.first_slot
         if acceptor in self.answers:
             told = told_up_to(self.answers[acceptor].pages, told)
-        elif acceptor in self.told_before:
-            since, told = self.told_before[acceptor].ballot, self.told_before[acceptor].told
+        elif acceptor in self.earlier_pages:
+            since, told = self.earlier_pages[acceptor].ballot, self.earlier_pages[acceptor].told
         if told <= self.first_slot:
             return Prepare(self.ballot, self.first_slot)
         return Prepare(self.ballot, self.first_slot, since, told)
@@ -142,17 +142,17 @@ class Proposer(LearnerWatch):
             return
         if self.config.by_decree:
             self.note_incarnation(source)
-        self.go_on_from(source, message)
+        self.add_promise_page(source, message)
         self.promises.add(source, message)
         if self.has_promises():
             self.become_leader()
         elif not message.last:
             self.ask_for_more(source)
 
-    def go_on_from(self, source: int, message: Promise) -> None:
+    def add_promise_page(self, source: int, message: Promise) -> None:
         """Reuse what the acceptor reported at an earlier ballot, if it confirms that this still holds."""
         answers = self.answers.setdefault(source, Answers())
-        before = self.told_before.pop(source, None)
+        before = self.earlier_pages.pop(source, None)
         if before is not None and self.still_holds(before, message):
             for page in before.at(self.ballot):
                 answers.pages.append(page)
@@ -186,7 +186,7 @@ class Proposer(LearnerWatch):
         self.failures = 0
         self.clear_timer("election")
         self.answers = {}
-        self.told_before = {}
+        self.earlier_pages = {}
         self.heard_ns = dict.fromkeys(self.promise_quorum(), self.context.now_ns)
         self.learner_heard_ns = dict.fromkeys(self.config.learners, self.context.now_ns)
         self.heed_floors(self.promises.floors)
@@ -325,7 +325,7 @@ class Proposer(LearnerWatch):
             self.next_slot += 1
             self.propose(slot, self.next_batch())
         if self.config.by_decree and not self.inherited and not self.queue:
-            self.fill_up()
+            self.fill_to_new_members()
 
     def has_room(self) -> bool:
         """Limit the bytes in flight, or the acceptors would be busy for so long that the leader considers them dead."""
@@ -334,7 +334,7 @@ class Proposer(LearnerWatch):
             size += proposal.size_bytes
         return size < FLIGHT_BYTES
 
-    def fill_up(self) -> None:
+    def fill_to_new_members(self) -> None:
         """Propose no-ops up to the first slot of the new membership, so that it takes effect even without client commands."""
         while self.next_slot < self.local.members().last_change and self.may_begin(self.next_slot):
             self.next_slot += 1
@@ -480,7 +480,7 @@ class Proposer(LearnerWatch):
     def send_heartbeat(self) -> None:
         self.begin_beat()
         if not self.config.collapsed:
-            self.count_without_the_gone()
+            self.count_stable_of_reachable()
         message = Heartbeat(self.ballot, self.beat, self.commit_index(), self.stable)
         for agent in range(len(self.config.names)):
             self.send(agent, message)
@@ -493,7 +493,7 @@ class Proposer(LearnerWatch):
 
     def on_heartbeat(self, source: int, message: Heartbeat) -> None:
         self.follow(message.ballot)
-        self.told_before = {}
+        self.earlier_pages = {}
         self.note_stable(message.stable)
 
     # -- giving up ----------------------------------------------------------------------------------------------------
@@ -506,7 +506,7 @@ class Proposer(LearnerWatch):
         self.context.discard(self.decided, BEHIND_ALL)
         for source, answers in self.answers.items():
             told = told_up_to(answers.pages, self.first_slot)
-            self.told_before[source] = ToldBefore(self.ballot, answers.pages, told)
+            self.earlier_pages[source] = ToldBefore(self.ballot, answers.pages, told)
         self.answers = {}
 
     # -- recovery -----------------------------------------------------------------------------------------------------

@@ -27,7 +27,7 @@ class Quorums(Election):
         self.promises = promises
         self.answers: dict[int, Answers] = {}
         """The promise pages of the current ballot, by acceptor."""
-        self.told_before: dict[int, ToldBefore] = {}
+        self.earlier_pages: dict[int, ToldBefore] = {}
         """Acceptor -> its pages for the last ballot that it answered. Cleared when any node leads."""
         self.promised_in: dict[int, int] = {}
         """Acceptor -> the incarnation in which it gave its latest promise. Only if members may change."""
@@ -81,7 +81,7 @@ class Quorums(Election):
             self.promised_in[source] = incarnation
             self.promises.forget(source)
             self.answers.pop(source, None)
-            self.told_before.pop(source, None)
+            self.earlier_pages.pop(source, None)
 
     # -- votes --------------------------------------------------------------------------------------------------------
 

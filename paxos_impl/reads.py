@@ -58,7 +58,7 @@ class Reads(Requests):
         """Acceptor -> the latest heartbeat of this ballot that it has answered."""
         self.slot_voted: dict[int, int] = {}
         """Acceptor -> the highest slot in which it has voted at this ballot."""
-        self.said_in: dict[int, int] = {}
+        self.answered_in: dict[int, int] = {}
         """Acceptor -> the incarnation that sent its latest answer or vote."""
 
     # -- a read comes -------------------------------------------------------------------------------------------------
@@ -107,12 +107,12 @@ class Reads(Requests):
         """An answer proves that the acceptor had promised no higher ballot when that heartbeat was sent. Late answers add
         nothing."""
         self.beat_answered[source] = max(beat, self.beat_answered.get(source, 0))
-        self.said_in[source] = self.local.incarnation_of(source)
+        self.answered_in[source] = self.local.incarnation_of(source)
 
     def note_vote(self, source: int, message: Accepted) -> None:
         """A vote in this ballot counts like the answer to a heartbeat sent with the proposal."""
         self.slot_voted[source] = max(message.slot, self.slot_voted.get(source, 0))
-        self.said_in[source] = self.local.incarnation_of(source)
+        self.answered_in[source] = self.local.incarnation_of(source)
 
     def has_led_since(self, read: WaitingRead) -> bool:
         """A quorum has followed this ballot since the read arrived, so no other leader had chosen anything by then
@@ -135,7 +135,9 @@ class Reads(Requests):
         members = self.local.members().at(max(slot, self.local.progress()[0] + 1))
         if not self.promised_by(members):
             return False
-        return self.is_quorum_among(members, [one for one in nodes if self.is_member(one, self.said_in[one], members)])
+        return self.is_quorum_among(
+            members, [one for one in nodes if self.is_member(one, self.answered_in[one], members)]
+        )
 
     # -- answers ------------------------------------------------------------------------------------------------------
 

@@ -101,7 +101,7 @@ class Replica(Agent, LocalRoles):
 
     def flush(self) -> None:
         if self.config.checksum_every:
-            self.proposer.heed_state()
+            self.proposer.step_down_if_unsound()
         if self.config.by_decree:
             if self.context.forgot:
                 self.rejoin()
@@ -186,7 +186,7 @@ class Replica(Agent, LocalRoles):
         self.context.log.sync_names()
         self.context.forgot, self.context.votes_from = "", slot
         self.trace("rejoined", None, slot, None, marker.since)
-        self.acceptor.tell_recovered()
+        self.acceptor.trace_recovered()
         self.proposer.begin_as_new_member()
 
     def knows_all_before(self, slot: int) -> bool:

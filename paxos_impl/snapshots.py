@@ -72,7 +72,7 @@ class Snapshots(Applier):
             self.applied_bytes += value_bytes(self.decided[slot])
         if self.recovering and self.is_large():
             return  # its checkpoint would hold the rest of the log that is being read
-        due = self.wants_snapshot(slot) and (not self.is_large() or self.is_worth_it(slot))
+        due = self.wants_snapshot(slot) and (not self.is_large() or self.is_large_snapshot_due(slot))
         if self.image is None and (due or (self.logged_bytes() >= LONGEST_LOG_BYTES and self.is_log_too_long())):
             self.take_snapshot()
 
@@ -91,7 +91,7 @@ class Snapshots(Applier):
         """Whether the state may be too large to encode in one step."""
         return self.most_state_bytes() > LARGE_BYTES
 
-    def is_worth_it(self, slot: int) -> bool:
+    def is_large_snapshot_due(self, slot: int) -> bool:
         """Snapshot a large state when the log has outgrown the last snapshot. The processes take turns by slot."""
         grown = self.grown_bytes()
         turn = slot // self.slots_apart() % len(self.config.learners)

@@ -124,9 +124,9 @@ def add_old_member(owner: type[Any], old: str, new: str) -> None:
 
     def forward_override(subclass: type[Any], /, **options: Any) -> None:
         (previous.__get__(None, subclass) if previous else super(owner, subclass).__init_subclass__)(**options)
-        nearest = next(vars(base) for base in subclass.__mro__ if old in vars(base) or new in vars(base))
-        if new not in nearest and not isinstance(nearest[old], _RenamedMember):
-            setattr(subclass, new, nearest[old])
+        nearest = next(base for base in subclass.__mro__ if old in vars(base) or new in vars(base))
+        if nearest is not owner and new not in vars(nearest):
+            setattr(subclass, new, _Override(nearest, old))
 
     owner.__init_subclass__ = classmethod(forward_override)  # type: ignore[assignment]
 
@@ -137,6 +137,17 @@ class _OldMethod:
 
     def __get__(self, instance: object, owner: type) -> Any:
         return _resolve(self._function).__get__(instance, owner)
+
+
+class _Override:
+    """Looks the override up on each use, so that patching it still has an effect."""
+
+    def __init__(self, owner: type, old: str) -> None:
+        self._owner, self._old = owner, old
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        member = vars(self._owner)[self._old]
+        return member.__get__(instance, owner) if hasattr(member, "__get__") else member
 
 
 class _RenamedMember:

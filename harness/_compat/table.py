@@ -208,5 +208,19 @@ MEMBERS = {
         "Agent.household": "local",
         "Context.next_deadline_ns": "harness._compat.retired:next_deadline_ns",
     },
+    "paxos_impl.own_decrees": {"OwnDecrees.heed_state": "step_down_if_unsound"},
+    "paxos_impl.proposer": {"Proposer.go_on_from": "add_promise_page", "Proposer.fill_up": "fill_to_new_members"},
+    "paxos_impl.learner": {"Learner.go_on_asking": "request_more_values", "Learner.tell_position": "report_position"},
+    "paxos_impl.checksums": {
+        "Checksums.make_up_for": "compute_skipped_checksum",
+        "Checksums.judges": "checksum_voters",
+        "Checksums.stood_at": "applied_when_asked",
+    },
+    "paxos_impl.learner_watch": {"LearnerWatch.count_without_the_gone": "count_stable_of_reachable"},
+    "paxos_impl.snapshots": {"Snapshots.is_worth_it": "is_large_snapshot_due"},
+    "paxos_impl.acceptor": {"Acceptor.tell_recovered": "trace_recovered"},
+    "paxos_impl.quorums": {"Quorums.told_before": "earlier_pages"},
+    "paxos_impl.reads": {"Reads.said_in": "answered_in"},
+    "paxos_impl.changes": {"Changes.why_not": "reason_to_wait"},
 }
 """Current module -> ``Class.old_member`` -> the new member, or ``module:function`` for a method that only old callers use."""

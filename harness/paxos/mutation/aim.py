@@ -28,19 +28,22 @@ MODULES = {
 """Strategy -> modules of ``paxos_impl`` whose methods need it."""
 METHODS = {
     "members": (
-        "counts_vote", "heed_members", "resign", "fill_up", "knows_as_removed", "ask_for_news", "may_try", "voters",
+        "counts_vote", "heed_members", "resign", "fill_to_new_members", "knows_as_removed", "ask_for_news", "may_try", "voters",
         "has_pre_votes", "electors", "log_change",
     ),
     "forgetful": (
         "may_answer", "may_stand", "may_vote_in", "may_confirm", "floor_to_report", "knows_all_before", "rejoin", "on_join",
         "on_join_due", "admit", "first_slot_of", "is_member", "note_incarnation", "begin_as_new_member",
     ),
-    "checksums": ("checksum_of", "checksum_of_rest", "clear", "is_checksum_due", "may_lead", "heed_state", "withdraw_answers"),
+    "checksums": (
+        "checksum_of", "checksum_of_rest", "clear", "is_checksum_due", "may_lead", "step_down_if_unsound", "withdraw_answers",
+    ),
     "epochs": ("begin_epoch", "epoch_has_begun", "bind"),
-    "second_try": ("holds_since", "still_holds", "go_on_from", "prepare_for"),
-    "long_promise": ("is_same_promise", "go_on_from", "prepare_for", "ask_for_more"),
+    "second_try": ("holds_since", "still_holds", "add_promise_page", "prepare_for"),
+    "long_promise": ("is_same_promise", "add_promise_page", "prepare_for", "ask_for_more"),
     "heavy": (
-        "is_large", "is_worth_it", "on_piece_due", "_write_piece", "has_room", "tell_position", "applied_by_a_learner",
+        "is_large", "is_large_snapshot_due", "on_piece_due", "_write_piece", "has_room", "report_position",
+        "applied_by_a_learner",
         "left_out_too_much", "stable_without_the_gone", "forget_long_results", "freeze", "thaw", "reads_frozen_entries",
         "on_snapshot_taken", "fetch_pages", "send_page",
     ),
@@ -50,7 +53,7 @@ METHODS = {
 """Strategy -> methods that need it, in any module."""
 USED = {
     "heavy": ("FORGOTTEN", "forget_long_results", "size_bytes", "batch_bytes", "is_large", "freeze", "thaw"),
-    "second_try": ("voted", "told_before"),
+    "second_try": ("voted", "earlier_pages", "told_before"),
     "long_promise": ("floors",),
     "reads": ("leased_until_ns", "leased_from_ns"),
     "epochs": ("is_outdated", "epoch"),
