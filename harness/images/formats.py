@@ -44,11 +44,7 @@ class Source(NamedTuple):
 
 def has_manifest(path: Path) -> bool:
     """Whether the path is an archive or a layout, and not a root directory."""
-    return path.is_file() or (path / "oci-layout").is_file() or _is_extracted_archive(path)
-
-
-def _is_extracted_archive(path: Path) -> bool:
-    return (path / "manifest.json").is_file() and (path / "repositories").is_file()
+    return path.is_file() or (path / "oci-layout").is_file()
 
 
 @contextmanager

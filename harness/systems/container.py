@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import os
 import posixpath
+import sys
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import cache
 from pathlib import Path, PurePosixPath
 
-from harness.images.cache import Unpacked, cached, obtain
+from harness.images.cache import Unpacked, cached, local_image, obtain
 from harness.images.layers import ImageError, resolve_in
 from harness.images.root import Root
 from harness.systems.find import folder_of
@@ -24,7 +26,18 @@ RESERVED = ("/proc", "/sys", "/dev", "/tmp/torture", "/run/torture")
 
 def image_digests(used: SystemUsed, system: System) -> dict[str, str]:
     """Image name -> digest. Afterwards all of them are in the cache. Raises ImageError."""
-    return {image.name: _unpacked(image.name, used.images, system).digest for image in images_of(system).values()}
+    digests = {image.name: _unpacked(image.name, used.images, system).digest for image in images_of(system).values()}
+    for name, digest in used.images.items():
+        _note_change(name, folder_of(system), digest)
+    return digests
+
+
+@cache
+def _note_change(name: str, folder: Path, digest: str) -> None:
+    with suppress(ImageError):
+        if local_image(name, folder) and obtain(name, folder).digest != digest:
+            advice = "to run the current one, use `torture run --plan PLAN --system FILE`"
+            print(f"note: {name} has changed; the plan runs its own image, from the cache; {advice}", file=sys.stderr)
 
 
 def _unpacked(name: str, digests: dict[str, str], system: System) -> Unpacked:
@@ -45,11 +58,8 @@ def hostnames(system: System, node: Node) -> tuple[str, ...]:
 
 def containers(plan: Plan, system: System, cluster: Cluster) -> dict[str, Container]:
     """By node name, for the nodes that run in an image. Raises ImageError."""
-    digests, nodes = (
-        plan.system.images if plan.system else {},
-        [one for one in cluster.nodes if one.role in images_of(system)],
-    )
-    return {node.name: Container(digests, system, node, cluster) for node in nodes}
+    digests, roles = plan.system.images if plan.system else {}, images_of(system)
+    return {node.name: Container(digests, system, node, cluster) for node in cluster.nodes if node.role in roles}
 
 
 class Container:
@@ -62,6 +72,8 @@ class Container:
         self._cmd = tuple((image.cmd if image.cmd is not None or own_entrypoint else config.cmd) or ())
         self.user, self.group, home = self._account(image.user or config.user or "0")
         shared = {name for other in cluster.nodes if other != node for name in hostnames(system, other)}
+        if taken := shared & {node.name}:
+            raise ImageError(f"the host name {taken.pop()} belongs to another node; reorder `roles`, or rename it")
         hostname = next((name for name in image.hostnames[:1] if name not in shared), node.name)
         self.environment = {"PATH": DEFAULT_PATH, "HOME": home, "HOSTNAME": hostname}
         self.environment |= dict(one.partition("=")[::2] for one in config.env or () if one.find("=") > 0) | image.env
@@ -88,27 +100,29 @@ class Container:
     def _account(self, account: str) -> tuple[int, int, str]:
         """The user id, group id and home directory for ``USER`` or ``USER:GROUP``."""
         user, _, group = account.partition(":")
-        entry = self._entry("passwd", user) or [user, "", "0" if user == "root" else user, "0", "", "/"]
-        group = (
-            (self._entry("group", group) or [group, "", "0" if group == "root" else group])[2] if group else entry[3]
-        )
+        entry = self._entry("passwd", user)
+        group = self._entry("group", group)[2] if group else entry[3]
         if not (entry[2].isdecimal() and group.isdecimal()):
             raise ImageError(f"image {self._name}: its /etc/passwd and /etc/group do not list the user {account!r}")
         return int(entry[2]), int(group), entry[5] or "/"
 
-    def _entry(self, table: str, key: str) -> list[str] | None:
+    def _entry(self, table: str, key: str) -> list[str]:
+        """A number needs no entry, and neither does root."""
         with suppress(OSError):
             for line in resolve_in(self._files, f"/etc/{table}").read_text(errors="replace").splitlines():
                 fields = [*line.split(":"), *[""] * 6]
                 if key and key in (fields[0], fields[2]):
                     return fields
-        return None
+        return [key, "", "0" if key == "root" else key, "0", "", "/"]
 
     def command(self, words: Sequence[str], search_path: str) -> tuple[str, ...]:
         """The complete command for what the system's ``command`` returned. Words that do not begin with a program
         replace ``Cmd``, and so are arguments of the entrypoint."""
         if not words or not self._has_program(words[0], search_path):
-            words = (*self._entrypoint, *(words or self._cmd))
+            names_entrypoint = words and self._entrypoint and words[0] == posixpath.basename(self._entrypoint[0])
+            words = (
+                (self._entrypoint[0], *words[1:]) if names_entrypoint else (*self._entrypoint, *(words or self._cmd))
+            )
         if not words:
             raise ImageError(
                 f"image {self._name}: it has no Entrypoint or Cmd; add the method command(self, node, cluster)"

@@ -67,7 +67,8 @@ def enter_image(root: Root, scratch: Path, shared: Mapping[Path, Path], boot: st
     for inside, source in shared.items():
         bind(source, directory(inside))
     for number, host_path in enumerate(root.mounts.values()):  # ``mount_volumes`` moves them above the volumes
-        bind(Path(host_path), _mount_point(directory("/dev") / f".mount-{number}", Path(host_path)))
+        bind(Path(host_path), place := _mount_point(directory("/dev") / f".mount-{number}", Path(host_path)))
+        set_read_only(place, True, recursive=True)
     os.chdir(top)
     mount(".", Path("/"), flags=_MOVE)
     os.chroot(".")
@@ -80,7 +81,6 @@ def mount_volumes(root: Root, folder: Path) -> None:
     for number, path in sorted(enumerate(root.mounts), key=lambda mount: mount[1]):
         source = Path(f"/dev/.mount-{number}")
         bind(source, _mount_point(Path(path), source))
-        set_read_only(Path(path).resolve(), True, recursive=True)
     Path(root.working_directory).mkdir(parents=True, exist_ok=True)
     os.chdir(root.working_directory)
 

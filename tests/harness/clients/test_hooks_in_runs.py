@@ -70,7 +70,7 @@ class Store(Base):
     {body}
 """
 POWER_CUT = {"kind": "power", "target": "all", "at": "300ms", "duration": "100ms", "params": {"unsynced": "lost"}}
-BACKENDS = ["virtual", pytest.param("boxes", marks=pytest.mark.slow)]
+BACKENDS = ["virtual", pytest.param("boxes", marks=pytest.mark.nightly)]
 
 
 def system_file(folder, body="pass"):
@@ -110,6 +110,7 @@ def command(self, node, cluster):
         assert "connection, which cannot be pickled" in printed
 
 
+@pytest.mark.slow
 def test_a_restart_hook_that_keeps_failing_is_named(tmp_path):
     body = """def setup(self, cluster): self.token = ask(cluster.nodes[0], "secret", "unseal") or "secret"
 def after_restart(self, node, cluster): raise ValueError("no key")"""
@@ -130,7 +131,7 @@ def test_a_share_of_generated_plans_tests_the_first_boot(tmp_path):
     assert not complete_plan(b"{}", "an older plan", Asked(str(system_file(tmp_path)))).durable_first_boot
 
 
-@pytest.mark.parametrize("duration", ["1s", "60s"])
+@pytest.mark.parametrize("duration", [pytest.param("1s", marks=pytest.mark.nightly), "60s"])
 def test_a_run_without_faults_in_which_nothing_succeeds_stops_early(tmp_path, duration):
     body = """recovery_s = 60
 def connect(self, node, cluster): return Client(node, "another")
@@ -147,6 +148,7 @@ def with_script(folder, reply):
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("reply", "message"),
     [
@@ -160,6 +162,7 @@ def test_a_client_program_that_never_works_is_quoted(tmp_path, reply, message):
         run(plan(with_script(tmp_path, reply)), tmp_path)
 
 
+@pytest.mark.slow
 def test_a_client_program_that_often_misbehaves_is_quoted(tmp_path):
     reply = """case $request in *write*1\\"*) echo oops;; *) echo '{"type": "ok"}';; esac"""
     assert "oops" in set_up_summary(run(plan(with_script(tmp_path, reply), [], "3s"), tmp_path))
@@ -168,7 +171,7 @@ def test_a_client_program_that_often_misbehaves_is_quoted(tmp_path):
 @pytest.mark.parametrize(
     ("language", "backend"),
     [
-        pytest.param("go", "virtual", marks=pytest.mark.slow),
+        pytest.param("go", "virtual", marks=pytest.mark.nightly),
         pytest.param("go", "boxes", marks=pytest.mark.nightly),
         pytest.param("node", "virtual", marks=pytest.mark.nightly),
         pytest.param("node", "boxes", marks=pytest.mark.nightly),

@@ -22,6 +22,7 @@ int main(int count, char **words) {
     gethostname(line, sizeof line);
     printf("user=%d:%d\ncwd=%s\nhostname=%s\n", getuid(), getgid(), getcwd(NULL, 0), line);
     for (char **variable = environ; *variable; variable++) puts(*variable);
+    dprintf(open("/dev/stdout", O_WRONLY), "through /dev/stdout\n");
     show("/etc/hosts"), show("/etc/kv.conf"), show("/var/lib/kv/seed"), show("/bin/sh");
     int server = socket(AF_INET, SOCK_STREAM, 0), yes = 1;
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(7000)};

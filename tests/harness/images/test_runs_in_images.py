@@ -13,7 +13,7 @@ from harness.errors import UserError
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import Asked
-from harness.systems.container import containers
+from harness.systems.container import _note_change, containers, image_digests
 from harness.systems.incarnation import incarnation, make_cluster
 from harness.systems.resolve import system_of
 from nemesis.plan import load_plan
@@ -60,7 +60,7 @@ FILES = (
     entry("srv/"),
 )
 POWER_CUT = '{"kind": "power", "target": "all", "at": "300ms", "duration": "100ms"}'
-BACKENDS = ["virtual", pytest.param("boxes", marks=pytest.mark.slow)]
+BACKENDS = [pytest.param("virtual", marks=pytest.mark.slow), pytest.param("boxes", marks=pytest.mark.nightly)]
 
 
 def compiled(folder, *compiler):
@@ -94,7 +94,7 @@ def printed(done, log="n1.2.log"):
     return (done.directory / "logs" / log).read_text()
 
 
-@pytest.mark.parametrize("backend", BACKENDS)
+@pytest.mark.parametrize("backend", ["virtual", pytest.param("boxes", marks=pytest.mark.slow)])
 def test_a_static_program_runs_as_its_image_says(tmp_path, program, backend, monkeypatch):
     monkeypatch.setenv("CLASSPATH", "of the host")
     docker_archive(tmp_path / "kv.tar", tar(*FILES, program), config=CONFIG)
@@ -102,6 +102,7 @@ def test_a_static_program_runs_as_its_image_says(tmp_path, program, backend, mon
     assert done.results.verdict == "PASS"
     for line in ("user=70:71", "cwd=/app", "GREETING=a=b", "HOME=/home/kv", "seed=from the image", "10.77.0.1 n1"):
         assert f"{line}\n" in printed(done)
+    assert "through /dev/stdout" in printed(done)
     assert "CLASSPATH" not in printed(done) and "/bin/sh" not in printed(done)
 
 
@@ -146,7 +147,8 @@ def test_a_wiped_volume_gets_the_content_of_the_image_again(tmp_path, program, b
     assert "seed=from the image" in printed(done, "n1.2.log") and "seed=from the image" in printed(done, "n1.3.log")
 
 
-def test_a_failure_replays_from_another_cache_but_not_with_another_image(tmp_path, program, monkeypatch):
+@pytest.mark.slow
+def test_a_failure_replays_from_another_cache_but_not_with_another_image(tmp_path, program, monkeypatch, capsys):
     docker_archive(tmp_path / "kv.tar", tar(*FILES, program), config=CONFIG)
     first = run(plan(tmp_path, arguments="--no-sync"), tmp_path, "virtual")
     stored = load_plan(first.directory / "plan.json")
@@ -156,12 +158,15 @@ def test_a_failure_replays_from_another_cache_but_not_with_another_image(tmp_pat
         first.results.verdict == "FAIL" and again.results.environment["digest"] == first.results.environment["digest"]
     )
     docker_archive(tmp_path / "kv.tar", tar(program), config=CONFIG)
+    _note_change.cache_clear()  # as in a new process
+    assert image_digests(stored.system, system_of(stored)) == stored.system.images
+    assert "kv.tar has changed" in capsys.readouterr().err
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "third"))
     with pytest.raises(UserError, match=stored.system.images["kv.tar"]):
         run(stored, tmp_path, "virtual")
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @pytest.mark.parametrize("backend", ["virtual", "boxes"])
 def test_an_image_with_musl_that_umoci_has_built(tmp_path, backend):
     loader = next(Path("/lib").glob("ld-musl-*.so.1"), None)
@@ -198,6 +203,7 @@ def described(folder, options="", command=None):
         ("", None, "kv data"),
         ("", ["tool", "x"], "tool x"),
         ("", ["--flag"], "kv --flag"),
+        ("entrypoint=['/opt/bin/tool'], env={'PATH': '/bin'}", ["tool", "x"], "/opt/bin/tool x"),
         ("cmd=['tool']", None, "kv tool"),
         ("entrypoint=['tool']", None, "tool"),
         ("entrypoint=[], cmd=['tool']", None, "tool"),

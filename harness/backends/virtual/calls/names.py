@@ -165,7 +165,10 @@ def _is_named_pipe(thread: Thread, directory: int, path: bytes) -> bool:
     if path.startswith(b"/") and not path.startswith(PRIVATE) and not thread.machine.image:
         return False
     try:
-        return stat.S_ISFIFO(os.stat(reach(thread, directory, path)).st_mode)  # noqa: PTH116
+        if not stat.S_ISFIFO(os.stat(reach(thread, directory, path)).st_mode):  # noqa: PTH116
+            return False
+        # A link to /dev/stdout has just led to the tracer's own descriptor.
+        return stat.S_ISFIFO(os.lstat(b"/".join(_resolve(thread, directory, path, True))).st_mode)
     except OSError:
         return False
 
