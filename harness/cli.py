@@ -1,7 +1,4 @@
-"""The command line, ``torture``. Each command is a module that is imported on first use, which keeps ``--help`` fast.
-
-docs/verdicts.md lists the exit codes.
-"""
+"""The ``torture`` command line. Each command is imported on first use, which keeps ``--help`` fast."""
 
 from __future__ import annotations
 

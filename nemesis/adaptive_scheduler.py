@@ -47,8 +47,7 @@ STAND_INS = ("pause", "kill", "drop")
 
 
 class AdaptiveScheduler(ChainedScheduler):
-    """``served``: whether an operation has succeeded while a fault was on, as far as the host knows. Nobody waits for that if
-    there is one agent only."""
+    """``served``: whether an operation is known to have succeeded during a fault. A single node is not expected to."""
 
     def __init__(self, plan: Plan, world: World, record: Record, served: Callable[[], bool]) -> None:
         super().__init__(plan, world, record)
@@ -60,8 +59,7 @@ class AdaptiveScheduler(ChainedScheduler):
         self._patient = True
 
     def owes(self) -> bool:
-        """Whether a fault is still to begin, began late and is not over, or has not landed yet; or nobody has been served while
-        the last ones are on."""
+        """Whether a fault has yet to begin, finish or take effect, or no operation has succeeded during the last ones."""
         return (
             any(edge == BEGIN or self._is_late(index) for _, edge, index in self._due)
             or any(not self._foreseen(index) for index in self._triggers.waiting())

@@ -1,7 +1,4 @@
-"""Validate a plan.
-
-Each problem is one line with its location (a path such as ``faults[3].at_ns``), what is wrong, and what is allowed.
-"""
+"""Validate a plan. Each problem is one line: a path such as ``faults[3].at_ns``, what is wrong, and what is allowed."""
 
 from __future__ import annotations
 

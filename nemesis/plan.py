@@ -114,8 +114,7 @@ def read_plan_bytes(path: Path) -> bytes:
 def decode_plan(
     data: bytes, where: str = "the plan", complete: Callable[[dict[str, Any]], dict[str, Any]] | None = None
 ) -> Plan:
-    """A plan from its JSON text, checked; ``where`` names it in errors. ``complete`` may fill in what the text leaves out.
-    Raises PlanError."""
+    """Decode and validate a plan, or raise PlanError. ``where`` names it in errors; ``complete`` fills in omissions."""
     if len(data) > MOST_PLAN_BYTES:
         limits = f"{MOST_PLAN_BYTES >> 20} MB (and {MOST_FAULTS:,} faults)"
         raise PlanError(where, [f"the file is larger than the limit of {limits}; split it into shorter plans"])

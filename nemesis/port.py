@@ -88,11 +88,7 @@ class World(Protocol):
     def unslow(self, fault: int, kind: str, agents: list[int]) -> Evidence: ...
 
     def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:
-        """Kill the nodes, and discard or damage their unsynced data; ``seed`` decides how much survives. ``restart`` brings
-        them back.
-
-        Nodes that are already down lose their unsynced data too.
-        """
+        """Kill the nodes, and lose or damage their unsynced data according to ``seed``, even if they are already down."""
 
     def add_links(self, rules: list[LinkRule]) -> Evidence: ...
 
@@ -100,9 +96,7 @@ class World(Protocol):
         """Take away all rules of that fault; the evidence counts what they did: {"dropped": …, "delayed": …, …}."""
 
     def links_so_far(self, fault: int) -> Evidence:
-        """The effect of that fault's rules so far, as ``remove_links`` would report it. Used only by
-        ``adaptive_scheduler.py``.
-        """
+        """The effect of that fault's rules so far, as ``remove_links`` would report it."""
 
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         """``corrupt`` and ``wipe``: the agents were killed before."""

@@ -45,8 +45,7 @@ Identity = tuple[int, float]
 
 
 class Victim:
-    """A process that can be faulted. Made when it reports in, while its pid is certainly its own. ``name`` is the
-    agent's."""
+    """A process that can be faulted, created when it reports in and its pid is certain. ``name`` is the agent's."""
 
     def __init__(self, name: str, pid: int) -> None:
         """Raises psutil.NoSuchProcess if it is gone already."""
@@ -100,8 +99,7 @@ class Tree(Victim):
         return next((state for state in alive if state not in _STOPPED), alive[0] if alive else psutil.STATUS_IDLE)
 
     def signal(self, send: Callable[[psutil.Process], None]) -> None:
-        """To all processes, and again to those that were started meanwhile. A process that is about to stop starts no
-        others."""
+        """Signal all processes, then those that were started meanwhile. A process that is about to stop starts no more."""
         reached: set[psutil.Process] = set()
         while fresh := [process for process in self.members() if process not in reached]:
             for process in fresh:

@@ -80,9 +80,7 @@ class Scheduler:
                 self._time_is_up(index)
 
     def observe(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
-        """Report that a node did ``kind`` (see ``triggers.WATCHABLE``). Faults that waited for it start now, or after their
-        ``after_ns``.
-        """
+        """Report a node's event (``triggers.WATCHABLE``). Faults that wait for it start now, or after their ``after_ns``."""
         if self.healed:
             return
         for index in self._triggers.observe(agent, role, kind, slot):

@@ -46,8 +46,7 @@ class Stutterer:
         self.since = time.monotonic()
 
     def state(self) -> str:
-        """The victim's state letter of /proc; raises Over if it is gone (or its pid belongs to another one).
-        Of a tree: the state of one that is not stopped, if there is one."""
+        """The victim's state letter in /proc; for a tree, that of any running process. Raises Over if the victim is gone."""
         fields = _stat(self.pid)
         if fields[0] in "ZX" or fields[19] != self.start:
             raise Over("gone")

@@ -15,8 +15,7 @@ ALWAYS, SOMETIMES, NEVER, NOT_YET = "always", "sometimes", "never", "not yet"
 
 @dataclass(frozen=True)
 class BugRow:
-    """A planted bug, as the trials of the portfolio found it. None: those trials outlived their budget, or
-    what they have run of it so far."""
+    """A planted bug's results with the portfolio. None means that the trials at that quantile have no kill."""
 
     id: str
     about: str

@@ -35,10 +35,7 @@ class Lane(msgspec.Struct, frozen=True):
 
 
 def fault_lanes(faults: Iterable[FaultResult], duration_ns: int) -> list[Lane]:
-    """One lane a kind in the order of the vocabulary, more where faults of one kind overlap.
-
-    A fault that never began has no bar; one that never ended lasts until the end of the run.
-    """
+    """One lane per fault kind, or more where faults overlap. A fault that never ended lasts until the end of the run."""
     bars: dict[str, list[Bar]] = {}
     for fault in sorted(faults, key=lambda fault: (fault.begin_ns or 0, fault.index)):
         if fault.begin_ns is None:

@@ -1,7 +1,4 @@
-"""messages.html: all messages of a Maelstrom run as a space-time diagram to step through.
-
-A run can have very many, so the page draws only those around the current one.
-"""
+"""messages.html: a space-time diagram of a Maelstrom run's messages. It draws only those around the current one."""
 
 from __future__ import annotations
 

@@ -429,7 +429,6 @@ def _lane_order(name: str) -> tuple[int, str, int, str]:
 
 
 def device(kind: str) -> str:
-    """process, link, disk or clock; ``other`` for kinds that have no colour of their own, or that this version does not
-    know."""
+    """process, link, disk or clock; ``other`` for kinds without their own colour, and for unknown ones."""
     known = KINDS.get(kind.removeprefix("final "))
     return known.device if known and known.device in DEVICE_COLOURS else "other"

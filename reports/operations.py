@@ -1,7 +1,4 @@
-"""Client operations as bars over time, below the faults and the leader: those that show a violation, and others on its key.
-
-Each bar has a row of its own, so labels never overlap.
-"""
+"""A violation's operations, and others on its key, as bars over time. Each has its own row, so labels never overlap."""
 
 from __future__ import annotations
 

@@ -68,8 +68,7 @@ class Finding:
 def report_html(
     model: RunModel, pictures: Sequence[Path], warnings: Sequence[str], baseline: RunModel | None = None
 ) -> str:
-    """The whole page. ``pictures``: PNGs to embed; ``warnings``: what went wrong while drawing them; ``baseline``: a run to
-    compare with."""
+    """The whole page. ``pictures``: PNGs to embed; ``warnings``: errors from drawing them; ``baseline``: a run to compare."""
     said = [*model.warnings, *warnings]
 
     def part(name: str, make: Callable[[], Part]) -> Part | None:

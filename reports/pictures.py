@@ -19,10 +19,7 @@ PICTURES: dict[str, Callable[[RunModel], bytes | None]] = {
 
 
 def draw_all(model: RunModel) -> tuple[list[Path], list[str]]:
-    """Write every picture into the run directory: the paths written, and a warning for each that could not be drawn.
-
-    A picture that this run no longer has is removed.
-    """
+    """Write the run's pictures and remove stale ones. Returns the paths, and a warning for each that could not be drawn."""
     written, warnings = [], []
     for name, draw in PICTURES.items():
         path = model.directory / name

@@ -156,10 +156,7 @@ def figure_with_header(
 
 
 def png_bytes(figure: Figure) -> bytes:
-    """The figure as PNG with a palette of its own: a third of the size, and no date or version inside.
-
-    Maximum coverage keeps rare colours, such as those of the few operations that failed.
-    """
+    """The figure as a palette PNG without date or version: a third of the size. Maximum coverage keeps rare colours."""
     pixels, target = io.BytesIO(), io.BytesIO()
     figure.savefig(pixels, format="raw", dpi=DPI)
     size = figure.canvas.get_width_height()

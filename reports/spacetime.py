@@ -269,8 +269,7 @@ def _of_slots(model: RunModel, violation: Violation, slots: tuple[int, ...], sho
 
 
 def _before(model: RunModel, violation: Violation) -> list[ProtocolEvent]:
-    """The last steps of the agents that the violation names, up to its time, and the elections of the ballots that they
-    promised; none if it names no agent."""
+    """The last steps of the violation's agents, and the elections of the ballots that they promised."""
     until = run_time(model, violation.time_ns)
     names = set(violation.agents)
     items = [item for item in model.protocol if item.time_ns <= until and item.event.kind in EXPLAINED - {"applied"}]
@@ -479,8 +478,7 @@ def _arrows(
     slots: tuple[int, ...],
     ballots: set[Ballot],
 ) -> tuple[tuple[Arrow, ...], bool]:
-    """Messages between these lanes within the rows, of phase 1 of these ballots or about the slots; and whether the
-    network recorded any at all."""
+    """(messages between these lanes about these ballots' phase 1 or these slots, whether any message was recorded)."""
     begin, end = rows
     recorded = False
     found: list[Arrow] = []

@@ -44,10 +44,7 @@ def windowed_counts(times_ns: Ints, duration_ns: int, width_ns: int) -> Ints:
 
 
 def censored_quantile(times: Iterable[float | None], at: float) -> float | None:
-    """Quantile (nearest rank) of times of which some are censored (None): infinite if it falls among those.
-
-    Returns None for no times at all.
-    """
+    """The nearest-rank quantile of times: infinite if it falls among the censored ones (None), and None without times."""
     ranked = sorted(math.inf if time is None else float(time) for time in times)
     if not ranked:
         return None
@@ -103,8 +100,7 @@ def paired_mean_ratio(
     resamples: int = 4000,
     seed: int = 0,
 ) -> RatioInterval:
-    """As ``paired_ratio``, with the geometric mean over pairs: for many pairs without censored values, of which a change
-    may touch a few."""
+    """Like ``paired_ratio``, with the geometric mean. For many uncensored pairs, of which a change may affect only a few."""
     _check_pairs(base, head)
     logs = np.array([_log_ratio(before, after) for before, after in zip(base, head, strict=True)])
     means = _weights(len(logs), resamples, seed) @ logs / len(logs)

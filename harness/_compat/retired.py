@@ -24,6 +24,7 @@ from paxos_impl.agent import Context
 
 ONLY_DIRTY = ("G1a", "G1b", "future-read")
 ROUNDS = 30
+LATE_COUNTER = "stale-counter"
 LEASES = "leader leases"
 READ_INDEX = "reads by read index"
 MEMBERS = "members that are added and removed by decree"

@@ -117,6 +117,7 @@ NAMES = {
         "ProcessWorld": "RealTimeBackend",
         "WorldError": "harness.backends.contract:BackendError",
     },
+    "harness.checkers.blackbox.consistency": _now_in("harness._compat.retired", "LATE_COUNTER"),
     "harness.checkers.linearizability.search": _now_in(
         "harness.checkers.linearizability.configurations", "Extras Path"
     ),

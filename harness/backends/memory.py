@@ -17,14 +17,12 @@ from pathlib import Path
 MEMORY = Path("/dev/shm")
 PREFIX = "paxos-torture-"
 LOCKED = f"{PREFIX}locked-"
-"""Directories of this name are locked by their users. (The first release named its own after a process id, and took away those
-whose process it did not see.)"""
+"""Directories with this name are locked while in use. The first release removed unlocked ones with other names."""
 
 
 @contextmanager
 def memory_directory() -> Iterator[Path]:
-    """A directory on a memory-backed file system (where there is none, on disk) that is removed afterwards. What killed runs
-    have left behind is removed too."""
+    """A temporary directory in memory, or on disk if that is not possible. Also removes what killed runs left behind."""
     base = MEMORY if os.access(MEMORY, os.W_OK) else Path(tempfile.gettempdir())
     _sweep(base)
     made = Path(tempfile.mkdtemp(prefix=".new-", dir=base))

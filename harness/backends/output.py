@@ -31,9 +31,7 @@ _COLOUR = re.compile(COLOUR.pattern.encode())
 
 
 def open_streams(terminal: bool) -> tuple[list[int], list[int]]:
-    """The descriptors from which a program's output is read, and its standard input, output and error.
-
-    Its input never has data and never ends: it is a pipe that is also open for writing."""
+    """(descriptors to read a program's output from, its three standard streams). Its input is a pipe that never ends."""
     ends = os.pipe()
     silent = os.open(f"/proc/self/fd/{ends[0]}", os.O_RDWR)
     for end in ends:

@@ -212,9 +212,7 @@ class RealTimeBackend(Generic[AnyMember]):
         return [victim for one in agents if (victim := self._members[one].victim) is not None]
 
     def _wait(self, done: Callable[[], bool], timeout_s: float, *, for_system: bool = False) -> bool:
-        """Process reports until ``done()``. Once the load has begun, a long wait counts as a stall of the harness, unless
-        ``for_system`` says that it waits for the system under test.
-        """
+        """Process reports until ``done()``. Under load, a long wait counts as a harness stall unless it is ``for_system``."""
         until = time.monotonic() + timeout_s
         while not done():
             left = until - time.monotonic()

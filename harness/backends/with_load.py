@@ -1,6 +1,4 @@
-"""The harness's handle on the client process of a black-box system. ``harness/clients/processes.py`` implements that
-process.
-"""
+"""The harness's handle on a black-box system's client process (``harness/clients/processes.py``)."""
 
 from __future__ import annotations
 

@@ -120,9 +120,7 @@ class Replay(msgspec.Struct, frozen=True):
     local: dict[int, Any]
     """Index of the call of a local read -> the value that it must return, which is the value after the slot that it names."""
     again: dict[int, list[Outcome]] = {}
-    """Index of the call of a read -> its answers at the other positions where it was chosen. A retried read is executed
-    again.
-    """
+    """Call index of a retried read -> its answers at the other positions where it was chosen."""
 
 
 class Case:
@@ -150,9 +148,7 @@ class Case:
 
     @cached_property
     def deterministic(self) -> bool:
-        """The record comes from the simulator, where nothing is lost or fails by chance. Any inconsistency in it is
-        therefore a bug in the system under test.
-        """
+        """The record comes from the simulator, where nothing is lost, so any inconsistency is a bug in the tested system."""
         if self._simulated is None:
             return False
         assert self.operations is not None  # reading them tells whether their files are as they were written
@@ -291,8 +287,7 @@ class Case:
 
     @cached_property
     def holes(self) -> list[int]:
-        """Slots below the highest known one whose value no log has (at most 10). The record is incomplete, unless
-        nothing can have been lost: then these slots were never decided."""
+        """Up to 10 slots below the highest one that no log has: an incomplete record, or in the simulator undecided slots."""
         missing: list[int] = []
         expected = 1
         for slot in self.log:
@@ -484,9 +479,7 @@ _NOTHING_SKIPPED: Mapping[int, str] = {}
 
 
 def pair(operations: Sequence[Operation]) -> tuple[dict[OperationName, Call], list[str]]:
-    """(process, seq) -> its call, in the order of invocations; and the events that cannot be paired (an error in the
-    record).
-    """
+    """((process, seq) -> call, in order of invocation; the events that cannot be paired)."""
     calls: dict[OperationName, Call] = {}
     # Process -> its last invocation, until an operation of that process completes; and other open ones.
     in_flight: dict[int, Call] = {}
@@ -530,8 +523,7 @@ def pair(operations: Sequence[Operation]) -> tuple[dict[OperationName, Call], li
 
 
 def rule_of_problem(part: str, problem: str) -> str:
-    """The rule that a problem of a complete record breaks. A number used twice, for example, is a mistake of the
-    client's session."""
+    """The rule that a problem in a complete record breaks. A reused seq, for example, is the client session's bug."""
     return "client/seq-reused" if problem.endswith("is invoked twice") else f"record/{part}"
 
 
@@ -544,8 +536,7 @@ def conclude(
     summary: str,
     stats: dict[str, Any] | None = None,
 ) -> CheckResult:
-    """The result of a checker: FAIL if there are violations, but INCONCLUSIVE if a part of the record that it needs has
-    problems."""
+    """FAIL if there are violations, but INCONCLUSIVE if a part of the record that the checker needs has problems."""
     problems = [problem for part in needs for problem in case.problems[part]]
     stats = dict(stats or {})
     if violations:

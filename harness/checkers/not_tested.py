@@ -1,6 +1,4 @@
-"""Report what a run could not test because a kind of fault was unavailable. Checks that depend on it are not shown as
-passed.
-"""
+"""Report what a run could not test because a fault kind was unavailable. Dependent checks are not shown as passed."""
 
 from __future__ import annotations
 

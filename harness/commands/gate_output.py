@@ -50,8 +50,7 @@ def finish(result: GateResult, directory: Path, as_json: bool) -> int:
 
 
 def write(result: GateResult, directory: Path) -> list[str]:
-    """gate.json, summary.md, junit.xml and compare.png; what cannot be made becomes a warning. Raises UserError if nothing
-    can be written there."""
+    """Write gate.json, summary.md, junit.xml and compare.png. One failure is a warning; an unwritable place a UserError."""
     from harness.regression.plot import compare_png
     from harness.regression.text import junit_xml, markdown
 

@@ -112,8 +112,7 @@ def note(text: str) -> None:
 
 
 class maelstrom_codes:
-    """While on, a mistake of the user ends with Maelstrom's exit code for it, if that is asked for: 255 once a program is run,
-    also one that cannot be."""
+    """If requested, end a user's error with Maelstrom's exit code, which is 255 once it tries to run a program."""
 
     def __init__(self, ctx: click.Context, asked: bool, running: bool = False) -> None:
         self.ctx, self.asked, self.running = ctx, asked, running

@@ -134,8 +134,7 @@ def _nothing_else(context: click.Context, parameter: click.Parameter, asked: boo
 
 @contextlib.contextmanager
 def _standard_output_kept() -> Iterator[None]:
-    """While on, what anybody prints (tested code, also in another process) goes to standard error; ``emit`` alone writes to
-    standard output."""
+    """Redirect all output, even that of child processes, to standard error. Only ``emit`` writes to standard output."""
     global _kept
     out = sys.stdout.fileno()
     sys.stdout.flush()

@@ -81,8 +81,7 @@ def wait_or_kill(process: subprocess.Popen[bytes], within_s: float) -> None:
 
 
 def die_with_parent(parent: int) -> None:
-    """The first thing a child does: be killed, also when stopped, as soon as the thread that started it is gone. Raises OSError
-    where the system cannot do that; Linux can."""
+    """Have this child killed, even if paused, when the thread that started it ends. Raises OSError except on Linux."""
     prctl = getattr(ctypes.CDLL(None), "prctl", None)
     if prctl is None or prctl(_PR_SET_PDEATHSIG, signal.SIGKILL):
         raise OSError(

@@ -33,10 +33,7 @@ PIECE = struct.Struct("<IHH")
 
 
 class SeqQueue:
-    """A queue of bytes to and from one peer, with the interface of ``queue.Queue``.
-
-    It may be handed to a child process started by fork, spawn or forkserver.
-    """
+    """A two-way queue of bytes with the interface of ``queue.Queue``. It can be passed to any kind of child process."""
 
     def __init__(self, sock: socket.socket) -> None:
         sock.setblocking(False)
@@ -97,8 +94,7 @@ class SeqQueue:
                         raise
 
     def packets(self, item: bytes) -> list[bytes]:
-        """What is sent for an item, in order: the item itself if it fits, else pieces, each of them longer than any whole item.
-        Raises ValueError if it is too long."""
+        """The item's packets: itself if it fits, or else pieces longer than any whole item. Raises ValueError if too long."""
         length, whole = len(item), self.packet_bytes
         if length <= whole:
             return [item]

@@ -40,8 +40,7 @@ def outside_hooks() -> dict[str, str]:
 
 
 def own_commit() -> str:
-    """Of the checkout that this code runs from, or from which it was installed; empty if there is none. The repository of a
-    user who has installed this package somewhere inside is not it."""
+    """The commit that this code runs or was installed from, never that of a user's enclosing repository; empty if none."""
     try:
         top = _git("rev-parse", "--show-toplevel")
         if top and Path(top).resolve() == PACKAGE_ROOT:

@@ -102,8 +102,7 @@ def client_name(process: object) -> str:
 
 
 class Command(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A client command as the decided logs hold it, with the names that it has in the system under test. ``(client, seq)`` is
-    ``(process, seq)`` of the history."""
+    """A client command in the decided logs. ``(client, seq)`` is the history's ``(process, seq)``."""
 
     client: int
     seq: int
@@ -209,8 +208,7 @@ def _joined(first: dict[str, Any], later: dict[str, Any]) -> dict[str, Any]:
 
 
 def last_tries(events: Iterable[FaultEvent]) -> list[FaultEvent]:
-    """The events without tries that had no effect. For a fault that was begun again (``nemesis/adaptive_scheduler.py``)
-    these are the ones from the last such note on."""
+    """The events without the ineffective tries of faults that ``nemesis/adaptive_scheduler.py`` began again."""
     events = list(events)
     again = {event.fault: place for place, event in enumerate(events) if BEGUN_AGAIN in event.evidence}
     return [event for place, event in enumerate(events) if place >= again.get(event.fault, 0)]

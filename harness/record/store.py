@@ -109,9 +109,7 @@ def _versions() -> dict[str, Any]:
 
 
 def find_run(path: Path) -> Path:
-    """Resolve ``path`` to a run directory, or raise UserError. ``latest`` is resolved too, because the path goes into the
-    report and the link will change.
-    """
+    """Resolve ``path`` to a run directory, or raise UserError. ``latest`` is resolved too, because that link will change."""
     if path.is_symlink():
         path = path.parent / path.readlink()
     if not path.exists():

@@ -132,9 +132,7 @@ class BlackBoxProcedure:
         return name
 
     def gives_up(self) -> bool:
-        """Whether the system has been silent for too long. A generated plan then ends early; a user's plan always runs to
-        its end.
-        """
+        """Whether the system has been silent for too long. That ends a generated plan early, but never a user's plan."""
         if self._nothing_works():
             self._run.abandoned = True
             return True

@@ -96,10 +96,7 @@ def with_harness_errors(results: Results, errors: list[str]) -> Results:
 
 
 def render(directory: Path, baseline: Path | None = None, *, pictures: bool = True) -> list[str]:
-    """Write the reports of a checked run, compared with the run ``baseline`` if given; returns warnings.
-
-    A drawing error never changes the verdict.
-    """
+    """Write a checked run's reports, compared with ``baseline`` if given. Drawing errors are returned as warnings."""
     try:
         from reports.render import render_run
 

@@ -87,8 +87,7 @@ def _has(written: Written, section: str, field: str) -> bool:
 
 
 def _system(stored: Any, asked: Asked, folder: Path) -> SystemUsed:
-    """The system that runs: the one asked for, else the plan's. The plan's workload stays, and for the same system so do its
-    settings."""
+    """The requested system, or else the plan's. The plan's workload is kept, and its settings if the system is the same."""
     if stored is None:
         return system_used(asked)
     old = named(_found(stored, folder)) if isinstance(stored, str) else msgspec.convert(stored, SystemUsed)

@@ -59,8 +59,8 @@ class DaskExecutor(Executor):
         threading.Thread(target=self._watch, daemon=True).start()
 
     def submit(self, fn: Callable[..., Result], /, *args: Any, **kwargs: Any) -> Future[Result]:
-        """The future fails with BrokenExecutor if the scheduler has lost the call, with HarnessFault if nobody is left to run
-        it. (Dask itself would wait for ever, in the hope of new workers.)"""
+        """The future fails with BrokenExecutor if the call is lost, and with HarnessFault, unlike Dask, if no worker is
+        left."""
         there = self._executor.submit(fn, *args, **kwargs)
         here: Future[Result] = Future()
         self._calls.add(here)

@@ -85,8 +85,8 @@ class LocalExecutor(ProcessPoolExecutor):
 
 
 def local_executor(jobs: int, worker_bytes: int | None = WORKER_BYTES) -> LocalExecutor:
-    """Fork: workers share the imported code, and the caller has no threads yet. ``worker_bytes``: their address space, and that
-    of the programs that they start; None: no limit of ours."""
+    """Forks, so the caller must have no threads yet. ``worker_bytes`` limits the address space of workers and their
+    children."""
     return LocalExecutor(jobs, initializer=_begin_worker, initargs=(os.getpid(), worker_bytes))
 
 
@@ -133,8 +133,7 @@ class Pool(Generic[Key]):
         return len(self._pending)
 
     def give(self, key: Key, function: Callable[..., Any], *arguments: Any) -> None:
-        """Have ``function`` called by a worker; ``take`` says ``key`` with what came of it. Raises HarnessFault if the machine
-        starts no worker."""
+        """Submit a call, whose result ``take`` returns with ``key``. Raises HarnessFault if no worker can be started."""
         try:
             executor = self._executor = self._executor or self._make()
             future = executor.submit(function, *arguments)
@@ -146,8 +145,7 @@ class Pool(Generic[Key]):
         self._pending[future] = key, executor
 
     def take(self, timeout_s: float | None = None) -> Iterator[tuple[Key, Callable[[], Any]]]:
-        """What has ended, waiting for the first: the key, and what returns the result or raises as the function did. It raises
-        WorkerDied if that became of the worker."""
+        """Wait for finished calls: (key, a function that returns the result or raises the error, possibly WorkerDied)."""
         done, _ = concurrent.futures.wait(self._pending, timeout_s, concurrent.futures.FIRST_COMPLETED)
         return self._taken(done)
 

@@ -157,8 +157,7 @@ def _changed_programs(recorded_run: Path, replayed_run: Path) -> tuple[str, ...]
 
 
 def as_recorded(one: Try, rule: str | None, same: Callable[[str, str], bool] = str.__eq__) -> bool:
-    """Whether a try broke the recorded rule, perhaps among others, or none if none was broken. If nothing is recorded
-    (None): whether it broke any."""
+    """Whether a try broke the recorded rule, or no rule after a recorded pass. Without a record: whether it broke any."""
     if rule is None:
         return bool(one.rules)
     if rule == "harness/worker" and "crash/exit" in one.rules:

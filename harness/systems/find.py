@@ -273,9 +273,7 @@ def _class_of(module: ModuleType, file: Path, class_name: str) -> type[System]:
 
 
 def _must_be_complete(class_: type[System], file: Path) -> None:
-    """Check that the required methods exist, and that no name is a misspelling of a known one, which would be silently
-    ignored.
-    """
+    """Check that the required methods exist, and that no name is a misspelt hook, which would be silently ignored."""
     known = (*MUST_SAY, *MAY_SAY)
     own = {name: value for one in class_.__mro__ if one not in System.__mro__ for name, value in vars(one).items()}
     for name, value in own.items():

@@ -42,8 +42,7 @@ def _instance(system: System | type[System]) -> System:
 
 
 def _is_loadable(kind: type[System], file: Path) -> bool:
-    """Whether running the file alone yields the class. A script would start its runs again, and a module of a package may
-    use relative imports."""
+    """Whether running the file alone yields the class. A script would start its runs, and a package module may not import."""
     module = inspect.getmodule(kind)
     if (
         module is None

@@ -64,8 +64,7 @@ class Client:
         self._socket.close()
 
     def _ask(self, kind: str, *wanted: str, **fields: Any) -> Any:
-        """The field ``wanted`` of the reply to a request. Raises Refused for an error that says that it never happened, and
-        BadAnswer for what is no such reply."""
+        """The reply's field ``wanted``. Raises Refused for a definite error, and BadAnswer for a malformed reply."""
         number = next(self._numbers)
         self._write(json.dumps({"type": kind, "msg_id": number, **fields}).encode())
         while True:

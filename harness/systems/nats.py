@@ -1,7 +1,4 @@
-"""NATS with JetStream: a messaging server in Go. A register is the newest message of a subject in a replicated stream.
-
-Its protocol is text; what JetStream is asked and answers is JSON.
-"""
+"""NATS with JetStream, a messaging server in Go. A register is the newest message of a subject in a replicated stream."""
 
 from __future__ import annotations
 

@@ -77,8 +77,7 @@ class PostgreSQL(System):
 
 
 class Client:
-    """Writes go to the primary. A standby lets clients in while it still replays its log, and shows older values until then.
-    ``fresh``: refuse to use it before."""
+    """Writes go to the primary. A standby shows old values while it replays its log; ``fresh`` refuses to use it until then."""
 
     def __init__(self, primary: str, read_from: str, *, fresh: bool = False) -> None:
         self._line = _connected(primary)

@@ -33,8 +33,7 @@ class StateWatcher:
 
 
 def restore(system: System, changes: bytes, *, classes: bool) -> None:
-    """``classes``: also change the system's classes. A process that outlives the run must not, or the next run would begin
-    with this one's state."""
+    """``classes``: also change the system's classes. A process that outlives the run must not, or state would leak."""
     for (place, name), data in (pickle.loads(changes) if changes else {}).items():
         setattr(_owners(system)[place if classes else 0], name, pickle.loads(data))
 

@@ -1,5 +1,4 @@
-"""Transactions, transfers, counts and identities as commands of our Paxos, which executes several operations at once (its
-``multi_op.py``)."""
+"""Transactions, transfers, counters and ids as MultiOps of the built-in Paxos (``paxos_impl/multi_op.py``)."""
 
 from __future__ import annotations
 
@@ -13,8 +12,7 @@ MAY_OWE = 20
 
 
 QUEUES = {"queue": "unordered-queue", "fifo-queue": "fifo-queue"}
-"""Key -> model. A queue is a list that only grows, until all of it was taken; beside it stand how many were, and how many are
-left."""
+"""Key -> model. A queue is an append-only list, stored with its counts of taken and remaining items."""
 COUNTER = "counter"
 LAST_ID = "last-id"
 

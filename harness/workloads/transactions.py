@@ -8,8 +8,8 @@ from harness.workloads.workload import Request, Workload
 
 
 class _Transactions(Workload):
-    """``keys``: in use at a time. ``steps``: most of one transaction. ``writes``: to one key, then a fresh one takes its place;
-    0: without end."""
+    """``keys``: in use at a time. ``steps``: the most per transaction. ``writes``: per key before it is replaced; 0: no
+    limit."""
 
     needs = ("txn",)
     model = "multi-register"

@@ -150,8 +150,7 @@ class Workload:
         return []
 
     def whole(self, answers: list[Any]) -> bool:
-        """Whether these answers to ``last`` hold all that was acknowledged, so that nobody need wait for what spreads late. By
-        default nobody can tell."""
+        """Whether these answers to ``last`` are known to contain everything acknowledged, so that there is no need to wait."""
         return False
 
     def is_behind(self, request: Request, answer: Any) -> bool:

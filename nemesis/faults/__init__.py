@@ -102,8 +102,7 @@ Family = TypeVar("Family", bound=Steps)
 
 
 def steps_as(kind: str, family: type[Family]) -> Family:
-    """For a backend that is asked to inject ``kind`` with a primitive of this family. Raises NotSupported if it is none
-    of them."""
+    """The steps of ``kind``, which must belong to this family of primitives. Raises NotSupported otherwise."""
     steps = KINDS[kind].steps if kind in KINDS else None
     if not isinstance(steps, family):
         raise NotSupported(f"this backend cannot inject the fault {kind!r}")

@@ -1,5 +1,4 @@
-"""The steps of disk faults. Each names the *operation* that it needs of a disk; a backend supports the kinds whose operations
-its disks offer."""
+"""The steps of disk faults. Each names the disk *operation* that a backend must offer to support it."""
 
 from __future__ import annotations
 

@@ -50,8 +50,7 @@ class Tally:
     def __init__(self) -> None:
         self.links = 0
         self.met = 0
-        """Messages that reached this fault: sent on one of its links while it was on, and not dropped by another fault
-        before."""
+        """Messages sent on this fault's links while it was active, and not already dropped by another fault."""
         self.taken: dict[int, int] = {}
         """Other fault -> messages that it dropped before they reached this one."""
         self.affected = 0

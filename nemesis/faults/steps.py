@@ -118,9 +118,7 @@ class Steps:
         return []
 
     def surer(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
-        """A variant of a fault that had no effect, changed so that it almost certainly has one. ``params``: its own, with
-        defaults.
-        """
+        """A variant of an ineffective fault that almost certainly takes effect. ``params``: its own, with defaults."""
         return fault
 
 

@@ -39,13 +39,11 @@ _MIXES: tuple[dict[str, float], ...] = (
 )
 
 _RATES = (15, 15, 30, 30, 30, 60, 60, 60, 60, 120, 120, 400)
-"""Operations a second. Bugs need few commands but many changes of leaders and crashes, and most steps of a run are
-votes on commands: with a small load the same faults are cheaper."""
+"""Operations per second. Bugs need many leader changes but few commands, and a small load makes runs cheaper."""
 
 _DURATIONS_MS = (800, 2400)
 _SETTLES_MS = (1200, 1200, 2000)
-"""Often just more than the time in which leaders must settle, since little breaks after the heal. Some plans are
-longer, for what shows only later."""
+"""Usually just above the time for leaders to settle, since little breaks after the heal. Some are longer, for late bugs."""
 
 VALUES_A_PAGE = 4
 """A page has room for at least this many values, unless they are so long that no page is."""
@@ -125,8 +123,7 @@ def stragglers(plan: Plan, draw: Draw) -> Fault:
 
 
 def noise(plan: Plan, draw: Draw) -> list[Fault]:
-    """Faults of a poor network that are always there: few losses, some duplicates, some late messages. In most plans
-    none."""
+    """Constant background faults of a poor network: a few lost, duplicated and late messages. Most plans have none."""
     loss, copies, late = draw(), draw(), draw()
     straggling = stragglers(plan, draw)
     shares = round(0.005 + 0.045 * draw(), 3), round(0.01 + 0.09 * draw(), 3)

@@ -1,6 +1,4 @@
-"""Random single faults and small groups of faults, from which strategies build their plans. Durations are in election
-timeouts.
-"""
+"""Random faults and small groups of faults, from which strategies build plans. Durations are in election timeouts."""
 
 from __future__ import annotations
 
@@ -69,8 +67,7 @@ def patient(plan: Plan, retry_ns: int, patience_ns: int) -> Timing:
 
 
 def stand_up(plan: Plan, draw: Draw, stands: str, quorum: Sequence[str], trigger: str, after_ns: int) -> list[Fault]:
-    """One agent becomes candidate and exactly these elect it: their clocks jump until each of them would grant a
-    pre-vote, and its own clock a bit further."""
+    """Make exactly these voters elect the agent: their clocks jump until they would grant a pre-vote, and its own further."""
     voters = [name for name in quorum if name != stands]
     return [
         Fault(
@@ -130,8 +127,8 @@ def encore(plan: Plan, draw: Draw, at_ns: int = 0, trigger: str | None = None) -
 
 
 def in_flight(plan: Plan, draw: Draw, frame: Frame) -> Plan:
-    """Few commands, since what matters is how many ballots meet in a slot. Or many open slots with one command each: a
-    leader that is replaced leaves gaps between them."""
+    """Either few commands, so that ballots meet in a slot, or many open one-command slots, so that a deposed leader leaves
+    gaps."""
     thin, clients, rate = draw() < 0.4, choice(draw, (1, 2, 3)), choice(draw, (30.0, 60.0, 100.0))
     workload, limits = plan.workload, plan.limits
     if thin:
@@ -169,8 +166,7 @@ def perhaps_short_logs(plan: Plan, draw: Draw, frame: Frame) -> Plan:
 
 
 def just_enough(plan: Plan, draw: Draw, stands: str, without: Sequence[str]) -> list[str]:
-    """A bare quorum. It includes the candidate if that has a vote, and agents of ``without`` only if there are no
-    others."""
+    """A bare quorum, which includes the candidate if it votes, and agents of ``without`` only if necessary."""
     voters = playing(plan.cluster, "acceptor")
     others = sample(draw, [name for name in voters if name != stands], len(voters))
     others.sort(key=lambda name: name in without)

@@ -33,15 +33,13 @@ _SHORTEST_NS, _LONGEST_NS = 300 * MILLISECOND, 3 * SECOND
 _SHORTEST_LINK_NS = 600 * MILLISECOND
 """Two election timeouts: even without a leader some message is sent meanwhile."""
 _APART_NS = 200 * MILLISECOND
-"""Between the beginnings of two faults of an episode: some heartbeats, so that each fault touches a message before the
-next begins."""
+"""The gap between the starts of two faults in an episode: a few heartbeats, so that each affects a message first."""
 _QUIET = 0.35
 """Share of an episode without faults, at its end."""
 _TAKE_DOWN = ("kill", "power")
 _WIDE = ("majority", "others", "all")
 _HARDLY_SPEAKS = ("one", "role:proposer")
-"""Targets that may be a proposer that does not lead. Hardly any messages are sent on its links, only a few heartbeats a
-second."""
+"""Targets that may be an idle proposer, whose links carry only a few heartbeats per second."""
 _LEAST_SHARE = 0.3
 _Item = tuple[str, str, dict[str, Parameter]]
 
@@ -107,8 +105,7 @@ def _turn(item: _Item) -> int:
 
 
 def _items(plan: Plan, draw: Draw, episodes: int) -> list[_Item]:
-    """The faults, in an order that spreads them over the episodes: each kind and target once, each shape, then random
-    ones."""
+    """The faults, ordered to spread over the episodes: each kind and target once, each shape, then random ones."""
     classic = plan.cluster.deployment == "classic"
     roles = [f"role:{role}" for role in (("proposer", "acceptor", "learner") if classic else ("replica",))]
     narrow = sample(draw, ["one", "leader", "minority", *roles], 9)

@@ -1,6 +1,4 @@
-"""Choose how a plan's reads are served (through the log, or from the leader's state), and the clock faults that leases
-tolerate.
-"""
+"""Choose a plan's read mode (through the log, or from the leader's state), and the clock faults that leases tolerate."""
 
 from __future__ import annotations
 

@@ -384,8 +384,7 @@ class BoxedCluster(RealTimeBackend[BoxedNode]):
 
     @contextmanager
     def _disks_released(self, members: list[BoxedNode]) -> Iterator[None]:
-        """Around every wait for something that needs these nodes' disks: meanwhile they hold nothing for a trigger. Even a
-        killed process dies only when its disk has answered."""
+        """Lift these nodes' disk holds during a wait. Even a killed process dies only after its disk has answered."""
         disks = [member.disk for member in members if member.disk is not None]
         for disk in disks:
             disk.watch(())
@@ -395,8 +394,8 @@ class BoxedCluster(RealTimeBackend[BoxedNode]):
             disk.watch(self._watched)
 
     def restart(self, agents: list[int]) -> Evidence:
-        """Returns when the programs run; not when they are ready for clients. On a node that is up, starts the named processes
-        that have ended by themselves."""
+        """Returns when the programs run, perhaps before they are ready. On a live node, restarts named processes that
+        exited."""
         asked = [self._members[one] for one in agents]
         self.kill([member.id for member in asked if member.alive and member.expected_to_die])
         down = [member for member in asked if not member.alive]

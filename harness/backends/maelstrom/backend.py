@@ -128,8 +128,7 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
         self._await_answers()
 
     def _await_answers(self) -> None:
-        """Until all nodes are ready, or one has ended. Raises BackendError as soon as it is clear that one will never
-        answer."""
+        """Wait until all nodes are ready or one exits. Raises BackendError as soon as one clearly never will answer."""
         began_s = time.monotonic()
         stillness, tried = Stillness(), False
         while not self._wait(self._answered_or_ended, LOOK_S, for_system=True):
@@ -153,8 +152,7 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
                 )
 
     def heal_everything(self, broken: frozenset[int] = frozenset(), faults: Collection[int] = frozenset()) -> Evidence:
-        """Ends when those that were started anew are ready, too, as at the beginning. Who never will be is found by what its
-        clients then miss."""
+        """Also waits for restarted nodes to be ready. One that never is shows in its clients' failures."""
         evidence = super().heal_everything(broken, faults)
         with suppress(BackendError):
             self._await_answers()

@@ -1,7 +1,4 @@
-"""Device numbers that are the same in every run.
-
-The kernel numbers the mounts of a run as it finds room, which depends on what else the host has mounted.
-"""
+"""Deterministic device numbers. The kernel's own depend on what else the host has mounted."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""Files in /proc, /sys and /etc that would tell a program about the host, the time or its own use of memory.
-
-A program that opens one of them gets a text that is the same in every run.
-"""
+"""Deterministic replacements for the files in /proc, /sys and /etc that would reveal the host, the time or memory use."""
 
 from __future__ import annotations
 

@@ -78,8 +78,7 @@ def _at_once(calls: Iterable[Call]) -> dict[str, History]:
 
 
 def judge_history(case: Case, history: History, model: Model) -> CheckResult:
-    """Whether the model explains the history. If not, the violation also says what happened in the cluster at that
-    time."""
+    """Whether the model explains the history. A violation also describes the cluster's events at that time."""
     began_ns = case.started_ns
     for op in (*history.ops, *history.failed):  # explanations use the run's clock
         op.call -= began_ns

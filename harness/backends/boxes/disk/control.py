@@ -30,8 +30,7 @@ MESSAGE_BYTES_MAX = 1 << 16
 
 Moment = Literal["appended", "synced"]
 MOMENTS: tuple[Moment, ...] = ("appended", "synced")
-"""What can be watched, by the names that triggers use: a write that no sync has covered yet; a sync that is done, while its
-caller does not know yet."""
+"""The watchable events: an unsynced write, and a finished sync whose caller has not been told yet."""
 
 
 class DiskGone(HarnessFault):
@@ -151,8 +150,7 @@ class DiskControl:
         return counts
 
     def close(self, within_s: float = CLOSE_S) -> bool:
-        """End the server. Returns whether its files have their names back in the backing folder: not if the server is gone, or
-        does not react ``within_s``."""
+        """End the server. Returns whether it restored the file names in the backing folder within ``within_s``."""
         try:
             self.ask("close", within_s=within_s)
             self._answer("close", ANSWER_S)

@@ -16,8 +16,7 @@ STORE = ".torture-disk"
 
 
 def take_in(folder: Path, uid: int, gid: int) -> Volume:
-    """Make a disk of what is in the folder; all of it counts as synced. Raises FileExistsError if an earlier server was killed:
-    the names of its files are lost."""
+    """Import the folder as synced data. Raises FileExistsError if a killed server has left it without file names."""
     store = folder / STORE
     if store.exists():
         raise FileExistsError(f"{store} was left by a disk server that was killed; remove it, or use another directory")

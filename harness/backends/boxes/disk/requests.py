@@ -66,8 +66,7 @@ class Requests:
             Operation.FALLOCATE: self.allocate,
             Operation.LSEEK: self.seek,
         }
-        """All others are answered by ENOSYS, which the kernel takes as: never ask again, do it yourself or refuse it. So
-        extended attributes are refused without a question for each write."""
+        """Other requests get ENOSYS, after which the kernel never sends them again, such as the xattr lookup of each write."""
 
     def known(self, node: int) -> Inode:
         inode = self.nodes.get(node)

@@ -88,9 +88,8 @@ def undo(fd: int, changes: list[Change]) -> None:
 
 
 def outside(changes: list[Change], start: int, end: int) -> list[Change]:
-    """What remains unsynced of these changes when the bytes from ``start`` to ``end`` are synced.
-
-    Such a sync also commits the file's truncations, and the size that the synced bytes need."""
+    """The changes that stay unsynced after a sync of bytes ``start`` to ``end``, which also commits truncations and the
+    size that those bytes need."""
     first = max((place + 1 for place, change in enumerate(changes) if not change.length), default=0)
     size = changes[first - 1].offset if first else 0
     for change in changes[first:]:

@@ -467,9 +467,7 @@ class Volume:
             self._observe("sync", files[0] if len(files) == 1 else self.top)
 
     def fail_sync(self, inode: Inode) -> None:
-        """Writeback failed, and the kernel has dropped the pages: they read as before, or as zeros where the file grew.
-
-        The file keeps its size, and a truncation is not undone."""
+        """Writeback failed: the dropped pages read as before, or as zeros where the file grew. Size and truncations remain."""
         changes = inode.unsynced
         first = max((place + 1 for place, change in enumerate(changes) if not change.length), default=0)
         failed = changes[first:]
