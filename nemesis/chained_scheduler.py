@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Mapping
+from typing import Protocol, runtime_checkable
 
 from nemesis import aliases
 from nemesis.draws import stream
@@ -38,6 +39,14 @@ def successes(totals: Mapping[str, int]) -> int:
     return totals.get("changes") or totals.get("ok", 0)
 
 
+@runtime_checkable
+class LeaderHost(Protocol):
+    """A backend on which polling for the leader is expensive."""
+
+    def poll_leader(self, lazily: bool) -> None:
+        """Ask the system for its leader now, and from then on rarely or often."""
+
+
 class ChainedScheduler(Scheduler):
     def __init__(self, plan: Plan, world: World, record: Record) -> None:
         super().__init__(plan, world, self._record_row)
@@ -57,6 +66,7 @@ class ChainedScheduler(Scheduler):
         self._follows_leader = any(
             FAILOVER in (event_of(fault.trigger), event_of(fault.until)) or fault.scenario for fault in plan.faults
         )
+        self._polls_lazily = False
         self.waited_ns: dict[int, int] = {}
         """Fault -> how long its ``until`` took to come."""
         for index, fault in enumerate(plan.faults):
@@ -89,6 +99,18 @@ class ChainedScheduler(Scheduler):
         if self._samples() and now_ns >= self._sample_ns:
             self._sample(now_ns)
         super().advance(now_ns)
+        self._poll_leader(now=False)
+
+    def _poll_leader(self, *, now: bool) -> None:
+        awaited = self._triggers.watched_kinds | self._endings.watched_kinds
+        lazily = awaited.isdisjoint((FAILOVER, "leader"))
+        if (
+            self.plan.virtual.lazy_leader
+            and (now or lazily != self._polls_lazily)
+            and isinstance(self.world, LeaderHost)
+        ):
+            self._polls_lazily = lazily
+            self.world.poll_leader(lazily)
 
     def observe(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
         kinds = [kind]
@@ -142,6 +164,7 @@ class ChainedScheduler(Scheduler):
     def start(self) -> None:
         """The load begins. The first leader was elected before events were watched."""
         self._leader = self.world.leader() if self._follows_leader else None
+        self._poll_leader(now=True)
 
     def _begin(self, index: int, now_ns: int, it: int | None) -> None:
         kind = self.plan.faults[index].kind
@@ -185,6 +208,7 @@ class ChainedScheduler(Scheduler):
         active, self._verifying = self._active.pop(self._verifying), None
         self._due[:] = sorted(entry for entry in self._due if entry[1:] != (END, active.index))
         self._write("note", active.index, VERIFY, active.names, evidence)
+        self._poll_leader(now=True)
         if self.verification.failed:
             self._due.clear()
             self._windows.clear()
@@ -213,6 +237,7 @@ class ChainedScheduler(Scheduler):
         active = self._active[index]
         self._awaiting_service.pop(index, None)
         self.waited_ns[index] = now_ns - active.begun_ns
+        self._poll_leader(now=True)
         if active.fault.linger_ns:
             heapq.heappush(self._due, (now_ns + active.fault.linger_ns, END, index))
         else:

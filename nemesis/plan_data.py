@@ -236,6 +236,10 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     """The memory of each node. A node that uses more ends the run without a verdict."""
     disk_mb: int = 4096
     """The size of each node's disk."""
+    lazy_leader: bool = False
+    """Call the system's `leader` only once a second, when an event has ended a fault, after a verification, and while a fault
+    waits for a new leader. Otherwise it is called up to 20 times a second.
+    """
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -141,6 +141,7 @@ class BlackBoxClients:
         """Node -> the end of the pause of its clients."""
         self._surges: dict[str, int] = {}
         """Key of a surge -> its operations so far."""
+        self._surge_reads: dict[str, float] = {}
         self.paused = 0
         """How often a client was paused."""
         self.service = Service(len(self.numbers))
@@ -189,10 +190,11 @@ class BlackBoxClients:
     def resume(self, node: int) -> None:
         self._pauses.pop(node, threading.Event()).set()
 
-    def surge(self, key: str, node: int, clients: int, rate: float) -> None:
+    def surge(self, key: str, node: int, clients: int, rate: float, reads: float = 0.0) -> None:
         """Add clients that send changes to that node, or to another if it serves no clients."""
         place = next((place for place, one in enumerate(self.nodes) if one.number == node), node)
         self._surges.setdefault(key, 0)
+        self._surge_reads[key] = reads
         for number in range(clients) if self.workload.stateless_clients else ():
             self._add_client(len(self.ok_counts) + 2 * len(self.nodes) + number, place, "surge", rate / clients, key)
 
@@ -289,9 +291,13 @@ class BlackBoxClients:
     def _next_request(self, client: Client, node: int) -> Request | None:
         if client.role == "reader":
             return self.workload.probe(node)
-        request = self.workload.next(client.index)
         if client.role == "surge":
             self._surges[client.surge] += 1
+            reads = self._surge_reads[client.surge]
+            if reads and self._draw() < reads and (probe := self.workload.probe(node)) is not None:
+                return probe
+        request = self.workload.next(client.index)
+        if client.role == "surge":
             for _ in range(SKIPPED_READS):
                 if request is not None and request.function in OBSERVING:
                     request = self.workload.next(client.index)

@@ -1,7 +1,7 @@
 """The processes on the clients' machine: one generates the load, and one polls readiness and leadership.
 
 Commands to the load process are ``[word, number]``. The words are start, mark, stop, finish, ``read_back [probed]``,
-``pause NODE``, ``resume NODE``, ``surge ID NODE CLIENTS RATE``, ``end_surge ID``, ``act ID ACTION NODE``,
+``pause NODE``, ``resume NODE``, ``surge ID NODE CLIENTS RATE READS``, ``end_surge ID``, ``act ID ACTION NODE``,
 ``restarted NODE``, ``verify JSON`` and ``end_verify``.
 
 Both processes report with a map when something has changed. Each node is asked by
@@ -47,6 +47,8 @@ NO_LEADER_S = 0.05
 PRECISION = 0.1
 """While nobody leads, the interval grows to this share of the time since the last change."""
 UNSETTLED_S = 0.5
+LAZY_S = 1.0
+"""The interval if the run says when it needs the leader. In virtual time, frequent polls are a third of the cost."""
 IDLE_S = 5.0
 """Interval between reports when nothing changes. They fail if the harness is gone."""
 HANGS_S = 5.0
@@ -70,7 +72,7 @@ def carry_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str
         "stop": clients.stop,
         "pause": lambda node: clients.pause(int(node)),
         "resume": lambda node: clients.resume(int(node)),
-        "surge": lambda key, node, count, rate: clients.surge(key, int(node), int(count), float(rate)),
+        "surge": lambda key, node, count, *rates: clients.surge(key, int(node), int(count), *map(float, rates)),
         "end_surge": clients.end_surge,
         "act": lambda key, action, node: operator.begin(key, action, cluster.nodes[int(node)]),
         "restarted": restarts.begin,
@@ -147,14 +149,15 @@ def _place(thread: threading.Thread, file: str) -> str:
 
 
 class _Leader:
-    """Keeps asking who leads, and sets ``changed`` when the answer changes."""
+    """Keeps asking who leads, and sets ``changed`` when the answer changes. Each message in ``orders`` makes it ask at once,
+    and says whether it may ask rarely from then on."""
 
-    def __init__(self, system: System, cluster: Cluster, changed: threading.Event) -> None:
+    def __init__(self, system: System, cluster: Cluster, changed: threading.Event, orders: SeqQueue) -> None:
         self.names: list[str] = []
-        threading.Thread(target=self._ask, args=(system, cluster, changed), daemon=True).start()
+        threading.Thread(target=self._ask, args=(system, cluster, changed, orders), daemon=True).start()
 
-    def _ask(self, system: System, cluster: Cluster, changed: threading.Event) -> None:
-        changed_s = time.monotonic()
+    def _ask(self, system: System, cluster: Cluster, changed: threading.Event, orders: SeqQueue) -> None:
+        changed_s, lazy = time.monotonic(), False
         while True:
             asked_s, before = time.monotonic(), self.names
             with suppress(Exception):
@@ -166,7 +169,15 @@ class _Leader:
             unsettled = not self.names or now_s < changed_s + UNSETTLED_S
             # An expensive question must not become a load of its own.
             soon_s = max(NO_LEADER_S, now_s - asked_s, PRECISION * (now_s - changed_s))
-            time.sleep(min(soon_s, LEADER_S) if unsettled else LEADER_S)
+            try:
+                wait_s = LAZY_S if lazy else min(soon_s, LEADER_S) if unsettled else LEADER_S
+                lazy = msgspec.msgpack.decode(orders.get(timeout=wait_s))
+                while not orders.empty():
+                    lazy = msgspec.msgpack.decode(orders.get())
+            except queue.Empty:
+                pass
+            except EOFError:
+                return
 
 
 def _names(answer: Any) -> list[str]:
@@ -220,7 +231,7 @@ def ask_nodes(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
         stored = watcher.changes()
     nodes = {node.name: _Asked(system, node, cluster) for node in asked}
     changed = threading.Event()
-    leader = _Leader(system, cluster, changed) if asks_leader(system) else None
+    leader = _Leader(system, cluster, changed, line) if asks_leader(system) else None
     offered: tuple[str, ...] = ()
     while True:
         changed.clear()

@@ -82,7 +82,7 @@ def _summary(result: ShrinkResult) -> dict[str, Any]:
 
     same = ("rule", "sentence", "faults_before", "faults_after", "replays", "wall_s", "minimal", "stopped", "backend")
     runner = runner_for(result.backend)
-    return {name: getattr(result, name) for name in (*same, "shown", "share_runs", "confirmation")} | {
+    return {name: getattr(result, name) for name in (*same, "shown", "share_runs", "confirmation", "summary")} | {
         "mistake_chance": None if runner.deterministic else 0.5 ** runner.tactics().tries,
         "faults": list(result.sentences),
         "plan": result.plan_file,
@@ -96,10 +96,12 @@ def _print(result: ShrinkResult, warnings: list[str]) -> None:
     from reports.wording import shown
 
     click.secho(shown(f"{result.rule}: {result.sentence}", LONGEST_SENTENCE), bold=True)
+    if result.summary:
+        click.echo(shown(result.summary, LONGEST_SENTENCE))
     effort = f"{counted(result.replays, 'run')}, {result.wall_s:.1f} s"
     click.echo(f"from {result.faults_before} to {result.faults_after} faults in {effort}")
     for sentence in result.sentences or ["no fault is needed during the load"]:
-        click.echo(f"  {sentence}")
+        click.echo(f"  {shown(sentence, LONGEST_SENTENCE)}")
     if result.plan.final_power_cut:
         click.echo("  at the end: all nodes lose power")
     if result.share_runs:

@@ -18,7 +18,7 @@ INTRODUCTION = """\
 # Bugs of other programs
 
 Each row names a system, its settings and the load. Faults and their times are left to the
-[default strategy](../plans.md#the-default-strategy-for-your-system). `torture matrix --systems` continues this record;
+[default strategy](../search.md). `torture matrix --systems` continues this record;
 `--ids ID` runs one row. This page is generated from `docs/real-bugs.jsonl` and `harness/known_bugs/rows.toml`; do not edit it.
 
 * *Needs* is read from the smallest plan found: no fault, one fault, or a schedule (several, or one at a particular event).

@@ -168,6 +168,8 @@ class ShrinkFacts(msgspec.Struct, frozen=True):
     """On a backend that is not deterministic: in how many runs the plan failed, such as ``4 of 5``."""
     confirmation: str = ""
     """For a plan that was shrunk in virtual time: how often it failed in real time."""
+    summary: str = ""
+    """What the remaining faults did, in one sentence."""
 
 
 def write_results(directory: Path, results: Results) -> None:

@@ -142,7 +142,7 @@ def plan_for(asked: Asked) -> Plan:
     system = load(used)
     plan = replace(plan, system=replace(used, settings=drawn_settings(system.settings, seed) | used.settings))
     if asked.virtual:
-        plan = replace(plan, virtual=_virtual(plan, system))
+        plan = replace(plan, virtual=replace(_virtual(plan, system), lazy_leader=plan.storm is not None))
     validate(plan)
     return plan
 

@@ -30,7 +30,7 @@ AFTERWARDS_NS = SECOND
 GAP_NS = 2 * SECOND
 """Longest pause between faults that did not overlap."""
 SEEDS = 3
-SCENARIOS_TRIED = 12
+EPISODES_TRIED = 12
 SEARCHED_FAULTS = 8
 """The random search picks from this many of the latest faults."""
 UNLIMITED = 1 << 30
@@ -54,20 +54,38 @@ class BlackBoxTactics:
         return True
 
     def cut(self, best: Best) -> Iterator[Move]:
-        """No fault at all; the faults up to the likely cause; one scenario alone; then ever longer prefixes, because a
-        violation is often seen long after its cause."""
+        """Whole episodes come first: none at all; those up to the likely cause; one alone; the last few; all but one.
+        Last come ever longer prefixes, because a violation is often seen long after its cause."""
         plan, suspects = best.plan, self.suspects(best)
-        scenarios = _scenarios(best, suspects)
+        episodes = _episodes(best, suspects)
         if plan.faults:
             yield "none", _early(best, ())
         count = len(suspects)
-        likely = [1 + max(map(suspects.index, scenario)) for scenario in scenarios[:2]]
+        likely = [1 + max(map(suspects.index, episode)) for episode in episodes[:2]]
         yield from self._prefixes(best, [*sorted(likely), count])
-        for step in range(SEEDS - 1 if self._deterministic else 1) if len(scenarios) > 1 else ():
-            for scenario in scenarios[: SCENARIOS_TRIED if self._deterministic else 2]:
-                name = f"scenario {plan.faults[scenario[0]].from_ns}/{step}"
-                yield name, replace(_early(best, scenario), seed=plan.seed + step)
+        for name, kept, step in self._episode_subsets(best, episodes) if len(episodes) > 1 else ():
+            yield f"{name}/{step}", replace(_early(best, kept), seed=plan.seed + step)
         yield from self._prefixes(best, [count - (count >> shift) for shift in range(1, count.bit_length())])
+
+    def _episode_subsets(self, best: Best, episodes: list[list[int]]) -> Iterator[tuple[str, list[int], int]]:
+        """Each with a name, and with what to add to the seed. An episode that aims at a site often works under any seed."""
+
+        def name(episode: list[int]) -> str:
+            return f"{best.plan.faults[episode[0]].from_ns}"
+
+        for step in range(SEEDS if self._deterministic else 1):
+            yield from ((f"only {name(episode)}", episode, step) for episode in episodes[:2])
+        if not self._deterministic:
+            return
+        in_time = sorted(episodes)
+        place = in_time.index(episodes[0])
+        for length in (2, 4):
+            if length < len(episodes):
+                recent = in_time[max(0, place + 1 - length) : place + 1]
+                yield f"last {length}", [index for episode in recent for index in episode], 0
+        yield from ((f"only {name(episode)}", episode, 0) for episode in episodes[2:EPISODES_TRIED])
+        for episode in in_time[:EPISODES_TRIED] if len(episodes) > 2 else ():
+            yield f"without {name(episode)}", [index for one in in_time if one is not episode for index in one], 0
 
     def _prefixes(self, best: Best, lengths: list[int]) -> Iterator[Move]:
         suspects = self.suspects(best)
@@ -104,8 +122,8 @@ class BlackBoxTactics:
         return (without_one_fault, _without_final_power_cut, _smaller_run, simpler_faults)
 
 
-def _scenarios(best: Best, indexes: list[int]) -> list[list[int]]:
-    """The faults that were generated together, the scenario nearest to the likely cause first."""
+def _episodes(best: Best, indexes: list[int]) -> list[list[int]]:
+    """The faults that were generated together, the episode nearest to the likely cause first."""
     by_start: dict[int, list[int]] = {}
     for index in indexes:
         if (from_ns := best.plan.faults[index].from_ns) is not None:
@@ -159,7 +177,7 @@ def earlier(plan: Plan) -> Plan:
 
 
 def _compacted(plan: Plan, spans: list[tuple[Fault, int]]) -> Plan:
-    """``spans``: each fault, and when it ends. The faults of a scenario move together."""
+    """``spans``: each fault, and when it ends. The faults of an episode move together."""
     faults: list[Fault] = []
     shift_ns = busy_until_ns = 0
     for fault, end_ns in sorted(spans, key=lambda span: _start_ns(span[0])):

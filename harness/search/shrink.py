@@ -30,9 +30,10 @@ from harness.record.results import Verdict
 from harness.search.backend_choice import search_backend
 from harness.search.pool import Pool, WorkerDied, local_executor
 from harness.search.runner import Attempt, Moves, Runner, Tactics, runner_for
-from harness.search.tactics import FEW_FAULTS, without_one_fault
+from harness.search.tactics import FEW_FAULTS, in_order, without_one_fault
 from nemesis.describe import describe
 from nemesis.draws import Draw, stream
+from nemesis.narrative import narrative
 from nemesis.plan import Plan, PlanError, encode_plan, validate
 
 BUDGET = 400
@@ -76,6 +77,8 @@ class ShrinkResult(msgspec.Struct, frozen=True):
     """A pytest test that fails while the bug exists."""
     run: str = ""
     """The run directory of the plan, with its report."""
+    summary: str = ""
+    """What the remaining faults did, and at which sites, in one sentence."""
 
     @property
     def exit_code(self) -> int:
@@ -157,6 +160,9 @@ class Shrinker:
             ),
             self.runner.backend,
             stopped=stopped,
+            summary=narrative((self.plan.faults[index], begun[index].targets) for index in in_order(self))
+            if self.rule
+            else "",
         )
 
     def count_replay(self) -> None:

@@ -51,6 +51,7 @@ def write_shrink_facts(result: ShrinkResult, run: Path) -> None:
         result.sentences,
         f"{result.shown} of {result.share_runs}" if result.share_runs else "",
         result.confirmation,
+        result.summary,
     )
     (run / SHRINK_FACTS).write_bytes(msgspec.json.format(msgspec.json.encode(facts), indent=2))
 

@@ -80,7 +80,7 @@ class Surge(Steps):
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         host = _host(nodes)
         for node in active.targets:
-            host.order_clients(f"surge {active.index} {node} {active.params['clients']} {active.params['per_second']}")
+            host.order_clients("surge {} {} {clients} {per_second} {reads}".format(active.index, node, **active.params))
         return {}
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
@@ -121,12 +121,13 @@ ACTION = Kind(
 SURGE = Kind(
     "surge",
     "clients",
-    "Extra clients send a burst of writes to the target. With `--system` only, and only for workloads whose clients "
-    "hold no state.",
-    "send {targets} up to {per_second} more writes/s from {clients} clients",
+    "Extra clients send a burst of requests, by default writes, to the target. With `--system` only, and only for "
+    "workloads whose clients hold no state.",
+    "send {targets} up to {per_second} more requests/s from {clients} clients",
     {
         "clients": ParameterSpec(16, 1, 1000, about="extra clients at each target"),
         "per_second": ParameterSpec(250, 1, 1_000_000, about="operations per second, over all these clients"),
+        "reads": ParameterSpec(0.0, 0.0, 1.0, about="the share of them that read recently written keys"),
     },
     steps=Surge(),
 )

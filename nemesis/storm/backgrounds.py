@@ -12,31 +12,36 @@ from nemesis.plan import MILLISECOND
 from nemesis.storm.episode import OUTAGES, STRUCK, UNTIL_CLOSED, Episode, group
 from nemesis.storm.memory import STEADY
 from nemesis.storm.parameters import Parameters
+from nemesis.storm.strikes import ERRORS
 
-CALM, LAGGING, BUSY = "no background", "lagging minority", "busy clients"
+CALM, LAGGING, ISOLATED, BUSY = "no background", "lagging minority", "isolated leader", "busy clients"
 DEGRADING = ("drop", "duplicate", "reorder", "throttle", "stutter", "hog", "starve", "hold", "clock_drift")
 
 
 def lagging_minority(episode: Episode) -> None:
     """A minority misses what the stimulus causes, and perhaps earlier writes. It returns at the strike."""
-    lead_ns = episode.span(0.2, 1)
+    lead_ns = episode.beats(0.3, 1)
     if episode.stimulus != STEADY and episode.chance(0.6):
         lead_ns = 0
     until = {"until": STRUCK} if episode.strike else {}
     at_ns = max(0, episode.open_ns - episode.unit_ns) - lead_ns
     episode.take_away(group(episode.minority), UNTIL_CLOSED, at_ns=at_ns, **until)
+    if lead_ns:
+        episode.surge(LEADER, lead_ns, at_ns=at_ns, params={"clients": 2, "per_second": 30})
 
 
 def isolated_leader(episode: Episode) -> None:
     """The leader is on the small side of a partition. Usually it does not know yet when the stimulus begins."""
     side = [LEADER, *episode.minority[1:]] if episode.chance(0.5) else [LEADER]
-    lead_ns = episode.span(0.005, 0.2) if episode.chance(0.75) else episode.span(1, 1.5)
-    episode.replace(group(side), episode.span(0.2, 1), "partition", at_ns=-lead_ns)
+    lead_ns = episode.beats(0.005, 0.3) if episode.chance(0.75) else episode.span(1, 1.5)
+    shape = episode.choose("shape around the leader", {"isolate": 3.0, "deaf": 2.0, "mute": 1.0})
+    one_way: Parameters = {"shape": shape} if shape == "isolate" else {"shape": "one_way", "direction": shape}
+    episode.replace(group(side), episode.beats(0.3, 1), "partition", at_ns=-lead_ns, shape=one_way)
 
 
 def cut_links(episode: Episode) -> None:
     """Two nodes cannot reach each other, or the network has another partial partition."""
-    lead_ns = episode.span(0.005, 0.3)
+    lead_ns = episode.beats(0.005, 0.3)
     if episode.chance(0.6) and episode.has("drop"):
         source = episode.pick(episode.nodes)
         target = episode.pick([node for node in episode.nodes if node != source])
@@ -48,38 +53,44 @@ def cut_links(episode: Episode) -> None:
 
 def slow_links(episode: Episode) -> None:
     """Widens the windows between the steps of a protocol."""
-    hop_ns = min(episode.span(0.02, 0.15), 100 * MILLISECOND)
+    hop_ns = min(episode.beats(0.02, 0.2), 100 * MILLISECOND)
     episode.add("delay", "all", UNTIL_CLOSED, at_ns=-3 * hop_ns, params={"delay_ns": hop_ns, "way": "in"})
 
 
 def late_links(episode: Episode) -> None:
     """The messages to or from one node take about as long as a timeout, so they arrive in a later round."""
-    node, lead_ns = episode.node(), episode.span(0.005, 0.5)
+    node, lead_ns = episode.node(), episode.beats(0.005, 0.5)
     way = episode.pick(("in", "in", "out"))
     for peer in [one for one in episode.nodes if one != node] if episode.chance(0.5) else [""]:
-        late: Parameters = {"delay_ns": min(episode.span(0.25, 2), LONGEST_NS), "way": way, "peer": peer}
+        late: Parameters = {"delay_ns": min(episode.span(0.15, 1.5), LONGEST_NS), "way": way, "peer": peer}
         episode.add("delay", node, UNTIL_CLOSED, at_ns=-lead_ns, params=late)
 
 
 def slow_disks(episode: Episode) -> None:
     """Makes a node's background work overlap with its requests."""
-    delay_ns = min(episode.span(0.01, 0.1), 100 * MILLISECOND)
+    delay_ns = min(episode.beats(0.01, 0.1), 100 * MILLISECOND)
     target = "all" if episode.chance(0.5) else episode.subject or episode.node()
     episode.add("slow_sync", target, UNTIL_CLOSED, at_ns=-2 * delay_ns, params={"delay_ns": delay_ns})
 
 
 def wrong_clock(episode: Episode) -> None:
-    episode.add("clock_jump", episode.subject or episode.node(), UNTIL_CLOSED, at_ns=-episode.span(0.005, 0.2))
+    episode.add("clock_jump", episode.subject or episode.node(), UNTIL_CLOSED, at_ns=-episode.beats(0.005, 0.2))
+
+
+def failing_disk(episode: Episode) -> None:
+    episode.add(
+        episode.kind(*ERRORS), episode.subject or episode.node(), episode.beat_ns, at_ns=-episode.beats(0.005, 0.5)
+    )
 
 
 def degraded(episode: Episode) -> None:
-    episode.add(episode.kind(*DEGRADING), episode.node(), UNTIL_CLOSED, at_ns=-episode.span(0.05, 0.5))
+    episode.add(episode.kind(*DEGRADING), episode.node(), UNTIL_CLOSED, at_ns=-episode.beats(0.05, 0.5))
 
 
 def busy_clients(episode: Episode) -> None:
-    """Every node gets writes around the strike, so that short windows hold some."""
-    load: Parameters = {"clients": 2, "per_second": 40}
-    episode.surge("all", episode.span(0.5, 1), at_ns=episode.open_ns - episode.unit_ns // 20, params=load)
+    """Requests queue up at every node around the strike."""
+    load: Parameters = {"clients": 8, "per_second": 80}
+    episode.surge("all", episode.beats(0.3, 0.6), at_ns=episode.open_ns - episode.beat_ns // 10, params=load)
 
 
 class Background(msgspec.Struct, frozen=True):
@@ -95,12 +106,13 @@ class Background(msgspec.Struct, frozen=True):
 BACKGROUNDS = {
     CALM: Background(lambda _: None, 3.0, (), nodes=1, disrupts=False),
     LAGGING: Background(lagging_minority, 2.0, OUTAGES, nodes=3, takes_minority=True),
-    "isolated leader": Background(isolated_leader, 1.0, ("partition",), nodes=3, takes_minority=True),
+    ISOLATED: Background(isolated_leader, 1.0, ("partition",), nodes=3, takes_minority=True),
     "cut links": Background(cut_links, 1.0, ("partition", "drop"), nodes=3),
     "slow links": Background(slow_links, 1.5, ("delay",), disrupts=False),
     "late links": Background(late_links, 1.5, ("delay",)),
     "slow disks": Background(slow_disks, 1.0, ("slow_sync",), nodes=1, disrupts=False),
     "wrong clock": Background(wrong_clock, 0.7, ("clock_jump",), nodes=1),
+    "failing disk": Background(failing_disk, 0.6, ERRORS, nodes=1),
     "degraded": Background(degraded, 0.5, DEGRADING, nodes=1),
     BUSY: Background(busy_clients, 0.7, ("surge",), nodes=1, disrupts=False),
 }

@@ -3,15 +3,19 @@ least for its weight, so a campaign covers the combinations evenly instead of by
 
 from __future__ import annotations
 
+import math
+
 from nemesis.aliases import LEADER
 from nemesis.storm import stimuli
-from nemesis.storm.backgrounds import BACKGROUNDS, BUSY, CALM, LAGGING
+from nemesis.storm.backgrounds import BACKGROUNDS, BUSY, CALM, ISOLATED, LAGGING
 from nemesis.storm.episode import BACKGROUND, FOLLOW_UP, STIMULUS, STRIKE, Episode
 from nemesis.storm.follow_ups import FOLLOW_UPS, NOTHING, RESTART
 from nemesis.storm.memory import LINES_KNOWN, STEADY
 from nemesis.storm.stimuli import ACTION, ACTIONS_WEIGHT, ELECTION, LONG_OUTAGE, STIMULI, Stimulus
 from nemesis.storm.strikes import STALL, class_of, stall_at_lines, strike
 
+USUAL_COST = 100
+"""Of an episode, in client operations."""
 NEVER_STRUCK = 4.0
 """Factor for a fault kind that the campaign has not used as a strike."""
 UNDOING_NOTHING = 0.1
@@ -72,7 +76,19 @@ def _choose_stimulus(episode: Episode) -> str:
     weights |= {f"{ACTION} {name}": ACTIONS_WEIGHT * share / sum(shares.values()) for name, share in shares.items()}
     if _knows_lines(episode):
         weights[STEADY] *= 1.5
+    weights = {name: weight * _cheapness(episode, name) * _urgency(episode, name) for name, weight in weights.items()}
     return episode.choose("stimulus", weights)
+
+
+def _urgency(episode: Episode, stimulus: str) -> float:
+    """A power cut after each file operation is the most productive test, so it is finished first."""
+    return 1 + min(2.0, episode.knowledge.untried_crash_points(stimulus) / 4) if episode.has("power") else 1.0
+
+
+def _cheapness(episode: Episode, stimulus: str) -> float:
+    """What is expensive for this system is done less often."""
+    count = episode.knowledge.count
+    return math.sqrt((count(f"stimulus: {stimulus}") + 1) / (count(f"cost: {stimulus}") + USUAL_COST))
 
 
 def _knows_lines(episode: Episode) -> bool:
@@ -86,6 +102,8 @@ def _choose_strike(episode: Episode) -> str:
     }
     if STALL in weights and _knows_lines(episode):
         weights[STALL] *= WITH_LINES * (3 if episode.stimulus == STEADY else 1)
+    if "power" in weights:
+        weights["power"] *= _urgency(episode, episode.stimulus)
     kind = episode.choose(f"kind in {episode.stimulus}", weights)
     episode.knowledge.note(f"strike: {kind}")
     return kind
@@ -110,7 +128,9 @@ def _choose_backgrounds(episode: Episode, stimulus: Stimulus, follow_up: str) ->
         if _possible(episode, one.needs, one.nodes) and not (one.takes_minority and stimulus.takes_minority)
     }
     if episode.stimulus == ELECTION:
-        weights.pop("isolated leader", None)
+        weights.pop(ISOLATED, None)
+    elif episode.stimulus.startswith(ACTION) and ISOLATED in weights:  # most actions go through the leader
+        weights[ISOLATED] *= 3
     if LAGGING in weights:
         weights[LAGGING] *= FOLLOW_UPS[follow_up].lagging
     weights[CALM] *= 4 if stimulus.takes_minority or episode.strike == STALL else 1

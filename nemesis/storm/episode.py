@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any, TypeVar
@@ -17,7 +18,7 @@ from nemesis.storm.parameters import log_uniform, parameters
 from nemesis.triggers import FAILOVER, FAULT, SAID, SERVED
 
 T = TypeVar("T")
-BACKGROUND, STIMULUS, STRIKE, FOLLOW_UP = "background", "stimulus", "strike", "follow-up"
+BACKGROUND, STIMULUS, STRIKE, FOLLOW_UP, LOAD = "background", "stimulus", "strike", "follow-up", "load"
 """The ``name`` of a fault says which part of its episode it belongs to."""
 STRUCK = FAULT + STRIKE
 UNTIL_CLOSED = -1
@@ -65,6 +66,8 @@ class Episode:
         self.draw = draw
         self.unit_ns = max(SHORTEST_UNIT_NS, knowledge.failover_ns or USUAL_UNIT_NS)
         """The time of a failover."""
+        self.beat_ns = int(math.sqrt(self.unit_ns * SHORTEST_UNIT_NS))
+        """The scale of waits that need not outlast a timeout. It grows more slowly, since waiting is most of the cost."""
         self.fails_over = offer.names_leader and knowledge.failover_ns is not None
         self.followers = follower_aliases(nodes)
         self.nodes = [LEADER, *self.followers]
@@ -84,9 +87,9 @@ class Episode:
         """The background keeps the minority away, so the cluster has no node to spare."""
         self.open_ns = 0
         """When the strike begins to wait for its site."""
-        self.window_ns = self.unit_ns // 2
+        self.window_ns = self.beat_ns // 2
         """For how long after that a strike without a site may fall."""
-        self.patience_ns = self.unit_ns // 2
+        self.patience_ns = self.beat_ns // 2
         """How long triggers are still awaited after the last fault has ended."""
         self.strike = ""
         """The kind of the strike; empty if there is none."""
@@ -109,12 +112,16 @@ class Episode:
         highest_ns = min(highest * self.unit_ns, max(LONGEST_SPAN_NS, 2 * self.unit_ns))
         return int(log_uniform(self.draw, min(lowest * self.unit_ns, highest_ns), highest_ns)) // 1000 * 1000
 
+    def beats(self, lowest: float, highest: float) -> int:
+        """Like ``span``, in multiples of ``beat_ns``."""
+        return int(log_uniform(self.draw, lowest, highest) * self.beat_ns) // 1000 * 1000
+
     def instant(self) -> int:
         """The delay between an event and the fault that it triggers: none, or about as long as a few messages take."""
-        return 0 if self.chance(0.6) else int(log_uniform(self.draw, 0.2 * MILLISECOND, 0.1 * self.unit_ns))
+        return 0 if self.chance(0.6) else int(log_uniform(self.draw, 0.2 * MILLISECOND, 0.1 * self.beat_ns))
 
     def downtime(self) -> int:
-        return 0 if self.chance(0.5) else self.span(0.02, 0.6)
+        return 0 if self.chance(0.5) else self.beats(0.02, 0.8)
 
     def node(self) -> str:
         """Any node, the leader about half of the time."""
@@ -156,9 +163,10 @@ class Episode:
         fields |= {"at_ns": at_ns, "after_ns": 0} if on is None else {"trigger": on, "wait_ns": at_ns}
         drawn = parameters(kind, self.draw, self.unit_ns, self.offer.actions) | dict(params or {})
         if length_ns != UNTIL_CLOSED and (KINDS[kind].lasts or kind == "pause" or fields.get("until")):
-            length_ns = max(length_ns, self.unit_ns // 20)
+            length_ns = max(length_ns, self.beat_ns // 20)
         target = f"agent:{target}" if target.startswith("@") else target
-        self.faults.append(Fault(kind, target, duration_ns=length_ns, params=drawn, name=self.part, **fields))
+        name = LOAD if kind == "surge" and self.strike != kind else self.part
+        self.faults.append(Fault(kind, target, duration_ns=length_ns, params=drawn, name=name, **fields))
 
     def crash_kind(self) -> str | None:
         """A power cut shows most of what a kill shows, and more."""
@@ -167,29 +175,44 @@ class Episode:
     def crash(self, target: str, length_ns: int | None = None, **when: Any) -> None:
         self.add(self.crash_kind(), target, self.downtime() if length_ns is None else length_ns, **when)
 
-    def take_away(self, target: str, length_ns: int, kind: str | None = None, **when: Any) -> None:
-        """Make the target useless to the others, by any kind that can."""
+    def take_away(
+        self,
+        target: str,
+        length_ns: int,
+        kind: str | None = None,
+        shape: Mapping[str, Parameter] | None = None,
+        **when: Any,
+    ) -> None:
+        """Make the target useless to the others, by any kind that can. ``shape``: the parameters, if it is a partition."""
         kind = kind or self.kind(*OUTAGES)
-        shape: dict[str, Parameter] = {"shape": "isolate"}
-        if self.chance(0.2):
-            shape = {"shape": "one_way", "direction": self.pick(("mute", "mute", "deaf"))}
+        if shape is None:
+            shape = {"shape": "one_way", "direction": "mute"} if self.chance(0.15) else {"shape": "isolate"}
         self.add(kind, target, length_ns, params=shape if kind == "partition" else None, **when)
 
     def replace(self, target: str, linger_ns: int, kind: str | None = None, **when: Any) -> None:
         """Take the leader away until another node has led for ``linger_ns``."""
         if election := self.election():
-            self.take_away(target, 4 * self.unit_ns + linger_ns, kind, until=election, linger_ns=linger_ns, **when)
+            self.take_away(target, 3 * self.unit_ns + linger_ns, kind, until=election, linger_ns=linger_ns, **when)
         else:
             self.do_without(target, linger_ns + self.unit_ns, kind, **when)
 
     def do_without(self, target: str, linger_ns: int, kind: str | None = None, **when: Any) -> None:
         """Take any nodes away until the others have served writes for ``linger_ns``."""
-        bound_ns = 4 * self.unit_ns + self.knowledge.recovery_ns // 2 + linger_ns
+        bound_ns = 3 * self.unit_ns + self.knowledge.recovery_ns // 2 + linger_ns
         self.take_away(target, bound_ns, kind, until=SERVED, linger_ns=linger_ns, **when)
 
     def surge(self, target: str, length_ns: int, **when: Any) -> None:
         """More writes for a while. They are the most expensive part of a run, so it is a short while."""
         self.add("surge", target, min(length_ns, LONGEST_SURGE_NS), **when)
+
+    def pile_up(self, target: str) -> None:
+        """Leave a node that is cut off with unfinished writes, perhaps more than fit into one of its batches."""
+        clients = self.pick((12, 12, 24, 24, 80))
+        self.add("surge", target, 100 * MILLISECOND, params={"clients": clients, "per_second": 25 * clients})
+
+    def burst(self, length_ns: int, **when: Any) -> None:
+        """Every node gets reads and writes, so that a short window holds some although the usual load is light."""
+        self.add("surge", "all", length_ns, params={"clients": 2, "per_second": 30, "reads": 0.5}, **when)
 
     def link(self, kind: str, source: str, target: str, length_ns: int, at_ns: int = 0, **params: Parameter) -> None:
         """A fault on the messages from one node to another, or with ``way="both"`` between them."""

@@ -21,7 +21,7 @@ def _others(episode: Episode) -> str:
 
 def restart_it(episode: Episode) -> None:
     """The struck node crashes while it is stalled, or soon after another strike, and recovers from its disk."""
-    kind, after_ns = episode.crash_kind(), episode.span(0.15, 0.7)
+    kind, after_ns = episode.crash_kind(), episode.beats(0.25, 0.9)
     if episode.strike == STALL and episode.has("kill") and episode.chance(0.5):
         kind = "kill"  # keeps what the other threads have written meanwhile
     for event in [f"agent {node} {STRUCK}" for node in episode.struck] or [STRUCK]:
@@ -30,26 +30,26 @@ def restart_it(episode: Episode) -> None:
 
 def rely_on_it(episode: Episode) -> None:
     """The other up-to-date nodes go away. The struck node and the lagging minority must continue from what it has kept."""
-    after_ns = episode.span(0.1, 0.4) if class_of(episode.strike) == ERROR else 0
+    after_ns = episode.beats(0.1, 0.4) if class_of(episode.strike) == ERROR else 0
     if class_of(episode.strike) != CRASH and episode.chance(0.7):
         episode.crash("it", 0, on=STRUCK, after_ns=after_ns)
-    episode.do_without(_others(episode), episode.span(0.1, 0.6), on=STRUCK, after_ns=after_ns)
+    episode.do_without(_others(episode), episode.beats(0.1, 0.5), on=STRUCK, after_ns=after_ns)
 
 
 def go_on_without_it(episode: Episode) -> None:
     """The struck node stays away until the others serve again. They may restart first, and keep only what is on their disks."""
     kind = episode.strike if episode.strike in OUTAGES else episode.kind("partition") or episode.kind(*OUTAGES)
-    episode.do_without("it", episode.span(0.1, 1), kind, on=STRUCK)
+    episode.do_without("it", episode.beats(0.1, 1), kind, on=STRUCK)
     if episode.chance(0.8 if episode.lagging else 0.4):
-        episode.crash(_others(episode), episode.span(0.005, 0.05), on=STRUCK)
+        episode.crash(_others(episode), episode.beats(0.005, 0.05), on=STRUCK)
 
 
 def strike_again(episode: Episode, node: str) -> None:
     """The node is struck once more while it deals with the first strike."""
     kind = episode.crash_kind() if episode.chance(0.7) else episode.kind(*OUTAGES, "io_error", STALL)
     if kind is not None and (trigger := trigger_for(episode, kind, aftermath(episode.strike), node)):
-        episode.add(kind, "it", episode.span(0.02, 0.4), on=trigger)
-        episode.patience_ns = episode.unit_ns + episode.knowledge.recovery_ns // 2
+        episode.add(kind, "it", episode.beats(0.02, 0.4), on=trigger)
+        episode.patience_ns = episode.beat_ns + episode.knowledge.recovery_ns // 2
 
 
 def rely_on_it_later(episode: Episode, node: str) -> None:
@@ -57,10 +57,11 @@ def rely_on_it_later(episode: Episode, node: str) -> None:
     What a recovery leaves on the disk shows only in the next one."""
     others = [one for one in episode.nodes if one != node]
     lagging, leaving = others[-len(episode.minority) :], others[: -len(episode.minority)]
-    when: dict[str, Any] = {"at_ns": episode.span(0.5, 1.2)}
+    when: dict[str, Any] = {"at_ns": episode.beats(0.5, 1.2)}
     episode.take_away(group(lagging), when["at_ns"])
-    episode.crash(node, episode.span(0.005, 0.1), **when)
-    episode.do_without(group(leaving), episode.span(0.1, 0.6), **when)
+    episode.surge(node, when["at_ns"], params={"clients": 2, "per_second": 30})
+    episode.crash(node, episode.beats(0.005, 0.1), **when)
+    episode.do_without(group(leaving), episode.beats(0.1, 0.5), **when)
 
 
 class FollowUp(msgspec.Struct, frozen=True):

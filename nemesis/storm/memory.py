@@ -9,7 +9,7 @@ from typing import NamedTuple
 import msgspec
 
 from nemesis.draws import Draw
-from nemesis.sites import CODE
+from nemesis.sites import CODE, FILE
 
 STEADY, SURGE = "steady load", "surge"
 """The contexts without faults."""
@@ -97,9 +97,22 @@ class Knowledge:
     def choose(self, decision: str, weights: Mapping[str, float], draw: Draw) -> str:
         """The option that is furthest behind its share. Unlike a random choice, this leaves no option out for long."""
         options = (option for option, weight in weights.items() if weight > 0)
-        chosen = min(options, key=lambda option: (self.count(f"{decision}: {option}") + draw()) / weights[option])
+        chosen = min(options, key=lambda one: (self.count(f"{decision}: {one}") + 0.2 + 0.8 * draw()) / weights[one])
         self.note(f"{decision}: {chosen}")
         return chosen
+
+    def reach(self, context: str, site: str) -> float:
+        """Roughly how likely that context reaches the site. Strikes cut most surveys short, so the counts are too low."""
+        nodes = max(nodes for nodes, _ in self.known.sites[context][site].values())
+        return min(1.0, 2 * nodes / self.known.observed[context]) ** 2
+
+    def untried_crash_points(self, context: str) -> float:
+        """How many file operations this context reaches after which the power has never been cut."""
+        sites = (site for site in self.known.sites.get(context, ()) if site.startswith(FILE))
+        untried = (site for site in sites if "power" not in self.known.strikes.get(site, ()))
+        return sum(
+            self.reach(context, site) / (1 + self.count(f"missed in {context}: {site}")) ** 2 for site in untried
+        )
 
     def observe(self, context: str, observations: Iterable[Observation]) -> None:
         sites: dict[str, dict[str, tuple[int, int]]] = {}

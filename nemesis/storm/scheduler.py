@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from nemesis.aliases import LEADER
 from nemesis.chained_scheduler import GRID_NS, REPORTED_NS
-from nemesis.draws import sample, stream
+from nemesis.draws import choice, sample, stream
 from nemesis.evidence import landed
 from nemesis.faults import Fault
 from nemesis.faults.clients import DONE
@@ -28,7 +28,7 @@ from nemesis.port import World
 from nemesis.scheduler import Record
 from nemesis.storm import follow_ups
 from nemesis.storm.composer import compose, single
-from nemesis.storm.episode import CRASHES, FOLLOW_UP, OUTAGES, STIMULUS, STRIKE, Episode, Offer
+from nemesis.storm.episode import CRASHES, FOLLOW_UP, OUTAGES, STRIKE, Episode, Offer
 from nemesis.storm.live_plan import SOON_NS, LivePlan
 from nemesis.storm.memory import LEADING, STEADY, SUBJECT, SUCCESSOR, Knowledge, Memory
 from nemesis.storm.stimuli import ACTION, ELECTION
@@ -59,6 +59,8 @@ WEIGHTS = {
 }
 """How often each kind is the strike; all others have ``OTHER_WEIGHT``."""
 OTHER_WEIGHT = 0.12
+IDLE_NS = 30 * MILLISECOND
+"""Simulating this much idle time costs about as much as one operation."""
 EXTRA_EPISODES = 8
 TRIES = 3
 """Attempts to make a requested kind take effect, or to undo an action."""
@@ -107,6 +109,8 @@ class StormScheduler(LivePlan):
         self._to_upgrade = list(self._names) if rolling else []
         self._to_undo: dict[tuple[str, str], int] = {}
         """(action, node) that would undo an earlier action -> attempts so far."""
+        self._undo_haste = choice(stream(f"{plan.seed}/storm/undo"), (0.8, 0.6, 0.15))
+        """The chance that the next episode undoes an action. In some runs the changes pile up."""
         self._kinds = {
             kind: WEIGHTS.get(kind, OTHER_WEIGHT) for kind in (self._requested if self._storm.kinds else usual)
         }
@@ -145,7 +149,11 @@ class StormScheduler(LivePlan):
         fault, running = self.plan.faults[index], self._running
         if fault.name == STRIKE and running is not None and running.struck is None:
             running.struck = next(iter(self._targets(index, it)[0]), it) if fault.target != "all" or it is None else it
-        if fault.name != STIMULUS and fault.trigger and not (site := event_of(fault.trigger)).startswith(FAULT):
+        if (
+            fault.name in (STRIKE, FOLLOW_UP)
+            and fault.trigger
+            and not (site := event_of(fault.trigger)).startswith(FAULT)
+        ):
             self._knowledge.add(Memory(strikes={site: {fault.kind: 1}}))
         super()._begin(index, now_ns, it)
 
@@ -160,7 +168,8 @@ class StormScheduler(LivePlan):
             name = str(active.params["name"])
             if outcome == DONE:
                 self._to_undo.pop((name, node), None)
-            self._to_undo |= {(undo, node): 0 for undo, done in self._offer.undoes.items() if done == name}
+            tried = 0 if outcome == DONE else TRIES - 1  # it may have taken effect although it failed
+            self._to_undo |= {(undo, node): tried for undo, done in self._offer.undoes.items() if done == name}
 
     # The course of a run.
 
@@ -195,7 +204,7 @@ class StormScheduler(LivePlan):
 
     def _undoing(self, episode: Episode) -> tuple[str, str] | None:
         """The action and node that should be the next stimulus, if any. Some episodes run in the changed cluster first."""
-        if not self._to_undo or episode.chance(0.4):
+        if not self._to_undo or not episode.chance(self._undo_haste):
             return None
         name, node = key = next(iter(self._to_undo))
         self._to_undo[key] += 1
@@ -273,7 +282,7 @@ class StormScheduler(LivePlan):
 
     def _play(self, episode: Episode, follow_up: str = "") -> Steps:
         running = self._start(episode)
-        open_ns = running.active_ns
+        open_ns, invoked = running.active_ns, self._client_totals().get("invoke", 0)
         yield lambda: self._wake_at(open_ns - 1)
         self._survey.begin(episode.context, lines=episode.context == episode.stimulus)
         yield lambda: running.struck is not None or self._settled(running)
@@ -297,7 +306,8 @@ class StormScheduler(LivePlan):
                 self._extend(running)
                 yield lambda: self._settled(running)
                 yield from self._finish(running)
-        self._knowledge.add(Memory(episodes=1))
+        cost = self._client_totals().get("invoke", invoked) - invoked + (self._now_ns - running.from_ns) // IDLE_NS
+        self._knowledge.add(Memory(episodes=1, tried={f"cost: {episode.stimulus}": cost}))
 
     def _wake_at(self, time_ns: int) -> bool:
         self._tick_ns = min(self._tick_ns, time_ns) if self._now_ns < time_ns else self._tick_ns
@@ -328,6 +338,8 @@ class StormScheduler(LivePlan):
             self._extend(running)
             yield lambda: not self.busy()
             self._knowledge.add(Memory(recoveries_ns=[self._now_ns - began_ns]))
+            polled_ns = self._now_ns + GRID_NS * self._offer.names_leader  # the next episode needs the current leader
+            yield lambda: self._now_ns >= polled_ns
 
     def _roles(self, names: dict[str, str], subject: str) -> dict[int, str]:
         roles = {}

@@ -7,10 +7,10 @@ from collections.abc import Callable
 import msgspec
 
 from nemesis.aliases import LEADER
-from nemesis.draws import between
+from nemesis.draws import between, sample
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.plan import MILLISECOND
-from nemesis.storm.episode import CRASHES, OUTAGES, STRUCK, UNTIL_CLOSED, Episode
+from nemesis.storm.episode import CRASHES, LONGEST_SURGE_NS, OUTAGES, STRUCK, UNTIL_CLOSED, Episode, group
 from nemesis.storm.memory import STEADY, SURGE
 from nemesis.triggers import ordinal
 
@@ -18,28 +18,30 @@ ELECTION, ACTION, LONG_OUTAGE = "election", "action", "long outage"
 
 
 def steady_load(episode: Episode) -> None:
-    episode.window_ns = episode.patience_ns = min(episode.unit_ns, 600 * MILLISECOND)
+    episode.window_ns = episode.patience_ns = min(episode.beat_ns, 500 * MILLISECOND)
 
 
 def surge(episode: Episode) -> None:
     """Writes pile up until the nodes compact, rotate or flush their files."""
-    episode.surge(LEADER, 4 * episode.unit_ns, until=STRUCK)
+    episode.surge(LEADER, LONGEST_SURGE_NS, until=STRUCK)
 
 
 def election(episode: Episode) -> None:
     """The leader is away until another node has taken over, and returns with writes that nobody else has."""
-    episode.subject, episode.window_ns = LEADER, 2 * episode.unit_ns
+    episode.subject, episode.window_ns = LEADER, 3 * episode.unit_ns // 2
     if episode.lagging or (episode.chance(0.1) and episode.has(*CRASHES)):  # the election needs its vote
-        episode.crash(LEADER, episode.span(0.01, 0.2))
-        episode.patience_ns = 2 * episode.unit_ns
+        episode.crash(LEADER, episode.beats(0.01, 0.3))
+        episode.patience_ns = 3 * episode.unit_ns // 2
         return
-    kind, linger_ns = episode.kind(*OUTAGES), episode.span(0.1, 1.2)
+    kind, linger_ns = episode.kind(*OUTAGES), episode.beats(0.15, 1.2)
     if episode.chance(0.2) and episode.has("pause"):  # it wakes with stale timers and waiting requests, still cut off
         episode.replace(LEADER, linger_ns // 2, "pause")
-        kind, linger_ns = episode.kind("partition"), linger_ns // 2 + episode.span(0.2, 0.6)
+        kind, linger_ns = episode.kind("partition"), linger_ns // 2 + episode.beats(0.3, 0.8)
     episode.replace(LEADER, linger_ns, kind)
-    if kind == "partition" and episode.chance(0.4):
-        episode.surge(LEADER, episode.unit_ns // 4)
+    if kind == "partition" and episode.chance(0.3):
+        episode.pile_up(LEADER)
+    if episode.chance(0.7) and (event := episode.election()):
+        episode.burst(linger_ns + episode.beat_ns // 4, on=event)
 
 
 def leader_churn(episode: Episode) -> None:
@@ -55,14 +57,24 @@ def leader_churn(episode: Episode) -> None:
     hop_ns = min(episode.span(0.02, 0.04), 20 * MILLISECOND) if episode.chance(0.85) else 0
     if hop_ns:
         episode.add("delay", "all", UNTIL_CLOSED, params={"delay_ns": hop_ns, "jitter_ns": 0, "way": "in"})
-    episode.take_away(LEADER, 4 * unit_ns, kind, until=event)
+    episode.take_away(LEADER, 3 * unit_ns, kind, until=event)
     if episode.chance(0.8):
-        episode.surge(LEADER, unit_ns // 2)
+        episode.pile_up(LEADER)
     at_once = episode.chance(0.8)
     for number in range(1, between(episode.draw, 3, 5)):
         after_ns = 0 if at_once else int(hop_ns * (1 + 6 * episode.draw())) or episode.instant()
-        episode.take_away("it", 4 * unit_ns, kind, until=event, on=f"{ordinal(number)} {event}", after_ns=after_ns)
+        episode.take_away("it", 3 * unit_ns, kind, until=event, on=f"{ordinal(number)} {event}", after_ns=after_ns)
         at_once = episode.chance(0.1 if at_once else 0.6)
+
+
+def split(episode: Episode) -> None:
+    """The network has a partition of any shape, for long enough that each side may choose a leader."""
+    length_ns, side = episode.span(1.2, 2), sample(episode.draw, episode.nodes, len(episode.minority))
+    episode.add(
+        "partition", group(side), length_ns, params={"shape": "isolate"} if episode.chance(0.5) and side[1:] else None
+    )
+    episode.burst(episode.beat_ns // 2, at_ns=length_ns - episode.beat_ns // 2)
+    episode.window_ns = length_ns
 
 
 def restart(episode: Episode) -> None:
@@ -77,24 +89,24 @@ def blackout(episode: Episode) -> None:
     """All nodes crash at once, and return in any order."""
     kind = episode.crash_kind()
     for node in episode.nodes:
-        episode.add(kind, node, episode.span(0.05, 2) if node == LEADER else episode.downtime())
-    episode.window_ns = episode.patience_ns = 2 * episode.unit_ns
+        episode.add(kind, node, episode.beats(0.05, 3) if node == LEADER else episode.downtime())
+    episode.window_ns = episode.patience_ns = episode.unit_ns
 
 
 def catch_up(episode: Episode) -> None:
     """A follower returns after it has fallen far behind, perhaps behind a snapshot."""
-    episode.subject, episode.open_ns = episode.followers[0], episode.span(1, 5)
+    episode.subject, episode.open_ns = episode.followers[0], max(episode.beats(1, 5), episode.span(0.3, 2))
     episode.take_away(episode.subject, episode.open_ns)
     if episode.chance(0.8):
         episode.surge(LEADER, episode.open_ns)
-    episode.patience_ns = episode.unit_ns
+    episode.patience_ns = episode.beat_ns
 
 
 def late_delivery(episode: Episode) -> None:
     """What the leader sends a follower is stuck for longer than a connection is trusted, and arrives after newer messages. The
     follower sleeps meanwhile, so that no election makes those messages obsolete."""
-    node, silent_ns, at_ns = episode.followers[0], episode.span(3.5, 8), episode.span(0.1, 0.4)
-    stuck_ns = min(silent_ns + episode.span(0.5, 2), LONGEST_NS)
+    node, silent_ns, at_ns = episode.followers[0], episode.beats(3.5, 9), episode.beats(0.1, 0.4)
+    stuck_ns = min(silent_ns + episode.beats(0.5, 2), LONGEST_NS)
     if episode.has("hold") and (episode.chance(0.15) or not episode.has("delay")):
         episode.add("hold", node, stuck_ns, at_ns=at_ns)
     else:
@@ -104,16 +116,18 @@ def late_delivery(episode: Episode) -> None:
         episode.add("pause", node, silent_ns)
     if not episode.lagging:
         episode.surge(LEADER, silent_ns)
-    episode.subject, episode.open_ns = node, at_ns + stuck_ns - episode.unit_ns // 20
-    episode.window_ns, episode.patience_ns = episode.unit_ns // 10, silent_ns // 2
+    episode.subject, episode.open_ns = node, at_ns + stuck_ns - episode.beat_ns // 20
+    episode.window_ns, episode.patience_ns = episode.beat_ns // 10, silent_ns // 2
 
 
 def action(episode: Episode, name: str) -> None:
     """An operator acts on the subject. Another action may overlap it, on a node of its own."""
-    episode.add("action", episode.subject, episode.span(0.4, 0.8), params={"name": name})
-    episode.window_ns = episode.patience_ns = episode.unit_ns // 4
+    episode.add("action", episode.subject, episode.beats(0.6, 1.2), params={"name": name})
+    episode.window_ns = episode.patience_ns = episode.beat_ns // 8
+    if episode.chance(0.7):
+        episode.burst(episode.beat_ns, at_ns=-episode.beat_ns // 8)
     if episode.chance(0.25):
-        episode.add("action", episode.pick(episode.nodes), episode.span(0.4, 0.8), at_ns=episode.span(0.003, 0.3))
+        episode.add("action", episode.pick(episode.nodes), episode.beats(0.6, 1.2), at_ns=episode.beats(0.003, 0.5))
 
 
 def long_outage(episode: Episode) -> None:
@@ -121,7 +135,7 @@ def long_outage(episode: Episode) -> None:
     episode.subject = episode.node()
     episode.open_ns = int(episode.offer.failover_ns * (0.25 + 0.75 * episode.draw()))
     episode.take_away(episode.subject, episode.open_ns)
-    episode.patience_ns = episode.unit_ns
+    episode.patience_ns = episode.beat_ns
 
 
 class Stimulus(msgspec.Struct, frozen=True):
@@ -142,6 +156,7 @@ STIMULI = {
     SURGE: Stimulus(surge, 1.5, ("surge",), nodes=1, alone=0.02),
     ELECTION: Stimulus(election, 4.0, OUTAGES, alone=0.3),
     "leader churn": Stimulus(leader_churn, 1.5, OUTAGES, alone=0.8, takes_minority=True),
+    "split": Stimulus(split, 0.8, ("partition",), alone=0.5, takes_minority=True),
     "restart": Stimulus(restart, 0.8, CRASHES, nodes=1),
     "blackout": Stimulus(blackout, 0.5, CRASHES, alone=0.4),
     "catch-up": Stimulus(catch_up, 1.0, OUTAGES, takes_minority=True),

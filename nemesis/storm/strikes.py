@@ -14,7 +14,7 @@ from nemesis.aliases import LEADER
 from nemesis.draws import sample, weighted
 from nemesis.faults import KINDS, KINDS_ON_PROCESS
 from nemesis.sites import CODE, LOG
-from nemesis.storm.episode import CRASHES, OUTAGES, Episode
+from nemesis.storm.episode import CRASHES, OUTAGES, STRUCK, Episode
 from nemesis.storm.memory import LEADING, OTHER, STEADY, SUBJECT, SUCCESSOR, SURGE
 from nemesis.storm.parameters import log_uniform
 from nemesis.triggers import SAID, ordinal
@@ -25,7 +25,7 @@ CRASH, OUTAGE, ERROR, DISTURBANCE = "crash", "outage", "I/O error", "disturbance
 ERRORS = ("io_error", "sync_error", "disk_full")
 AFFINITY = {CRASH: (3.0, 1.0), ERROR: (3.0, 0.3), OUTAGE: (0.5, 1.0), STALL: (1.0, 1.0), DISTURBANCE: (0.5, 1.0)}
 """Class of strike -> the weight of a file site and of a log site."""
-UNTRIED, DECLARED, USUAL, FREQUENT = 6.0, 8.0, 0.1, 0.3
+UNTRIED, DECLARED, USUAL, FREQUENT = 12.0, 8.0, 0.1, 0.3
 """Factors for a site that this kind has never struck; one that the system file names or that marks a new leader; one that
 needs no fault, in an episode that has some; and a line that is printed all the time."""
 LATEST_OCCURRENCE = 30
@@ -61,8 +61,8 @@ def trigger_for(episode: Episode, kind: str, context: str, node: str = "") -> st
     file_weight, log_weight = AFFINITY[class_of(kind)]
 
     def weight(site: str) -> float:
-        reach = min(1.0, 3 * max(nodes for nodes, _ in sites[site].values()) / memory.observed[context])
-        value = (log_weight if site.startswith((LOG, SAID)) else file_weight) * (reach if site in known else 1.0)
+        value = log_weight if site.startswith((LOG, SAID)) else file_weight
+        value *= knowledge.reach(context, site) if site in known else 1.0
         value *= DECLARED if site.startswith(SAID) or site in marks else 1.0
         value *= USUAL if site in usual else 1.0
         value *= (
@@ -121,15 +121,17 @@ def stall_at_lines(episode: Episode, before_crash: bool) -> bool:
         )
         for line in _lines(episode, LINES_BEFORE_CRASH if before_crash else LINES_ALONE // len(nodes) or 1, role):
             # A stalled leader leaves the followers without work, so theirs comes first.
-            wait_ns = episode.unit_ns // 8 if node == LEADER and len(nodes) > 1 and episode.stimulus == STEADY else 0
-            length_ns = episode.unit_ns if before_crash else episode.span(0.02, 1)
+            wait_ns = episode.beat_ns // 4 if node == LEADER and len(nodes) > 1 and episode.stimulus == STEADY else 0
+            length_ns = episode.beat_ns if before_crash else episode.beats(0.02, 1)
             episode.add(STALL, "it", length_ns, on=f"agent {node} {line}", at_ns=episode.open_ns + wait_ns)
             episode.struck += [] if node in episode.struck else [node]
+    if episode.struck:
+        episode.burst(episode.beat_ns, at_ns=episode.open_ns)
     return bool(episode.struck)
 
 
 def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
-    """``brief``: a follow-up takes over, so the strike must hit the node at the site and leave it available."""
+    """``brief``: a follow-up takes over, so the strike must hit a single node and leave it available."""
     kind = episode.strike
     context = (
         episode.context
@@ -140,8 +142,11 @@ def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
     if trigger is None and kind == STALL:  # it needs a thread, which only an event has
         trigger = episode.pick(episode.offer.moments) if episode.offer.moments else None
     target = "it" if trigger else episode.subject if episode.subject and episode.chance(0.6) else episode.node()
-    if kind != STALL and not brief and episode.followers:
-        target = episode.choose(f"target of {class_of(kind)}", _TARGETS[class_of(kind)]).replace("here", target)
+    if kind != STALL and episode.followers:
+        targets = {
+            name: weight for name, weight in _TARGETS[class_of(kind)].items() if not brief or name in ("here", LEADER)
+        }
+        target = episode.choose(f"target of {class_of(kind)} in {episode.stimulus}", targets).replace("here", target)
     when: dict[str, Any] = {"on": trigger, "at_ns": episode.open_ns}
     if trigger is None:
         when["at_ns"] += int(episode.window_ns * episode.draw() ** 2)
@@ -158,11 +163,13 @@ def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
         episode.take_away(target, _length(episode, kind, brief), kind, **when)
     else:
         episode.add(kind, target, _length(episode, kind, brief), **when)
+    if class_of(kind) in (ERROR, STALL, DISTURBANCE) and at_site and episode.chance(0.8):
+        episode.burst(episode.beats(0.4, 0.8), on=STRUCK)
 
 
 _TARGETS = {
-    CRASH: {"here": 6.0, "all": 1.0, "others": 1.0, LEADER: 1.0},
-    OUTAGE: {"here": 4.0, LEADER: 3.0, "others": 0.5},
+    CRASH: {"here": 8.0, "all": 1.0, "others": 0.7, LEADER: 1.0},
+    OUTAGE: {"here": 4.0, LEADER: 2.0, "others": 0.5},
     ERROR: {"here": 8.0, "all": 1.0},
     DISTURBANCE: {"here": 4.0, LEADER: 2.0, "all": 0.5},
 }
@@ -170,9 +177,9 @@ _TARGETS = {
 
 def _length(episode: Episode, kind: str, brief: bool) -> int:
     if kind in CRASHES:
-        return episode.span(0.005, 0.1) if brief else episode.downtime()
+        return episode.beats(0.005, 0.1) if brief else episode.downtime()
     if kind in ERRORS:
-        return episode.span(0.1, 0.5)
+        return episode.beats(0.3, 0.8)
     if KINDS[kind].device == "clients":  # a lease may have to run out
-        return episode.span(0.4, 1) if kind in ("action", "surge") else episode.span(2, 14)
-    return episode.span(0.05, 0.4) if brief and kind in OUTAGES else episode.span(0.3, 2.5)
+        return episode.beats(0.5, 1) if kind in ("action", "surge") else episode.span(2, 14)
+    return episode.beats(0.05, 0.4) if brief and kind in OUTAGES else episode.span(0.2, 2)

@@ -290,7 +290,7 @@ def test_every_kind_can_be_asked_for(kind: str) -> None:
 
 def test_a_run_goes_on_for_a_while_if_nobody_was_served_during_a_fault():
     def scenarios(served):
-        model, offer = Model(), Offer(OFFERED, names_leader=True)
+        model, offer = Model(), Offer(OFFERED, actions=ACTIONS, names_leader=True)
         plan = plan_of(seconds=1, seed=1, storm=Storm(scenarios=1))
         stored = model.run(StormScheduler(plan, model, model.record, offer, lambda: served))
         return len({fault.from_ns for fault in stored.faults})

@@ -40,7 +40,7 @@ from harness.record import assertions
 from harness.systems.container import containers, hostnames
 from harness.systems.incarnation import make_cluster
 from harness.systems.resolve import system_of
-from harness.systems.system import replaces_nodes
+from harness.systems.system import asks_leader, replaces_nodes
 from nemesis.faults import DISK_COUNTERS, KINDS, Parameter, beyond_disks, steps_as
 from nemesis.faults.disks import DiskCondition, DiskSteps
 from nemesis.plan import MILLISECOND, SECOND, Plan, Virtual, encode_plan, members
@@ -265,6 +265,12 @@ class VirtualBackend(WithLoad):
 
     def ask_nodes(self) -> None:
         self._asker = self.run_in_clients_box(ask_nodes, self._plan_for_clients(), self.cluster)
+
+    def poll_leader(self, lazily: bool) -> None:
+        """See ``LeaderHost``."""
+        if self._asker is not None and asks_leader(self.system):
+            with suppress(queue.Full, EOFError):  # leader() may hang; the death of its process is noticed elsewhere
+                self._asker.queue.put(msgspec.msgpack.encode(lazily), block=False)
 
     def start_clients(self, workload: str) -> None:
         self._load = self.run_in_clients_box(

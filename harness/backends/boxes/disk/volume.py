@@ -170,6 +170,7 @@ class Volume:
         self.top.links = 1
         self.observer: Callable[..., None] | None = None
         """Called after each operation with its name and its paths, as ``nemesis.sites`` has them."""
+        self._paths: dict[Inode, str] = {}
         self.full = False
         self.refused = 0
         """Changes that found the disk full."""
@@ -192,7 +193,9 @@ class Volume:
 
     def _observe(self, operation: str, inode: Inode, *below: bytes) -> None:
         if self.observer is not None:
-            self.observer(operation, inode.relative_path(*below))
+            if inode not in self._paths:
+                self._paths[inode] = inode.relative_path()
+            self.observer(operation, inode.relative_path(*below) if below else self._paths[inode])
 
     # -- names --------------------------------------------------------------------------------------------------------
 
@@ -277,6 +280,7 @@ class Volume:
             self._sync_names(self._names[0].number)
 
     def _set_name(self, folder: Inode, name: bytes, inode: Inode | None) -> None:
+        self._paths.clear()
         if inode is not None:
             inode.links += 1
             inode.name, inode.folder = name, folder

@@ -1,0 +1,57 @@
+"""Tell what a few faults did in one sentence: "n2 stalled at `txn.go:55`, then was killed"."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from nemesis.faults import Fault, ignores_target
+from nemesis.faults.verify import VERIFY
+from nemesis.sites import CODE, FILE, LOG
+from nemesis.triggers import SAID, event_of
+
+_PAST = {
+    "kill": "{was} killed",
+    "terminate": "{was} stopped",
+    "power": "lost power",
+    "pause": "{was} paused",
+    "partition": "{was} cut off",
+    "stall": "stalled",
+    "delay": "had messages delayed",
+    "drop": "had messages dropped",
+    "io_error": "got an I/O error",
+    "sync_error": "had a sync fail",
+    "disk_full": "ran out of disk space",
+    "slow_sync": "had slow syncs",
+    "clock_jump": "had the clock jump",
+    "surge": "got a burst of requests",
+    "action": "{was} the target of {name}",
+}
+
+
+def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
+    """``faults``: each with the nodes that it hit, in the order in which they began."""
+    clauses, previous = [], ""
+    for fault, nodes in faults:
+        if fault.kind == VERIFY:
+            continue
+        who = "the network" if ignores_target(fault) else " and ".join(nodes) if len(nodes) < 3 else ", ".join(nodes)
+        verb = "{was} partitioned" if ignores_target(fault) else _PAST.get(fault.kind, f"had the fault {fault.kind}")
+        did = verb.format(was="were" if len(nodes) > 1 else "was", name=fault.params.get("name"))
+        clauses.append(f"{'' if who == previous else f'{who} '}{did}{_site(event_of(fault.trigger))}")
+        previous = who
+    return ", then ".join(clauses)
+
+
+def _site(event: str) -> str:
+    place = event.partition(":")[2]
+    if event.startswith(CODE):
+        return f" at `{place}`"
+    if event.startswith(FILE):
+        return f" after `{place}`"
+    return (
+        f" at the log line `{place}`"
+        if event.startswith(LOG)
+        else f" at the event {place}"
+        if event.startswith(SAID)
+        else ""
+    )
