@@ -28,7 +28,7 @@ from harness.backends.virtual.fingerprint import hashes
 from harness.backends.virtual.inspection import INSPECTION, Frozen, describe_frozen
 from harness.backends.virtual.launcher import Tracer
 from harness.backends.virtual.messages import BOOT_NS, FOLDERS, SCRATCH, Setup
-from harness.backends.virtual.nodes import VirtualNode, inherited_environment, padded
+from harness.backends.virtual.nodes import FOR_CLIENTS, VirtualNode, inherited_environment, padded
 from harness.backends.virtual.support import must_be_supported
 from harness.backends.with_load import Helper, WithLoad, reports_of
 from harness.clients.context import call_in_context
@@ -248,7 +248,7 @@ class VirtualBackend(WithLoad):
         helper = Helper(len(self._helpers), near)
         self._helpers.append(helper)
         try:
-            context = self.client_context(inherited_environment())
+            context = self.client_context(inherited_environment() | FOR_CLIENTS)
             if "PATH" in context.environment:
                 context.environment["PATH"] = padded(context.environment["PATH"])
             call = pickle.dumps((call_in_context, (context, function, *arguments)))

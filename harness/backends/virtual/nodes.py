@@ -32,6 +32,8 @@ INHERITED = re.compile(
 """The harness's variables that nodes get. Every other one would make a replay depend on the shell that it runs in."""
 FIXED = {"LANG": "C.UTF-8", "TZ": "UTC", "LSAN_OPTIONS": "detect_leaks=0", **x86_64.HIDE_RDRAND_FROM_OPENSSL}
 """LeakSanitizer needs ptrace for itself."""
+FOR_CLIENTS = {"PYTHONDONTWRITEBYTECODE": "1", "JAVA_TOOL_OPTIONS": "-XX:+PerfDisableSharedMem"}
+"""Client programs can write to the host's files. What these runtimes leave there would change the next run."""
 PATH_STEP = 1024
 REASON_LINES = 2000
 """How many of a program's last lines are searched for the reason why it ended."""
