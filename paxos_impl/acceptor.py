@@ -111,8 +111,7 @@ class Acceptor(Grants):
         self.trace("promised", ballot)
 
     def log_promise(self, ballot: Ballot) -> None:
-        """The promise is durable before the answer is sent: the send barrier waits for this record (PTP section 2.3,
-        nextBal)."""
+        """The send barrier holds the answer until this record is durable (PTP section 2.3, nextBal)."""
         self.context.log.append(PromiseRecord(ballot))
 
     def promise_content(self, slot: int) -> list[PastVote]:
@@ -193,8 +192,7 @@ class Acceptor(Grants):
         return not self.precedes(ballot, self.promised)
 
     def may_vote_in(self, slot: int) -> bool:
-        """A readmitted node must not vote in earlier slots: it may have voted for another value there before it lost its
-        disk."""
+        """A readmitted node must not vote in earlier slots, where it may have voted before it lost its disk."""
         return False
 
     def raise_promise(self, ballot: Ballot) -> None:
@@ -258,8 +256,7 @@ class Acceptor(Grants):
         return self.precedes(ballot, self.promised)
 
     def may_confirm(self, message: Heartbeat) -> bool:
-        """A readmitted node does not confirm a leader that is still in earlier slots, where it may have promised a higher
-        ballot."""
+        """A readmitted node confirms no leader in earlier slots, where it may have promised a higher ballot."""
         return message.commit + 1 >= self.context.votes_from
 
     def on_heartbeat(self, source: int, message: Heartbeat) -> None:

@@ -23,8 +23,7 @@ from paxos_impl.sessions import Outcome
 
 
 class ProtocolViolation(Exception):
-    """An agent saw that safety is broken: two values were chosen in one slot. It stops, and never overwrites a chosen
-    value."""
+    """An agent saw two values chosen in one slot. It stops rather than overwrite one."""
 
 
 class Config(msgspec.Struct, frozen=True):
@@ -61,14 +60,11 @@ class Config(msgspec.Struct, frozen=True):
     clock_drift: float = 0.1
     """No clock runs faster or slower than real time by more than this share. Only leases rely on it (``leases.py``)."""
     founded: bool = False
-    """Whoever created the cluster left a marker on each disk (``marker.py``), so an empty disk was lost. Otherwise an empty
-    disk is that of a new node."""
+    """Each disk was given a marker (``marker.py``), so an empty disk means data loss rather than a new node."""
 
     @property
     def pages_at_once(self) -> int:
-        """The number of pages sent without waiting for the next request. Small pages are meant for slow links, where
-        heartbeats would queue behind them.
-        """
+        """Pages sent per request. Small pages imply slow links, where heartbeats would queue behind many."""
         return max(1, min(8, self.page_bytes // 4096))
 
     @property
@@ -185,8 +181,7 @@ class LocalRoles:
         return 0
 
     def answers_clients(self) -> bool:
-        """Whether the learner of this process answers clients. In the classic deployment each learner does, and a
-        client takes the first answer."""
+        """Whether this process's learner answers clients. Classic learners all do, and the first answer counts."""
         return True
 
 
@@ -286,14 +281,11 @@ class Agent:
         return first < second
 
     def is_quorum(self, members: Collection[int]) -> bool:
-        """Any two quorums intersect: a majority of the acceptors, each counted once (The Part-Time Parliament, section 2.1,
-        B2).
-        """
+        """Any two quorums intersect: a majority of the acceptors, each counted once (PTP section 2.1, B2)."""
         return len(members) >= self.quorum_size
 
     def is_stale(self, source: int, incarnation: int) -> bool:
-        """A message that its sender sent before a restart does not count: the sender may have forgotten what it said
-        there."""
+        """A message from before its sender's restart is dropped, because the sender may have forgotten it."""
         known = self.incarnations.get(source, 0)
         if incarnation > known:
             self.incarnations[source] = incarnation

@@ -135,8 +135,7 @@ class Changes(Leases):
         return BUSY, "proposed"
 
     def would_undo(self, members: Membership) -> bool:
-        """Whether these members would undo a change before its operator has heard of it. Both operators would then retry
-        forever."""
+        """Whether these members undo a change before its operator has heard of it, so that both would retry forever."""
         if self.unanswered is None:
             return False
         wish, since_ns = self.unanswered
@@ -159,8 +158,7 @@ class Changes(Leases):
         return (message.add < 0 or message.add in members) and message.remove not in members
 
     def can_do_without_the_old(self) -> bool:
-        """A quorum of the latest members knows that all earlier slots are chosen, so they can elect a leader without the
-        old ones."""
+        """A quorum of the latest members knows all earlier slots as chosen, so it can elect a leader on its own."""
         members = self.local.members()
         know = [one for one, (applied, _) in self.applied_by.items() if applied >= members.last_change - 1]
         return self.is_quorum_among(members.latest, [one for one in know if self.can_vote(one, members.latest)])

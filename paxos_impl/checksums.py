@@ -101,8 +101,7 @@ class Checksums(SnapshotTransfer):
         return len(set(self.told.get(slot, {}).values())) > (0 if cannot_lead else 1)
 
     def begin_checksum(self) -> None:
-        """Checksum the state between two slots. A large state is processed in pieces, and decrees that arrive meanwhile are
-        skipped."""
+        """Checksum the state between two slots. Decrees are skipped while a large one is processed in pieces."""
         frozen = self.image.entries if self.image is not None and self.image.slot == self.applied else None
         self.summing = StateSum(self.machine, self.applied, self.outcomes, frozen)
         self.sum_began_ns = self.context.now_ns
@@ -133,8 +132,7 @@ class Checksums(SnapshotTransfer):
         return self.summing is not None or super().reads_frozen_entries()
 
     def awaits_checksums(self) -> bool:
-        """Whether this learner is computing a checksum, or slower ones may be. Measured by the clock, since reads may use
-        no slots."""
+        """Whether this or a slower learner may be computing a checksum. It uses time, since reads may take no slots."""
         return self.summing is not None or (self.undecided > 0 and "slower_sums" in self.context.timers)
 
     def last_checksum(self) -> int:
@@ -194,13 +192,11 @@ class Checksums(SnapshotTransfer):
         return next((one for one, count in counts.items() if count > len(voters) // 2), None)
 
     def checksum_voters(self) -> Collection[int]:
-        """The learners whose majority counts: the current members, because a removed node may never return. In the classic
-        deployment, all learners."""
+        """Whose majority counts: the current members, since a removed node may never return, or all classic learners."""
         return self.machine.members.latest if self.config.collapsed else self.config.learners
 
     def on_comparison_due(self) -> None:
-        """Ask the learners that have not answered, until a majority agrees. If checksums differ meanwhile, the state is in
-        doubt."""
+        """Ask the silent learners until a majority agrees. If checksums differ meanwhile, the state is in doubt."""
         told = self.told.get(self.undecided, {})
         if self.node not in told:
             return
@@ -270,8 +266,7 @@ class Checksums(SnapshotTransfer):
             self.unconfirmed = (slot, data, digest)
 
     def counts_at_once(self, slot: int) -> bool:
-        """A snapshot is usable immediately if checksums are off, or if its checksum was confirmed while it was being
-        encoded."""
+        """A snapshot is usable at once without checksums, or if its checksum was confirmed while it was encoded."""
         return not self.config.checksum_every or slot in (*self.confirmed, self.extra_slot)
 
     def may_send_snapshots(self) -> bool:

@@ -64,8 +64,7 @@ class Finished(msgspec.Struct, frozen=True):
 
 
 class ClientSession:
-    """A client with one operation at a time. The host sends ``outbox``, delivers replies, and calls ``on_time`` at
-    ``deadline_ns``."""
+    """One operation at a time. The host sends ``outbox``, delivers replies, and calls ``on_time`` at ``deadline_ns``."""
 
     def __init__(self, client: int, config: ClientConfig, draw: Callable[[], float]) -> None:
         self.client = client
@@ -242,8 +241,7 @@ class ClientSession:
         self.deadline_ns = min(self._give_up_ns, now_ns + self.config.retry_ns)
 
     def bind(self, operation: Command) -> Command:
-        """Bind the operation to the latest known epoch only once, so that all attempts name the same (Paxos Made Live,
-        section 5.3)."""
+        """Bind the operation to the latest known epoch once, so that all attempts name the same (PML section 5.3)."""
         return operation if self.epoch is None or not is_open(operation) else bound_to(operation, self.epoch)
 
     def _ask_reader(self, operation: Command, now_ns: int) -> None:

@@ -28,9 +28,7 @@ from paxos_impl.messages import NO_BALLOT, NO_BEAT, Ballot, Heartbeat, Heartbeat
 
 FOLLOWING, POLLING, PREPARING, LEADING = "following", "polling", "preparing", "leading"
 MAX_BACKOFF = 4
-"""The maximum backoff factor. A wait is below twice this many election timeouts, so ten timeouts without faults suffice to
-elect a leader.
-"""
+"""A wait is below twice this many election timeouts, so ten timeouts without faults suffice to elect a leader."""
 
 
 ROUNDS_APART = 1000
@@ -145,8 +143,7 @@ class Election(Agent):
         return True
 
     def may_stand(self) -> bool:
-        """A node that has lost its disk must not campaign: it could reuse a ballot for another value (PTP section 2.3,
-        lastTried)."""
+        """A node that lost its disk must not campaign: it could reuse a ballot (PTP section 2.3, lastTried)."""
         return False
 
     def on_phase_1_timeout(self) -> None:
@@ -189,9 +186,7 @@ class Election(Agent):
         return self.state == POLLING and message.granted and message.ballot == self.polled
 
     def next_ballot(self) -> Ballot:
-        """The next ballot has this node's id, and a round above every round that it has seen or tried (PTP section 2.3,
-        lastTried).
-        """
+        """This node's id, with a round above every round that it has seen or tried (PTP section 2.3, lastTried)."""
         return (self.round + 1, self.node)
 
     def log_round(self, ballot: Ballot) -> None:

@@ -23,8 +23,7 @@ MOST_KEYS = 4096
 
 
 class Pieces:
-    """Yields a store's entries in batches. The batch size follows the size of earlier entries, and grows slowly in case one
-    is huge."""
+    """A store's entries in batches, whose size follows that of earlier entries and grows slowly in case one is huge."""
 
     def __init__(self, entries: Mapping[str, Any]) -> None:
         self.left = len(entries)

@@ -115,15 +115,13 @@ class LearnerWatch(OwnDecrees):
             del self.missed[source]
 
     def is_checksum_due(self, slot: int) -> bool:
-        """No decree is due while a learner is busy with the last one. It would skip this decree, and another learner the
-        next."""
+        """No decree is due while a learner is busy with the last one, or learners would skip different decrees."""
         since_ns = self.context.now_ns - self.config.election_timeout_ns
         busy = any(one in self.summing and at_ns >= since_ns for one, (_, at_ns) in self.learner_applied.items())
         return not busy and super().is_checksum_due(slot)
 
     def applied_by_a_learner(self) -> int:
-        """The highest slot that a learner has reported within an election timeout. The other learners can fetch it from
-        there."""
+        """The highest slot that a learner has reported within an election timeout. Its peers can fetch it."""
         since_ns = self.context.now_ns - self.config.election_timeout_ns
         return max((slot for slot, at_ns in self.learner_applied.values() if at_ns >= since_ns), default=0)
 

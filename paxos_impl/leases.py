@@ -48,8 +48,7 @@ class Grants(Agent):
         return self.context.now_ns + self.config.election_timeout_ns
 
     def is_leased_to_others(self, ballot: Ballot) -> bool:
-        """Whether a lease forbids promising this ballot. The ballot's own node may hold one, since it steps down before a
-        new ballot."""
+        """Whether a lease forbids promising this ballot. Its own node's lease does not: that node has stepped down."""
         now_ns = self.context.now_ns
         return any(now_ns < end_ns and node != ballot[1] for node, end_ns in self.leased_until_ns.items())
 

@@ -226,8 +226,7 @@ class Log:
         return None if self._started_step is None else self._end_checkpoint_step()
 
     def on_failed_sync(self, error: OSError) -> None:
-        """What the sync covered is lost. The kernel may have dropped the pages, so a second sync could succeed without
-        writing them."""
+        """What the sync covered is lost: the kernel may have dropped the pages, so a retry could falsely succeed."""
         self._covered = None
         raise StorageFault(
             f"sync failed: {error}; what it covered counts as lost; replace the disk, then restart the agent"
@@ -469,8 +468,7 @@ def is_large(checkpoint: Checkpoint) -> bool:
 
 
 def frame_in_pieces(checkpoint: Checkpoint) -> Iterator[bytes]:
-    """``Log.frame(checkpoint, 0, 0)`` in pieces, without holding it all in memory. Yields empty pieces while it computes
-    the checksum."""
+    """``Log.frame(checkpoint, 0, 0)`` in pieces, which are empty while the checksum is being computed."""
     crc, length = zlib.crc32(_BODY.pack(0, 0)), 0
     for piece in _joined(_encoded_parts(checkpoint), 4 * PIECE_BYTES):
         crc, length = zlib.crc32(piece, crc), length + len(piece)

@@ -92,8 +92,7 @@ class Marker:
         self._begin_file()
 
     def rejoin(self, slot: int) -> None:
-        """Record the readmission from ``slot`` on. If a power cut undoes the new name, the node derives it from the decrees
-        again."""
+        """Record the readmission from ``slot`` on. If a power cut undoes that, the decrees restore it."""
         self.forgot = ""
         self.votes_from, durable = slot, self.durable
         self._begin_file()

@@ -98,26 +98,22 @@ class Members:
         return True
 
     def is_current(self, change: Change) -> bool:
-        """A decree applies only to the membership that it names. Two leaders may each propose one, and one may be chosen
-        twice."""
+        """A decree applies only to the membership that it names. Decrees may compete, or be chosen twice."""
         return change.of == self.last_change
 
     def is_settled(self, slot: int) -> bool:
-        """One change at a time: the latest members must be in force, so the next change's proposer has seen a quorum of
-        them."""
+        """One change at a time: the latest members must be in force, which proves that they have a quorum."""
         return self.last_change <= slot
 
     def after(self, change: Change) -> dict[int, int]:
-        """The members after the change. A replacement is one step; two steps would leave slots with a member missing or a
-        dead one extra."""
+        """The members after the change. A replacement is one step, so no slot has a member too few or too many."""
         members = {node: since for node, since in self.latest.items() if node != change.remove}
         if change.add >= 0:
             members.setdefault(change.add, change.since)
         return members
 
     def admit(self, slot: int, node: int, since: int) -> bool:
-        """Readmit the node as a new member since that incarnation. Returns False if it already is that member or a later
-        one."""
+        """Readmit the node as of that incarnation. Returns False if it already is that member or a later one."""
         if node not in self.latest or self.latest[node] >= since:
             return False
         self._begin(slot, {**self.latest, node: since})

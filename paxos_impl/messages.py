@@ -312,8 +312,7 @@ class SnapshotPage(Message, frozen=True, tag=17):
 
 
 class StateChecksum(Message, frozen=True, tag=24):
-    """The checksum of the sender's state after ``slot`` (Paxos Made Live, section 6.2). ``asks``: it wants the receiver's
-    too."""
+    """The checksum of the sender's state after ``slot`` (PML section 6.2). ``asks``: it wants the receiver's too."""
 
     slot: int
     checksum: int

@@ -92,8 +92,7 @@ class ToldBefore:
         """The pages cover the slots from the first requested one up to, but excluding, this one."""
 
     def at(self, ballot: Ballot) -> list[Promise]:
-        """These pages, relabelled for ``ballot``. Pages after a gap are dropped, because the acceptor does not vouch for
-        them."""
+        """These pages, relabelled for ``ballot``, up to the first gap. The acceptor does not vouch for later ones."""
         held = [page for page in self.pages if page.votes and page.start < self.told]
         return [msgspec.structs.replace(page, ballot=ballot, last=False) for page in held]
 

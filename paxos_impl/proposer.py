@@ -231,8 +231,7 @@ class Proposer(LearnerWatch):
         return range(self.commit + 1, top + 1)
 
     def value_to_propose(self, slot: int, votes: list[PastVote]) -> Value:
-        """P2c: a chosen value if one is reported; else the value of the highest-ballot vote; a no-op if nothing was
-        accepted."""
+        """P2c: a reported chosen value, or else the value of the highest-ballot vote, or else a no-op."""
         if not votes:
             return NO_OP
         best = votes[0]
@@ -242,8 +241,7 @@ class Proposer(LearnerWatch):
         return best.value
 
     def on_floor(self, source: int, floor: int) -> None:
-        """Node ``source`` has compacted its log above what is known here. In the classic deployment that implies durable
-        snapshots."""
+        """Node ``source`` has compacted its log above what is known here. With separate roles, that slot is stable."""
         if not self.config.collapsed:
             self.stable = max(self.stable, floor)
         self.local.behind(source, floor)

@@ -104,8 +104,7 @@ class Reads(Requests):
             self.answer_reads()
 
     def note_beat(self, source: int, beat: int) -> None:
-        """An answer proves that the acceptor had promised no higher ballot when that heartbeat was sent. Late answers add
-        nothing."""
+        """An answer proves that the acceptor had promised no higher ballot when that heartbeat was sent."""
         self.beat_answered[source] = max(beat, self.beat_answered.get(source, 0))
         self.answered_in[source] = self.local.incarnation_of(source)
 

@@ -113,8 +113,7 @@ class Requests(Quorums):
                 del self.in_progress[command.client]
 
     def on_stepped_down(self) -> None:
-        """Refuse the commands that were never proposed. Proposed ones may still be chosen, so they must not be reported as
-        failed."""
+        """Refuse only the commands that were never proposed. The others may still be chosen."""
         super().on_stepped_down()
         waiting, self.queue = self.queue, deque()
         for command in waiting:

@@ -113,8 +113,7 @@ class StateMachine(Epochs):
         return self.store.data
 
     def refuse(self, command: Command) -> Outcome:
-        """A new epoch has begun: the command has no effect, and its client is told the new epoch (Paxos Made Live, section
-        5.3)."""
+        """A new epoch has begun: the command has no effect, and its client is told the epoch (PML section 5.3)."""
         return Outcome(OUTDATED, NEW_EPOCH, self.epoch())
 
     def open(self, slot: int, place: int, command: Command) -> Outcome:
@@ -179,8 +178,7 @@ class StateMachine(Epochs):
         return next(iter(self.sessions))
 
     def cached(self, command: Command) -> Outcome | None:
-        """The stored result of an executed command, for a retry that reaches the leader. None for a read, which is proposed
-        again."""
+        """The stored result, for a retry that reaches the leader. None for a read, which is proposed again."""
         session = self.sessions.get(command.client)
         if session is None or session.id != command.session or command.seq != session.seq:
             return None

@@ -30,7 +30,7 @@ In the Paxos rules, an *agent* is a node, a *slot* is a position in the log, and
 a command that the cluster itself writes to the log, such as a membership change. In the *classic* deployment each role is a
 separate process. PMS is Lamport's "Paxos Made Simple", and PTP his "The Part-Time Parliament".
 """
-_SECTION = re.compile(r"\n\nRules?\b[^\n]*\n-+\n(.*?)(?=\n\n|\Z)", re.DOTALL)
+_SECTION = re.compile(r"\n\nRules?\b[^\n]*\n(?:-+\n)?(.*?)(?=\n\n|\Z)", re.DOTALL)
 _BULLET = re.compile(r"^\* (?P<names>[^:]+): (?P<text>.*?)(?=^\* |\Z)", re.DOTALL | re.MULTILINE)
 _NAME = re.compile(r"[a-z0-9-]+/[A-Za-z0-9-]+")
 _OVERVIEW = "all_oracles"
@@ -52,6 +52,7 @@ def rules_of(docstring: str) -> list[Rule]:
     return [
         Rule(tuple(_NAME.findall(bullet["names"])), " ".join(bullet["text"].split()))
         for bullet in _BULLET.finditer(section[1])
+        if _NAME.search(bullet["names"])
     ]
 
 

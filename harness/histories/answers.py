@@ -10,8 +10,7 @@ from harness.histories.events import READS, Event, Nothing, is_transaction
 from harness.histories.irregular import Irregular
 
 ECHOES = frozenset({"write", "delete", "add", "enqueue", "append", "cas", "inc", "dec"})
-"""Functions whose completion repeats the request. For all others, including a user's own, the completion's value is the
-result."""
+"""Functions whose completion repeats the request. For all others, its value is the result."""
 
 
 def take_answer(

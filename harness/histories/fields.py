@@ -23,8 +23,7 @@ _RETURN = "end finish complete completion stop return response received"
 
 
 def _moments(words: str) -> str:
-    """Names for a timestamp: ``start`` -> ``startat starttime … start started``. The plainest, which may mean a result,
-    come last."""
+    """Timestamp names: ``start`` -> ``startat starttime … start started``. The most ambiguous come last."""
     stems = words.split()
     past = [f"{word}d" if word.endswith("e") else f"{word}ed" for word in stems]
     return " ".join([name + end for end in ("at", "time", "timestamp", "ts", "on", "") for name in [*stems, *past]])

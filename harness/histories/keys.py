@@ -40,8 +40,7 @@ def _may_bear_key(event: Event) -> bool:
 
 
 def begin(events: Iterator[Event]) -> list[Event]:
-    """The first events, extended to the first revealing invocation if they could be keyed. A set test may read only at its
-    end."""
+    """The first events, extended to the first revealing invocation if they could be keyed."""
     first = list(itertools.islice(events, LOOK_AT))
     asked = [event for event in first if event.type == "invoke"]
     if all(_may_bear_key(event) and event.f not in _TELLING for event in asked):

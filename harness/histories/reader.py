@@ -187,8 +187,7 @@ class Stream:
         return pairing.finished()
 
     def in_order(self, wrong: FormatError | None) -> tuple[Clock, History]:
-        """Read again, sorting the events first. ``wrong``: the error in file order, which is raised if order was not its
-        cause."""
+        """Read again, sorting the events first. ``wrong``: the earlier error, raised if order was not its cause."""
         tally = Tally()
         events = [event for block in tally.watch(self.blocks()) for event in block.lined()]
         if wrong is not None and not tally.contradicts:

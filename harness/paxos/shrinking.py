@@ -130,7 +130,7 @@ class SimulatorTactics:
         return _early(best, latest[-count:] if draw() < 0.5 else sorted(sample(draw, latest, count)), draw)
 
     def simplifications(self) -> Sequence[Moves]:
-        return (without_one_fault, _smaller_runs, simpler_faults, _foresight, self._triggers)
+        return (without_one_fault, _smaller_runs, simpler_faults, _triggers_to_times, self._triggers)
 
     def _triggers(self, best: Best) -> Iterator[Move]:
         """Times become triggers: what happened just before the fault began."""
@@ -141,7 +141,7 @@ class SimulatorTactics:
             if fault.at_ns is None or index not in best.last.begun:
                 continue
             before = [event for event in happened if event[0] <= best.last.begun[index].time_ns]
-            for trigger in _telling(before)[:2]:
+            for trigger in _trigger_candidates(before)[:2]:
                 yield f"{index} {trigger}", with_fault(best.plan, index, replace(fault, at_ns=None, trigger=trigger))
 
     def _events(self, best: Best) -> list[tuple[int, str, str]]:
@@ -286,7 +286,7 @@ def _earlier(best: Best) -> Iterator[Move]:
                 )
 
 
-def _foresight(best: Best) -> Iterator[Move]:
+def _triggers_to_times(best: Best) -> Iterator[Move]:
     """Replace ``would_forget`` triggers by their times, because processes in real time cannot detect that event."""
     for index, fault in enumerate(best.plan.faults):
         begun = best.last.begun.get(index)
@@ -298,7 +298,7 @@ def _foresight(best: Best) -> Iterator[Move]:
         yield str(index), with_fault(best.plan, index, timed)
 
 
-def _telling(before: list[tuple[int, str, str]]) -> list[str]:
+def _trigger_candidates(before: list[tuple[int, str, str]]) -> list[str]:
     """Triggers that name the latest event before a fault, the rarest first."""
     found = []
     latest = before[-12:]

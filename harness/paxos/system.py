@@ -33,8 +33,7 @@ def agents_playing(plan: Plan, role: str) -> tuple[int, ...]:
 
 
 def make_config(plan: Plan, agent: int, *, founded: bool = False) -> Config:
-    """The agent's configuration. For real time, scale the plan first. ``founded``: each disk has a marker
-    (``paxos_impl/marker.py``)."""
+    """The agent's configuration. For real time, scale the plan first. ``founded``: see ``Config.founded``."""
     specs = agent_specs(plan)
     timing, limits = plan.timing, plan.limits
     return Config(
@@ -82,8 +81,7 @@ def make_client_config(plan: Plan) -> ClientConfig:
 
 
 def make_parts(plan: Plan) -> Parts:
-    """The classes to run, with the plan's planted bug if it has one. A user's bug is loaded from the plan's copy. Raises
-    MutantError."""
+    """The classes to run, with the plan's planted bug. A user's bug is loaded from the plan's copy. Raises MutantError."""
     if plan.mutant is None:
         return CORRECT
     from paxos_impl.mutants.registry import MutantError, find, plant

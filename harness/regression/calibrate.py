@@ -111,7 +111,7 @@ def calibrate_virtual(
     alarms = untold = 0
     seen: Counter[str] = Counter()
     for _ in range(comparisons):
-        base_salts, head_salts = _two_hands(random, pool_salts)
+        base_salts, head_salts = _split_salts(random, pool_salts)
         drawn = [int(random.random() * len(plans)) for _ in plans]
         base, head = _hand(same, drawn, base_salts), _hand(same, drawn, head_salts)
         found = compare_virtual(base, head, resamples=RESAMPLES)
@@ -139,7 +139,7 @@ def calibrate_virtual(
     )
 
 
-def _two_hands(random: Random, salts: int) -> tuple[list[int], list[int]]:
+def _split_salts(random: Random, salts: int) -> tuple[list[int], list[int]]:
     """Different salts for base and head."""
     left = list(range(salts))
     hands = [left.pop(int(random.random() * len(left))) for _ in range(2 * SALTS)]

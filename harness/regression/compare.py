@@ -178,8 +178,7 @@ def figures_of(metrics: dict[str, Any]) -> WallFigures:
 
 
 def recorded(path: Path) -> Baseline | list[Results] | None:
-    """The baseline at ``path``, or the runs up to two levels below it by time; None if neither. Raises UserError for other
-    files."""
+    """The baseline at ``path``, or the runs up to two levels below it, or None. Raises UserError for other files."""
     if path.name == "results.json":
         path = path.parent
     if path.is_file():

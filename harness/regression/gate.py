@@ -81,18 +81,18 @@ def draw_plans() -> list[Plan]:
 def write_plans(plans: Sequence[Plan], path: Path) -> None:
     """One plan per line, omitting defaults."""
     default = msgspec.to_builtins(Plan())
-    lines = [msgspec.json.encode(_beyond(default, msgspec.to_builtins(plan))) for plan in plans]
+    lines = [msgspec.json.encode(_non_default(default, msgspec.to_builtins(plan))) for plan in plans]
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_bytes(b"\n".join(lines) + b"\n")
 
 
-def _beyond(default: dict[str, Any], given: dict[str, Any]) -> dict[str, Any]:
+def _non_default(default: dict[str, Any], given: dict[str, Any]) -> dict[str, Any]:
     """The fields that differ from the default, recursively."""
     kept = {}
     for name, value in given.items():
         if name not in default or value != default[name]:
             nested = isinstance(value, dict) and isinstance(default.get(name), dict) and name != "mix"
-            kept[name] = _beyond(default[name], value) if nested else value
+            kept[name] = _non_default(default[name], value) if nested else value
     return kept
 
 

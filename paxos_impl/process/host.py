@@ -166,7 +166,7 @@ class Host:
                 try:
                     source, incarnation, messages = decode_frame(frame)
                 except UNREADABLE:
-                    source, incarnation, messages = self._read_what_can_be(frame)
+                    source, incarnation, messages = self._decode_damaged(frame)
                 for message in messages:
                     receive(source, incarnation, message, now)
             if not frames or (deadline is not None and deadline <= now):
@@ -190,7 +190,7 @@ class Host:
             self._flush_record()
             deadline = node.deadline_ns()
 
-    def _read_what_can_be(self, frame: bytes) -> tuple[int, int, list[AnyMessage]]:
+    def _decode_damaged(self, frame: bytes) -> tuple[int, int, list[AnyMessage]]:
         """Decode a damaged frame: refuse undecodable requests, and drop other undecodable messages."""
         source, incarnation, messages, unreadable = decode_readable(frame)
         for problem, asked_for in unreadable:
@@ -257,8 +257,7 @@ class Host:
             self._hold("appended", 0)
 
     def _hold(self, kind: str, slot: int) -> None:
-        """If the supervisor watches this event, report it and wait to be released. It may kill or pause the process
-        meanwhile."""
+        """If this event is watched, report it and wait. The supervisor may kill or pause the process meanwhile."""
         words, bit = self._words, WATCH_BITS.get(kind, 0)
         if not words[Word.WATCHED] & bit:
             return

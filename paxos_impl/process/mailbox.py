@@ -176,8 +176,7 @@ class Mailbox:
             self.queue.put(frame)
 
     def receive_all(self, limit: int, timeout_ms: float | None = 0) -> list[bytes]:
-        """Up to ``limit`` frames. Waits ``timeout_ms`` for the first, or forever if None. Raises EOFError if the network is
-        gone."""
+        """Up to ``limit`` frames, waiting ``timeout_ms`` (None: forever). Raises EOFError if the network is gone."""
         # Polling is five times as fast as catching BlockingIOError. After a wait there is rarely more than one frame.
         poll = self._poll
         if self._waiting:

@@ -56,8 +56,7 @@ RATE_ONE = 1_000_000_000
 
 
 class Word:
-    """Word indexes. The supervisor writes the first group, the agent the second. An Enum would be five times slower to look
-    up."""
+    """Word indexes. The supervisor writes the first group, the agent the second. An Enum would be five times slower."""
 
     CLOCK_VERSION = 0
     """0: never set; odd: being changed."""

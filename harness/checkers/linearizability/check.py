@@ -48,8 +48,7 @@ def check(
     configurations: int = DEFAULT_CONFIGURATIONS,
     certify: bool = False,
 ) -> Result:
-    """Check a history. ``steps`` and ``configurations`` bound the whole search. ``certify`` asks the zones for a legal
-    order."""
+    """Check a history. ``steps`` and ``configurations`` bound the whole search. ``certify`` requests a legal order."""
     stats: dict[str, Any] = {"operations": len(history.ops), "failed": len(history.failed)}
     rest = history.ops
     certificate: list[Op] | None = None

@@ -30,8 +30,7 @@ _LOG = frozenset({"send", "poll"})
 
 
 def guess_model(history: History) -> str:
-    """Infer the model from the history's functions and results, or raise ValueError. ``settle`` handles other models that
-    fit."""
+    """Infer the model from the history's functions and results, or raise ValueError. See also ``settle``."""
     every = [*history.ops, *history.failed]
     used = {op.f for op in every}
     for f, name in _TELLING.items():

@@ -13,8 +13,7 @@ from harness.checkers.linearizability.registers import STEPS_THAT_READ, STEPS_TH
 
 
 def projections(history: History, model: MultiRegister) -> tuple[History, History]:
-    """The histories of the append-only and of the write-only registers. Others, and those with an initial value, are
-    omitted."""
+    """The histories of the append-only and of the write-only registers. Those with an initial value are omitted."""
     ops, failed = list(_steps(history.ops)), list(_steps(history.failed))
     written = {op.key for op in ops if op.f == "write"}
     appended = {op.key for op in ops if op.f == "append"}

@@ -45,8 +45,7 @@ def shrink(history: History, model: Model, result: Result, *, checks: int = 400,
 def _reduced(
     history: History, model: Model, result: Result, checks: int, steps: int
 ) -> tuple[list[Op], Judge, Op | None]:
-    """Apply steps 1 to 5. Returns the remaining operations, the test for further removals, and the write at which they
-    start."""
+    """Apply steps 1 to 5. Returns (remaining operations, test for further removals, starting write)."""
     left = checks
 
     def still_illegal(ops: list[Op]) -> bool:
@@ -186,8 +185,7 @@ def _blind_changes(model: Model) -> Removable:
 
 
 def _unseen_sets(ops: list[Op], model: Model) -> set[int]:
-    """Indexes of the compare-and-sets that lead to no observed value. They must be dropped together, since they may form a
-    chain."""
+    """Indexes of the compare-and-sets that lead to no observed value. They may form a chain, so all or none go."""
     looked = _looked_at(ops, model)
     if looked is None:
         return set()

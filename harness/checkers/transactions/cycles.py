@@ -89,8 +89,7 @@ def shortest(graph: Graph, kinds: int, nodes: Sequence[int]) -> Cycle | None:
 
 
 def shortest_apart(graph: Graph, kinds: int, nodes: Sequence[int]) -> Cycle | None:
-    """The shortest cycle without two consecutive anti-dependencies. It searches pairs of (node, arrived by an
-    anti-dependency)."""
+    """The shortest cycle without two consecutive anti-dependencies. It searches (node, reached by one) pairs."""
     ordered = sorted(nodes)
     transactions = [node for node in ordered if node < graph.transactions]
     joints = ordered[len(transactions) :]

@@ -23,8 +23,7 @@ NOTHING: Evidence = {"nothing": "this agent has no such entry"}
 
 
 def damage(node: Node, part: str, seed: str, trace: Trace) -> Evidence:
-    """Change one value (``entry``) or one stored result (``session``). Traces and returns the slot, the place and the new
-    value."""
+    """Change one value (``entry``) or one stored result (``session``). Traces and returns the evidence."""
     learner = learner_of(node.agent)
     found = NOTHING if learner is None else _damage(learner, part, seed)
     if "after" in found:

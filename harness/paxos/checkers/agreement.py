@@ -4,7 +4,6 @@ This holds for any record, also an incomplete one: two rows that differ are a vi
 right, nor that anything was learned at all.
 
 Rules
------
 * agreement/two-values: all learners, also after restarts, learn and apply one value for each slot (Paxos Made Simple
   2.1).
 """

@@ -5,7 +5,6 @@ it installed. An older snapshot never replaces newer state. Checksums of results
 checksums of states (``snapshot``, ``installed``, ``stopped``).
 
 Rules
------
 * applied-order/gap, applied-order/repeated, applied-order/installed-backwards: slots are applied one after the other,
   each once, and no older snapshot replaces newer state (Paxos Made Simple 3).
 * applied-order/not-chosen: a node applies the value that was chosen for the slot.

@@ -9,7 +9,6 @@ All writers read one clock, so their files are merged by time. That causes come 
 earlier than the proposal it is for, and no command is chosen before its client asked.
 
 Rules
------
 * client/seq-reused: a client gives each operation its own number.
 * record/decided, record/history and the like: in the simulator, where nothing can be lost, every part of the record is
   present and consistent. If not, the code of agents or clients is wrong.

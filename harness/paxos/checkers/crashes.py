@@ -7,7 +7,6 @@
   nothing about the tested system: INCONCLUSIVE. (A simulated disk fails only as planned: there it is a violation.)
 
 Rules
------
 * crash/protocol-violation: no node detects a safety violation, such as two chosen values in one slot.
 * crash/log-corrupted: no agent finds damage in its log, unless the plan caused it.
 * crash/storage: no disk fails, unless the plan makes it fail.

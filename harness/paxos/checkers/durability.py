@@ -6,7 +6,6 @@ majority of the learners. If a disk was really full, or a majority of the disks 
 write that is lost looks the same as one that is not learned again in time: in both cases clients cannot have it.
 
 Rules
------
 * durability/acknowledged-not-chosen: a write that was acknowledged is in a slot of the log.
 * durability/acknowledged-lost: it is also in the final state of a majority of the learners.
 """

@@ -5,7 +5,6 @@ go wrong: a command is executed twice, or a command is skipped although it was n
 used before, so a new operation is lost).
 
 Rules
------
 * exactly-once/executed-twice: a command is executed in one slot only (Ongaro's thesis 6.3).
 * exactly-once/swallowed: a command that is skipped as a duplicate was executed before.
 """
@@ -33,7 +32,7 @@ def check(case: Case) -> CheckResult:
             before = first.setdefault(entry.operation, entry)
             if before is not entry:
                 again.setdefault(entry.operation, [(before.slot, before.place)]).append((entry.slot, entry.place))
-    violations = list(_swallowed(case))
+    violations = list(_wrongly_skipped(case))
     for operation, where in sorted(again.items(), key=lambda one: one[1]):
         violation = _executed_twice(case, operation, where)
         if violation is not None:
@@ -73,7 +72,7 @@ def _executed_twice(case: Case, operation: OperationName, where: list[Place]) ->
     return None
 
 
-def _swallowed(case: Case) -> Iterable[Violation]:
+def _wrongly_skipped(case: Case) -> Iterable[Violation]:
     """Commands skipped as duplicates that were never executed."""
     last_executed = dict.fromkeys((entry.command.client for entry in case.entries if entry.skip == "duplicate"), -1)
     if not last_executed:

@@ -32,7 +32,7 @@ def check(case: Case) -> CheckResult:
         decree_slots=case.plan.limits.window if collapsed else 0,
         changes_members=changes_members(case.plan),
     )
-    until = _judged_until(case)
+    until = _checked_until(case)
     ids = {name: agent for agent, name in enumerate(case.roster.names)}
     rows = [
         (row.time_ns, rank, ids[name], incarnation, row)
@@ -71,7 +71,7 @@ def _seen(case: Case) -> Iterator[Violation]:
             yield msgspec.convert(row.evidence, Violation)
 
 
-def _judged_until(case: Case) -> int | None:
+def _checked_until(case: Case) -> int | None:
     """Time of the first trace that ended at its limit. After that, steps may be missing."""
     cuts = [rows[-1].time_ns for rows in case.trace.values() if rows and rows[-1].kind == "bounded"]
     return min(cuts, default=None)

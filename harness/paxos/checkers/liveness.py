@@ -15,7 +15,6 @@ If the power of all agents is cut at the end, the time for convergence counts fr
 of the plan damaged may refuse to start, and nobody waits for them.
 
 Rules
------
 * liveness/no-progress: after the heal every client gets an answer in time.
 * liveness/writes-stuck: after the heal writes succeed again, not only reads.
 * liveness/not-converged, liveness/down: every agent comes back, and every learner reaches what the others have, before the
@@ -142,8 +141,7 @@ def _unsettled(case: Case, healed: int) -> list[Violation]:
 
 
 def _given_up(case: Case, timeouts: list[Operation], healed: int) -> list[Violation]:
-    """An operation that timed out after the leadership had time to settle, even if others succeeded. Refusals count as
-    answers."""
+    """An operation that timed out after the leadership had time to settle, even if others succeeded."""
     settled = healed + SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns
     ended = {(row.process, row.seq): row.time_ns for row in timeouts if row.time_ns > settled}
     if not ended:
@@ -241,8 +239,7 @@ def _too_late(case: Case, call: Call, deadline: int) -> bool:
 
 
 def _given_up_early(case: Case, timeouts: list[Operation], healed: int, bound: int) -> set[tuple[int, int]]:
-    """(process, seq) of operations abandoned while the leadership was settling. Under a small load the client may not ask
-    again."""
+    """(process, seq) of operations abandoned while the leadership was settling. Their client may never ask again."""
     settled = healed + min(SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns, bound // 2)
     if not case.deterministic:
         return set()
@@ -251,8 +248,7 @@ def _given_up_early(case: Case, timeouts: list[Operation], healed: int, bound: i
 
 
 def _expired(case: Case) -> set[tuple[int, int]]:
-    """(process, seq) of operations whose session had expired. A session abandoned after a lost answer may evict another
-    client's."""
+    """(process, seq) of operations whose session had expired. An abandoned session may have evicted it."""
     return {(row.process, row.seq) for row in case.operations if row.type == "info" and row.error == EXPIRED}
 
 
@@ -280,8 +276,7 @@ def _not_settled(case: Case, healed: int, bound: int) -> Iterable[Violation]:
 
 
 def _left_broken(case: Case, healed: int) -> set[str]:
-    """Agents that a fault still isolated after the heal. Either end of a cut link may lag, unless one end is cut off from
-    many."""
+    """Agents that a fault still isolated after the heal. Of a single cut link, either end may lag."""
     peers = {index: str(fault.params.get("peer", "")) for index, fault in enumerate(case.plan.faults)}
     left: set[str] = set()
     for row in case.faults:

@@ -5,7 +5,6 @@ checked exactly: it is the value that the agreed log gives after that slot, and 
 lower. How old an answer is, is not checked, since nothing is promised about that.
 
 Rules
------
 * local-reads/value-differs: the value is the one that the log gives after the slot that the answer names.
 * local-reads/version-sank: no client reads an older state than it has seen before.
 
@@ -29,12 +28,14 @@ ABOUT = (
 def check(case: Case) -> CheckResult:
     case.look_for_holes()
     reads = case.local_reads
-    violations = sorted([*_sinking(reads), *_differing(case, reads)], key=lambda violation: violation.time_ns)
+    violations = sorted(
+        [*_version_regressions(reads), *_differing(case, reads)], key=lambda violation: violation.time_ns
+    )
     summary = f"{len(reads)} local reads return states of the agreed log, none older than an earlier read"
     return conclude(NAME, ABOUT, case, ("decided", "history"), violations, summary, {"reads": len(reads)})
 
 
-def _sinking(reads: Iterable[Call]) -> Iterable[Violation]:
+def _version_regressions(reads: Iterable[Call]) -> Iterable[Violation]:
     highest: dict[int, Call] = {}
     for call in reads:
         before = highest.get(call.process)

@@ -6,7 +6,6 @@ gone, without asking any agent. Where a skipped command may or may not count as 
 the system. A command belongs to the session that its client used last, or to the only one that it opened.
 
 Rules
------
 * sessions/opened-twice: a request for a session opens only one.
 * sessions/expired-early: a command is not refused while its session should still exist.
 * sessions/outlived: a command is not executed after its session should have been evicted.

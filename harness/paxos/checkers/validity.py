@@ -4,7 +4,6 @@ No-ops are allowed, and batches up to the size that the plan names. This needs t
 nobody asked for looks like one whose row was lost.
 
 Rules
------
 * validity/not-requested, validity/altered, validity/too-early: a client asked for a chosen command, with the same
   content, and before it was chosen (Paxos Made Simple 2.1).
 * validity/batch-too-long: a slot holds at most ``limits.batch_commands`` commands.

@@ -6,7 +6,6 @@ failure means that the log is no legal order; the check of the history alone say
 may answer reads from their state, the log says nothing of reads, and only that check covers them.
 
 Rules
------
 * witness/answer-without-slot: every operation that got a reply is in the agreed log.
 * witness/answer-differs: replaying the log in order gives the result that the client got. A read that was retried may have
   been chosen in several slots, and is answered from one of them. Answers from a damaged entry are excused (``misled.py``).

@@ -45,8 +45,7 @@ class LogicalClient:
 
 
 class OpenLoop:
-    """All logical clients behind one address. The host sends ``outbox``, delivers replies, and calls ``on_time`` at
-    ``deadline_ns()``."""
+    """All logical clients of one address. The host sends ``outbox``, delivers replies and calls ``on_time``."""
 
     def __init__(
         self,

@@ -116,8 +116,7 @@ class ClientProcess:
             self.operators.outbox.clear()
 
     def progress(self) -> dict[str, Any]:
-        """Operations by type, ``shed``, ``in_flight``, ``clients``, how many ``progressed`` since the mark, and the last
-        ``order``."""
+        """Counts by type, ``shed``, ``in_flight``, ``clients``, ``progressed`` since the mark, and the last ``order``."""
         return {
             "order": self.obeyed,
             **self.counts,

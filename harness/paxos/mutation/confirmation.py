@@ -72,7 +72,7 @@ def confirm(
         raise UserError(f"{trial.mutant}: seed {trial.seed} no longer finds this bug; run the matrix again")
     here, there = simulated(shrunk.plan), in_lockstep(shrunk.plan)
     why_not = not_free(trial.mutant)
-    made, rule = (0, "") if why_not or not tries else _freely(*plan_for_free(trial, shrunk), tries, freely)
+    made, rule = (0, "") if why_not or not tries else _try_in_real_time(*plan_for_free(trial, shrunk), tries, freely)
     return Confirmation(
         trial.mutant, trial.source_hash, shrunk.rule, shrunk.plan, shrunk.faults_before, shrunk.faults_after,
         here.rule == there.rule and here.digest == there.digest, made, rule, why_not,
@@ -88,8 +88,7 @@ def not_free(ids: str) -> str:
 
 
 def plan_for_free(trial: Trial, shrunk: ShrinkResult) -> tuple[Plan, Plan, str]:
-    """(shrunk plan, whole plan, rule) of the first schedule from the kill on whose record would show the bug, or else of
-    the kill."""
+    """(shrunk plan, whole plan, rule) of the next schedule whose record would show the bug, or else of the kill."""
     parts = plant(find(trial.mutant))
     for seed in range(trial.seed, trial.seed + RECORDED_SCHEDULES):
         whole = killing_plan(msgspec.structs.replace(trial, seed=seed))
@@ -101,7 +100,7 @@ def plan_for_free(trial: Trial, shrunk: ShrinkResult) -> tuple[Plan, Plan, str]:
     return shrunk.plan, killing_plan(trial), shrunk.rule or ""
 
 
-def _freely(shrunk: Plan, whole: Plan, rule: str, tries: int, run: Runner) -> tuple[int, str]:
+def _try_in_real_time(shrunk: Plan, whole: Plan, rule: str, tries: int, run: Runner) -> tuple[int, str]:
     stuck = rule.startswith("liveness/")
     longer = msgspec.structs.replace(
         shrunk,

@@ -21,8 +21,7 @@ from paxos_impl.mutants.registry import all_mutants, find
 from paxos_impl.mutants.waiting import PAIRS
 
 GATE_FACTOR = 13
-"""The budget, as a multiple of the expected schedules. These are roughly geometric, so a bug survives with probability
-e^-13."""
+"""The budget in expected schedules to a kill. These are roughly geometric, so a bug survives with probability e^-13."""
 GATE_PRIOR = 20
 """The schedules of an imaginary extra trial, in case the few recorded ones were all lucky."""
 GATE_BASE = 1000

@@ -22,8 +22,7 @@ def write_page(rows: Sequence[MatrixRow], path: Path) -> Path:
 
 
 def kill_matrix(rows: Sequence[MatrixRow]) -> KillMatrix:
-    """Split the rows into bugs and harmless changes, omitting the unmodified code. Each bug shows the portfolio's row if it
-    has one."""
+    """Split the rows into bugs and harmless changes. Each shows the portfolio's row if it has one."""
     known = [row for row in rows if row.mutant]
     measured: dict[str, list[MatrixRow]] = defaultdict(list)
     for row in known:

@@ -43,8 +43,7 @@ ANSWERS = {"bool", "int", "int | None"}
 
 @functools.cache
 def pure_rule(class_: type, base: type) -> tuple[str, Callable[..., Any]] | None:
-    """(name, correct method) that the bug overrides; None unless it is the only override, and both are pure and return a
-    number."""
+    """(name, correct method) of the bug's only override, if both are pure and return a bool or number; otherwise None."""
     own = {name: value for name, value in vars(class_).items() if name[:2] != "__" or isinstance(value, FunctionType)}
     if len(own) != 1 or class_.__bases__ != (base,) or type(class_) is not type(base):
         return None

@@ -1,7 +1,6 @@
 """Acceptor memory: after every restart, an acceptor still knows what it has sent to others.
 
 Rules (Part-Time Parliament 2.3; Paxos Made Live 4.1)
------------------------------------------------------
 * promise/forgotten: each promise that was sent survives restarts, and so does the promise that a vote implies (Paxos
   Made Simple 2.2, 2.5).
 * promise/incomplete: a promise reports, for every slot it covers, the vote below its ballot with the ballot in which it
@@ -11,7 +10,6 @@ Rules (Part-Time Parliament 2.3; Paxos Made Live 4.1)
 * snapshot/forgotten: a snapshot that was reported as durable is there after a restart (Paxos Made Live 5.5).
 
 Assumptions about the events
-----------------------------
 * Without ``told_promise``, ``told_vote`` and ``told_snapshot`` nothing is checked.
 * ``Votes`` handles every event first: it knows the votes of each acceptor, and up to which slot everything is known as
   chosen there.
@@ -41,7 +39,7 @@ class AcceptorMemory:
         self.promises: dict[int, Ballot] = {}
         self.votes: dict[int, dict[Ballot, list[int]]] = {}
         """Acceptor -> ballot -> the slots of the votes that it sent, with repetitions."""
-        self.speaks: dict[int, tuple[Ballot, list[int]]] = {}
+        self.last_vote: dict[int, tuple[Ballot, list[int]]] = {}
         """Acceptor -> the entry of ``votes`` for its last vote. A cache: the next vote usually has the same ballot."""
         self.snapshots: dict[int, int] = {}
         """Agent -> the slot of the last durable snapshot that it reported."""
@@ -71,8 +69,7 @@ class AcceptorMemory:
             self._must_be_complete(agent, time_ns, ballot, range(slot, max(page) + 1), page)
 
     def _must_hold_since(self, agent: int, time_ns: int, ballot: Ballot, start: int, since: Ballot) -> None:
-        """The acceptor claims that its report at ``since`` still holds below ``start``, so it must not have voted there
-        since."""
+        """The report at ``since`` holds below ``start`` only if the acceptor has not voted there since."""
         for slot, voted in self.latest.get(agent, {}).items():
             if slot < start and since <= voted < ballot:
                 what = (
@@ -101,7 +98,7 @@ class AcceptorMemory:
     def on_told_vote(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        spoken, slots = self.speaks.get(agent, NOTHING_TOLD)
+        spoken, slots = self.last_vote.get(agent, NOTHING_TOLD)
         if spoken is ballot:
             slots.append(slot)
             return
@@ -109,7 +106,7 @@ class AcceptorMemory:
             self.promises[agent] = ballot
         slots = self.votes.setdefault(agent, {}).setdefault(ballot, [])
         slots.append(slot)
-        self.speaks[agent] = (ballot, slots)
+        self.last_vote[agent] = (ballot, slots)
 
     def on_told_snapshot(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -138,7 +135,7 @@ class AcceptorMemory:
         floor = self.floor.get(agent, 0)
         votes = {voted: [at for at in slots if at > floor] for voted, slots in self.votes.get(agent, {}).items()}
         self.votes[agent] = votes
-        self.speaks.pop(agent, None)
+        self.last_vote.pop(agent, None)
         back = self.latest.get(agent, {})
         forgotten = [(at, voted) for voted in votes for at in votes[voted] if back.get(at, NO_BALLOT) < voted]
         if forgotten:

@@ -3,7 +3,6 @@
 ``docs/reference/rules.md`` lists the rules by file, and ``OnlineOracles`` shows when each check is enabled.
 
 Assumptions about the events
-----------------------------
 * An event is seen before any message that follows from it is received. That needs one clock, and links slower than its
   tick.
 * ``promised`` and ``accepted`` mean that the record was *appended*. Until it is synced and sent, a power cut may lose it,

@@ -1,7 +1,6 @@
 """Answers: "ok" only for a command that was executed, "not leader" only from an agent that never proposed it.
 
 Rules
------
 * answer/not-executed: a client gets "ok" only when its command is chosen and applied (Paxos Made Simple 3).
 * answer/refused: each request that reached an agent is proposed or refused, not both. A refusal means that the request will
   never be executed, so a client that asked only once reports that the operation did not happen.
@@ -9,7 +8,6 @@ Rules
   thesis 6.3). Otherwise the retries of impatient clients would fill all slots.
 
 Assumptions about the events
-----------------------------
 * Without ``request`` and ``told_answer`` nothing is checked.
 * A leader's own slots begin where ``leader`` says. Below them it proposes inherited values, not client requests.
 * A slot is in flight until a learner knows it as chosen or a quorum has voted in it. Late copies of a client's earlier
@@ -30,7 +28,7 @@ Key = tuple[int, int]
 """(client, seq)"""
 
 
-class _Desk:
+class _Requests:
     """The requests that one incarnation received, and their outcomes."""
 
     __slots__ = ("first_own", "incarnation", "inherited", "latest", "proposed", "refused", "requests", "slot_of")
@@ -54,13 +52,13 @@ class Answers:
         self.sink = sink
         self.votes = votes
         self.executed: set[Key] = set()
-        self.desks: dict[int, _Desk] = {}
+        self.by_agent: dict[int, _Requests] = {}
         self.handlers = handlers_of(self)
 
-    def _desk(self, agent: int, inc: int) -> _Desk:
-        desk = self.desks.get(agent)
+    def _requests_of(self, agent: int, inc: int) -> _Requests:
+        desk = self.by_agent.get(agent)
         if desk is None or desk.incarnation != inc:
-            desk = self.desks[agent] = _Desk(inc)
+            desk = self.by_agent[agent] = _Requests(inc)
         return desk
 
     def on_first_applied(
@@ -71,15 +69,15 @@ class Answers:
 
     def on_request(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         """``extra``: (client, seq)."""
-        requests = self._desk(agent, inc).requests
+        requests = self._requests_of(agent, inc).requests
         requests[extra] = requests.get(extra, 0) + 1
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        desk = self._desk(agent, inc)
+        desk = self._requests_of(agent, inc)
         desk.first_own, desk.inherited, desk.slot_of, desk.latest = slot, set(), {}, {}
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        desk = self._desk(agent, inc)
+        desk = self._requests_of(agent, inc)
         if slot < desk.first_own:
             desk.inherited.update(map(_name, value))
             return
@@ -113,12 +111,12 @@ class Answers:
                 what = f"answers that command {extra[1]} of client {extra[0]} is done, but no node has applied it"
                 self.sink.blame("answer/not-executed", agent, what, time_ns)
         elif value not in ("expired", "new_epoch"):  # these refusals come from the log, not from this agent
-            desk = self._desk(agent, inc)
+            desk = self._requests_of(agent, inc)
             desk.refused[extra] = desk.refused.get(extra, 0) + 1
             if extra in desk.proposed:
                 self._each_once(desk, agent, time_ns, extra, f'refuses it ("{value}")')
 
-    def _each_once(self, desk: _Desk, agent: int, time_ns: int, key: Key, what: str) -> None:
+    def _each_once(self, desk: _Requests, agent: int, time_ns: int, key: Key, what: str) -> None:
         requests, proposed, refused = desk.requests.get(key, 0), desk.proposed[key], desk.refused[key]
         if proposed + refused > requests:
             sentence = (

@@ -1,7 +1,6 @@
 """Ballots: each belongs to one node, is not used again after a restart, and needs phase 1 before any proposal.
 
 Rules
------
 * ballot/not-owner: prepare, leader and propose come from the ballot's own node (Part-Time Parliament 2.1, B1).
 * ballot/reused: a ballot that others have seen is not used again after a restart. (A ballot whose Prepare never left,
   because its round was not durable yet, may be.)
@@ -11,7 +10,6 @@ Rules
   others know (PTP 2.3, lastTried).
 
 Assumptions about the events
-----------------------------
 * Others know a ballot when one of them has promised it or voted in it (``Promises`` reports that), or when its node
   leads.
 * ``prepare`` has the first slot that phase 1 covers.

@@ -1,14 +1,12 @@
 """Catch-ups: a learner that is asked for a chosen value sends it, and one that gets no answer asks another peer.
 
 Rules
------
 * catch-up/unanswered: a learner that is asked twice for the values from a slot on, and has that slot's value, sends it,
   or pages of a snapshot that covers the slot (Paxos Made Live 4.2, 5.5).
 * catch-up/one-peer: a learner that misses a value or a page of a snapshot and gets no answer does not keep asking the same
   peer only, which may be down permanently.
 
 Assumptions about the events
-----------------------------
 * Without ``heard_catch_up``, ``told_catch_up``, ``told_learn`` and ``told_page`` nothing is checked.
 * ``extra`` of ``heard_catch_up`` is (who asks, whether the agent can answer at once). If it was stopped lately, or its
   disk is slow, an answer may still be on its way.
@@ -31,8 +29,7 @@ Question = tuple[int, int]
 """(requester, first slot)"""
 
 MOST_IN_A_ROW = 6
-"""The most consecutive requests to one peer for one slot. A correct agent never repeats a peer; the margin is for messages
-in flight."""
+"""The most consecutive requests to one peer for one slot. More than one is a margin for messages in flight."""
 
 
 class CatchUps:

@@ -1,7 +1,6 @@
 """Checksums: damaged memory is noticed and repaired, and there are no false alarms.
 
 Rules (Paxos Made Live 6.2)
----------------------------
 * checksum/unnoticed: a learner that has computed the checksum of a damaged state notices the difference and repairs it.
 * checksum/overdue: the next checksum is computed after ``checksum_every`` slots, and a few more if leaders change meanwhile.
 * checksum/false-alarm: no learner reports a damaged state unless a fault damaged it, and none reports differing states if
@@ -10,7 +9,6 @@ Rules (Paxos Made Live 6.2)
 * checksum/leads: such a learner neither leads nor tries to.
 
 Assumptions about the events
-----------------------------
 * ``state_rotted`` says that a fault changed an entry of the state; ``state_rotten`` that it is still changed long after
   everything was healed, with all learners up.
 * An agent may find out in the middle of a step, and gives up leading when that step ends: at the same instant of virtual

@@ -1,12 +1,10 @@
 """Comparisons: a learner relies only on the checksums that it has received from the members.
 
 Rules (Paxos Made Live 6.2)
----------------------------
 * checksum/not-heard: a snapshot counts only when its learner has received the same checksum from a majority of the members.
 * checksum/still-doubts: a learner that has received its latest checksum from such a majority trusts its state again.
 
 Assumptions about the events
-----------------------------
 * Without ``heard_checksum`` nothing is checked. Its ``extra`` is (sender, checksum), and its ``value`` says whether the
   sender has not restarted since.
 * A learner may know any membership from that of the slot to the latest. The first rule needs a majority of one of them, the

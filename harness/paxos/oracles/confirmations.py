@@ -1,14 +1,12 @@
 """Confirmations: an acceptor answers a heartbeat only if it knows of no later leader. Reads and check-quorum rely on that.
 
 Rules
------
 * leader/confirmed-deposed: an acceptor that has sent a higher promise or vote confirms no leader of a lower ballot (Ongaro's
   thesis 6.4).
 * leader/confirmed-by-new: a node that was readmitted after losing its disk does not confirm a leader that is still in
   earlier slots, because it may have forgotten a promise there (Paxos Made Live 5.1).
 
 Assumptions about the events
-----------------------------
 * Without ``told_confirmation`` nothing is checked.
 * Promises, votes and confirmations leave an agent in the order in which it decided on them.
 * ``value`` of ``told_heartbeat`` and ``told_confirmation`` is the number of the heartbeat.

@@ -1,12 +1,10 @@
 """Confirmed snapshots: damaged memory reaches neither a disk nor a peer.
 
 Rule
-----
 * checksum/unconfirmed: where states are compared, a snapshot counts only when a majority has the same checksum after its
   slot (Paxos Made Live 6.2).
 
 Assumptions about the events
-----------------------------
 * ``checksum`` means that a checksum was computed, ``snapshot`` that a snapshot is in use.
 * A replica may lag behind a change of members, so the smallest majority of any membership so far is enough.
 * A node that has lost its memory takes snapshots that nobody confirms, until its next restart as a member.

@@ -1,7 +1,6 @@
 """Counted promises: a leader has received every promise that it counts, with all its pages.
 
 Rule
-----
 * promise/not-heard: for each acceptor that a leader counts, it has received the promise of exactly this ballot (Paxos Made
   Simple 2.2, phase 1b), in pages that cover every slot of its phase 1. Pages of an earlier ballot count if the acceptor
   says that they still hold.
@@ -10,7 +9,6 @@ It is not enough that the acceptor did promise, which ``Promises`` checks: the l
 reports.
 
 Assumptions about the events
-----------------------------
 * Without ``heard_promise`` nothing is checked. A promise to itself is not seen; ``DurablePromises`` checks that one.
 * ``prepare`` has the first slot of phase 1, ``leader`` the acceptors that were counted.
 """

@@ -1,7 +1,6 @@
 """Counted votes: a node considers a value chosen only after receiving its votes, or voting for it in the leader's ballot.
 
 Rules (Paxos Made Simple 2.2 and 2.3)
--------------------------------------
 * decision/not-heard: a leader, and a learner of the classic deployment, considers a value chosen only when it has received
   votes of a quorum for this ballot and slot. Its own vote counts when it is durable.
 * decision/not-voted: when the leader announces that a slot is chosen, a follower uses its own vote as the chosen value only
@@ -11,7 +10,6 @@ It is not enough that a quorum did vote, which ``Votes`` checks: a node that cou
 did.
 
 Assumptions about the events
-----------------------------
 * Without ``heard_vote`` nothing is checked. Votes to itself are not seen.
 * ``chosen`` names a ballot unless the value came from another learner, a promise or the log.
 * ``Votes`` and ``DurableVotes`` handle every event first.

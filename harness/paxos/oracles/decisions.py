@@ -1,7 +1,6 @@
 """Decisions: learners agree, apply in order, and reach the same results and states.
 
 Rules
------
 * decision/two-values, decision/not-chosen: learners agree, and apply what is chosen (Paxos Made Simple 2.1).
 * decision/forgotten: a learner never loses a chosen value (PMS 2.3), so it learns each slot once between two restarts. If
   it learns one again, it must have lost the value in between, and could not serve it to its peers.
@@ -9,7 +8,6 @@ Rules
 * decision/outcomes, decision/states: equal slots give equal results and states (PMS 3).
 
 Assumptions about the events
-----------------------------
 * ``started`` says up to which slot the state goes (``commit``); without it the first ``applied`` or ``installed`` after the
   restart does.
 * ``chosen`` means that a learner did not have the value and has it now, also if it reads it from its log.

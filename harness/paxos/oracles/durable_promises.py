@@ -1,7 +1,6 @@
 """Durable promises: promises and ballots are synced to disk before others hear of them.
 
 Rules (Part-Time Parliament 2.3, nextBal and lastTried)
--------------------------------------------------------
 * promise/not-durable: an acceptor sends a promise, and a leader counts its own promise, only after that promise or a higher
   one is synced.
 * ballot/not-durable: a proposer sends a Prepare only after the ballot's round is synced.
@@ -9,7 +8,6 @@ Rules (Part-Time Parliament 2.3, nextBal and lastTried)
 Sending it earlier is wrong even if no power fails just then.
 
 Assumptions about the events
-----------------------------
 * Without ``sync_begun``, ``sync_ended``, ``told_promise`` and ``told_prepare`` nothing is checked.
 * A sync covers what the agent had ``promised``, voted for or announced with ``prepare`` before the sync began.
 * What an agent reads after a restart and was not durable before may be in the page cache only; the next sync covers it.

@@ -1,14 +1,12 @@
 """Durable votes: a value is chosen only by votes that are synced to disk, and a vote is synced before it is sent.
 
 Rules
------
 * decision/not-durable: a value is chosen when a quorum has voted for it and these votes survive a power cut (Part-Time
   Parliament 2.3; Paxos Made Live 4.1). Counting a vote before its sync has ended, even the leader's own, is a violation
   whether or not the power then fails.
 * vote/not-durable: an acceptor sends a vote only after it has cast it and synced it to disk (PTP 2.3, prevVote).
 
 Assumptions about the events
-----------------------------
 * Without ``sync_begun``, ``sync_ended`` and ``power_lost`` nothing is checked.
 * A sync covers what that agent had ``accepted`` before the sync began. What a killed process has written stays with the
   operating system and is durable after the next sync. What is there after a power cut is durable.

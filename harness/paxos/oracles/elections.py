@@ -1,7 +1,6 @@
 """Elections: when a node may become a candidate, may grant a pre-vote, and must try again.
 
 Rules
------
 * election/no-pre-vote: phase 1 begins only when a quorum has granted the pre-vote of that attempt (Ongaro's thesis 9.6).
   Otherwise a node that was away deposes a healthy leader.
 * election/granted-too-soon: no pre-vote is granted within an election timeout of hearing from the leader (also 9.6).
@@ -11,7 +10,6 @@ Rules
   Simple 2.4: some node must try). If a node never tries at all, only the liveness check detects it.
 
 Assumptions about the events
-----------------------------
 * Without ``told_pre_vote`` and ``told_grant`` nothing is checked.
 * A pre-vote is granted before the candidate can count it. The candidate's own grant is not seen.
 * How far a replica has learned is taken when its pre-vote leaves, and when the grant leaves. The one that grants may have
@@ -44,8 +42,7 @@ class Elections:
     def __init__(
         self, sink: Sink, promises: Promises, election_timeout_ns: int, decisions: Decisions, lag_slots: int = 0
     ) -> None:
-        """``election_timeout_ns``: 0 disables the timing rules. ``lag_slots``: how far a candidate may lag; 0 disables that
-        rule."""
+        """``lag_slots``: how far a candidate may lag. A limit of 0 disables the rules that need it."""
         self.decisions = decisions
         self.lag_slots = lag_slots
         self.position: dict[Ballot, int] = {}

@@ -1,7 +1,6 @@
 """Epochs: a command that is bound to an epoch is executed in that epoch or not at all.
 
 Rules (Paxos Made Live 5.3)
----------------------------
 * epoch/not-begun: a leader's first new value begins a new epoch.
 * epoch/executed: no command is executed that is bound to an epoch other than that of its log position.
 * epoch/refused: a command is not refused if it is bound to the epoch of its position, or was executed before.
@@ -9,7 +8,6 @@ Rules (Paxos Made Live 5.3)
   change would still be executed.
 
 Assumptions about the events
-----------------------------
 * ``leader`` has the first slot that is the leader's own. An epoch begins with the slot of its decree, and has its number.
 * ``applied`` comes from the first agent that applies a slot, in the order of slots; ``extra`` has the skipped commands.
 

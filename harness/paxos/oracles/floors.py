@@ -1,12 +1,10 @@
 """Floors: a promise reports up to which slot its acceptor has discarded values. A leader treats these slots as chosen.
 
 Rule
-----
 * promise/floor: the floor never exceeds the acceptor's compacted log or snapshot. Otherwise the leader would wait for a
   value that no node has (Paxos Made Live 5.5).
 
 Assumptions about the events
-----------------------------
 * Without ``told_floor`` nothing is checked.
 """
 

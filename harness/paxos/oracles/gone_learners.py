@@ -1,12 +1,10 @@
 """Gone learners: the logs of separate acceptors are compacted even if a learner is dead.
 
 Rule
-----
 * stable/held-up: a leader that has lost contact with a learner declares slots stable once all other learners have reported
   durable snapshots of them (Paxos Made Live 5.5). Otherwise the logs grow for as long as that learner is away.
 
 Assumptions about the events
-----------------------------
 * Without ``heard_snapshot`` nothing is checked. Its ``extra`` is the sender.
 * ``told_heartbeat`` is as in ``heartbeats.py``. One that does not list the agents heard restarts all times.
 """

@@ -1,7 +1,6 @@
 """Heartbeats: what a leader says about the log is true, and a leader without a quorum steps down.
 
 Rules
------
 * commit/not-chosen: every slot up to the commit index that a leader sends is chosen (Paxos Made Simple 3); learners
   rely on it.
 * stable/not-durable: the slots that a leader announces as stable (safe to compact) are in durable snapshots of a majority of
@@ -13,7 +12,6 @@ Rules
 * leader/deaf: a leader that has long lacked contact with a quorum steps down (check-quorum; Ongaro's thesis 6.2).
 
 Assumptions about the events
-----------------------------
 * Without ``told_heartbeat`` and ``told_snapshot`` nothing is checked.
 * ``heard_cut`` means that a leader hears of such a cut. ``extra`` of ``told_accept`` is (who is asked, the commit index
   in the Accept, or None if the message may have been held back). It is reported only while ``wanted`` has it.
@@ -34,8 +32,7 @@ from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
 
 DEAF_TIMEOUTS = 2
-"""No leader may continue this many election timeouts without a quorum. The rule says one; the margin is for messages in
-flight."""
+"""Election timeouts that a leader may go without a quorum: one, plus a margin for messages in flight."""
 
 
 GONE_TIMEOUTS = 6

@@ -1,7 +1,6 @@
 """Leaderships: phase 1 covers every open slot, and a leader leaves no gap below its new slots.
 
 Rules
------
 * phase-1/uncovered: phase 1 covers every slot that the agent does not know as chosen (Paxos Made Simple 3). A replica knows
   what its learner has; a classic proposer knows what is stable (``heartbeats.py``), and what a learner has reported as
   applied.
@@ -9,7 +8,6 @@ Rules
   that slot is chosen. A gap would block the log forever (PMS 3).
 
 Assumptions about the events
-----------------------------
 * ``prepare`` has the first slot that phase 1 covers, ``leader`` the first slot that is the leader's own.
 * Without ``told_snapshot`` classic proposers are not checked.
 * A slot that some learner knows as chosen, or in which a quorum has voted, is no gap, whether the leader knows it or not.

@@ -1,7 +1,6 @@
 """Leases: nobody else can become leader while a leader relies on its lease.
 
 Rules
------
 * lease/broken: an acceptor that has granted a lease promises no ballot of another node until the lease must have ended
   (Paxos Made Live 5.2), even if it has restarted since.
 * lease/after-restart: leases are not logged, so a restarted acceptor does not know who holds one. For one lease period it
@@ -9,7 +8,6 @@ Rules
 * lease/not-granted: a leader answers a read by lease only while it holds the leases of a quorum.
 
 Assumptions about the events
-----------------------------
 * ``leased`` means that an acceptor grants a lease while handling a heartbeat. On the fastest allowed clock it lasts
   ``lease_ns``. If a clock jumps or drifts further, correct agents break these rules too.
 """

@@ -1,13 +1,11 @@
 """Lost memory: an agent that may have forgotten promises or votes abstains, and never abstains without cause.
 
 Rules (Paxos Made Live 5.1)
----------------------------
 * memory/takes-part: such an agent neither promises nor votes, grants no pre-vote, and does not try to lead, not even after
   further restarts. The other nodes treat it as dead.
 * memory/not-lost: no agent reports lost memory unless a fault damaged its disk.
 
 Assumptions about the events
-----------------------------
 * ``memory_lost`` comes before anything else that the agent does in its incarnation. It reports neither ``recovered`` nor
   ``recovered_round`` then: what it had promised and voted stays as the other checks know it, since a dead agent breaks no
   promise.

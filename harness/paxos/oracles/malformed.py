@@ -1,12 +1,10 @@
 """Malformed requests never enter the log.
 
 Rule
-----
 * proposal/malformed: no leader proposes a request that is malformed or beyond a limit. Once chosen it may stop every replica,
   again after each restart.
 
 Assumptions about the events
-----------------------------
 * Such requests come from a client id of their own (``harness/paxos/clients/malformed.py``).
 """
 

@@ -1,7 +1,6 @@
 """Member changes: adding or removing a node never harms the remaining members.
 
 Rules (The Part-Time Parliament 3.3.6; Ongaro's thesis 4.2)
------------------------------------------------------------
 * members/not-as-decreed: a replica executes a membership decree exactly when the rules allow it (``electorate.py``), and it
   arrives at the members that the rules give.
 * members/no-member: only members of a slot vote there, and no leader proposes in a slot where it is not a member.
@@ -15,7 +14,6 @@ Rules (The Part-Time Parliament 3.3.6; Ongaro's thesis 4.2)
 * members/not-filled: a leader keeps proposing, no-ops if necessary, until the new members are in force.
 
 Assumptions about the events
-----------------------------
 * ``members`` comes when a replica has applied such a decree, and after a restart.
 * Rules about messages are checked only if these are seen (``told_heartbeat``, ``told_pre_vote``, ``told_grant``).
 * A message may have been decided on a little earlier, before a sync. So a removed node is reported only at its second
@@ -54,7 +52,7 @@ class MemberChanges:
         self.timeout_ns = election_timeout_ns
         self.applied_ns: list[int] = []
         """When each slot was first applied, in slot order."""
-        self.is_itself: dict[int, bool] = {}
+        self.fault_free: dict[int, bool] = {}
         """Leader -> whether its clock and disk were free of faults at its last heartbeat."""
         self.heard: dict[int, list[int]] = {}
         """Leader -> the agents that its last heartbeat listed as heard. A node that was reachable when a change was
@@ -166,7 +164,7 @@ class MemberChanges:
             self.sink.blame("members/not-filled", agent, what, time_ns, commit + 1)
 
     def _must_be_possible(self, agent: int, time_ns: int, slot: int, change: str) -> None:
-        if not self.is_itself.get(agent) or not self.timeout_ns:
+        if not self.fault_free.get(agent) or not self.timeout_ns:
             return
         members = set(self.electorate.latest.agents)
         for word in change.split():
@@ -190,7 +188,7 @@ class MemberChanges:
                 self.sink.blame("members/lagging", agent, what, time_ns, slot, other=one)
         self.wanted[agent] = time_ns, slot, members
 
-    def _must_be_there(self, agent: int, time_ns: int, heard: list[int]) -> None:
+    def _must_reach_quorum(self, agent: int, time_ns: int, heard: list[int]) -> None:
         since_ns, slot, members = self.wanted.pop(agent, (0, 0, set()))
         there = members.intersection((*heard, agent))
         if time_ns - since_ns < self.timeout_ns and len(there) < len(members) // 2 + 1:
@@ -206,10 +204,10 @@ class MemberChanges:
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
         """``slot``: the commit index; ``extra``: (stable slot, the agents heard recently)."""
-        self.is_itself[agent] = extra[1] is not None
+        self.fault_free[agent] = extra[1] is not None
         if extra[1] is not None:
             if agent in self.wanted:
-                self._must_be_there(agent, time_ns, [*extra[1], *self.heard.get(agent, ())])
+                self._must_reach_quorum(agent, time_ns, [*extra[1], *self.heard.get(agent, ())])
             self.heard[agent] = extra[1]
             if (self.decisions.learned_by(agent, inc) or 0) >= slot:
                 self._must_fill_up(agent, time_ns, ballot, slot)

@@ -1,7 +1,6 @@
 """Memberships: a node that lost its disk rejoins only through a decree, and only for the slots after that decree.
 
 Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6; Paxos Made Live 5.1)
----------------------------------------------------------------------------------
 * members/not-admitted: an agent that has lost its memory takes part again only when a decree has made it a new member,
   starting at the slot that the decree names.
 * members/too-early: it rejoins only when it has learned every earlier slot, also after a restart. Otherwise its promises
@@ -11,7 +10,6 @@ Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6; Paxos Made Live 5.1)
   Promises that a member made before it lost its disk do not count.
 
 Assumptions about the events
-----------------------------
 * ``rejoined`` comes before anything that the agent does as a new member, and ``recovered`` follows: it says what the agent
   still knows. Its earlier promises, votes and ballots are dropped here too. If it rejoins by the same decree again, it is
   the same member and must know the votes that it has sent.
@@ -116,7 +114,7 @@ class Memberships:
             self.memory.votes.pop(agent, None)
         for of_agent in (
             self.promises.promise, self.ballots.highest_shown, self.memory.promises,
-            self.memory.pages, self.memory.speaks, self.memory.snapshots,
+            self.memory.pages, self.memory.last_vote, self.memory.snapshots,
         ):  # fmt: skip
             of_agent.pop(agent, None)
         self.votes.on_floor(agent, inc, time_ns, None, slot - 1, None, None)

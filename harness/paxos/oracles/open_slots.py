@@ -1,12 +1,10 @@
 """Open slots: a leader has a bounded number of slots in flight.
 
 Rule
-----
 * proposal/window: a leader starts a new slot only if fewer than ``window`` are in flight, and at most ``window`` slots after
   the first of them (Paxos Made Simple 3: a leader may be alpha commands ahead).
 
 Assumptions about the events
-----------------------------
 * The proposer and a learner are in one agent (collapsed deployment), so ``chosen`` comes there before the leader begins
   another slot. The events come in the exact order in which they happened.
 * A slot that the leader's learner knows as chosen already, or that its snapshot covers, does not count if the leader

@@ -1,14 +1,12 @@
 """Answers to operators: after ``ok``, it is safe to switch off the agent that was removed.
 
 Rules
------
 * members/wrong-answer: an operator gets ``ok`` only if the requested members were in force at some time since it first
   asked (Ongaro's thesis 4.1).
 * members/answered-early: ``ok`` also needs a quorum of them to have applied all earlier slots. Otherwise they still depend
   on the old members.
 
 Assumptions about the events
-----------------------------
 * Without ``heard_change`` and ``told_change`` nothing is checked. Their ``extra`` is (client, seq).
 * Members are in force when any agent has applied every slot before their first one.
 """

@@ -1,14 +1,12 @@
 """Promises: they only increase, voters honour them, a leader needs a quorum of them, and they survive restarts.
 
 Rules
------
 * promise/lowered, promise/broken: a promise never gets lower, and nobody votes below its promise (P1a, Paxos Made Simple
   2.2).
 * promise/no-quorum, promise/forgotten: a leader has a quorum of promises, and they survive restarts (PMS 2.2, 2.5). If it
   says whose promises it counted, these must exist.
 
 Assumptions about the events
-----------------------------
 * That a promise has left its acceptor follows from what others did with it: a leader had a quorum of durable promises, and
   each one that it says it counted had left its acceptor. If it does not say whose they were, the rule on forgetting applies
   to the quorum, not to a single acceptor. (If outgoing messages are seen, ``AcceptorMemory`` checks each one.)
@@ -38,8 +36,7 @@ class Promises:
         memory: LostMemory | None = None,
         electorate: Electorate | None = None,
     ) -> None:
-        """``voters``: all agents that may ever vote. ``memory`` is told of promises and votes that precede an agent's
-        recovery."""
+        """``voters``: all agents that may ever vote. ``memory`` checks promises and votes that precede recovery."""
         self.sink = sink
         self.memory = memory or LostMemory(sink)
         self.voters = voters

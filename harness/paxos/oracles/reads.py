@@ -1,7 +1,6 @@
 """Reads that bypass the log: the leader answers them from a sufficiently recent state.
 
 Rules
------
 * read/old: the state contains every slot that anybody had applied when the read reached the leader (Ongaro's thesis 6.4). A
   node that had applied it may have answered its client before the read began.
 * read/inherited: it contains every slot that the leader's phase 1 found open. An earlier leader may have acknowledged them.
@@ -9,7 +8,6 @@ Rules
   came. A node that lost its disk does not count, even after its readmission if the leader is still in earlier slots.
 
 Assumptions about the events
-----------------------------
 * ``request`` reports each command that reaches an agent, ``read`` each read that a leader answers from its state. A read
   that is retried while it waits is checked against its first copy. Messages are reported before any of their batch is
   handled, so a copy that comes in the instant of the answer may be the one that is answered next.

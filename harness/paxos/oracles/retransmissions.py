@@ -1,13 +1,11 @@
 """Retransmissions: a leader resends messages that were not answered.
 
 Rule
-----
 * proposal/not-repeated: a leader repeats its Accept of the lowest open slot to every acceptor that has not answered, as
   long as it leads (Paxos Made Simple 2.2: messages may be lost, so progress requires resending them). Omitting
   one is wrong, since the others may be down permanently. All later slots wait for this one.
 
 Assumptions about the events
-----------------------------
 * Without ``told_heartbeat``, ``told_accept`` and ``heard_vote`` nothing is checked. ``told_accept`` is reported only
   while ``wanted`` has it.
 * ``told_heartbeat`` has the commit index. It has None instead of the acceptors that were heard if a clock fault, a stop

@@ -1,7 +1,6 @@
 """Returned votes: a vote that was missing after one restart does not reappear after a later one.
 
 Rule
-----
 * vote/returned: every vote or promise that an acceptor recovers is one that it had after its previous restart, or gave
   since.
 
@@ -11,7 +10,6 @@ written at its place, the log contradicts itself: an old vote follows a new one,
 gone.
 
 Assumptions about the events
-----------------------------
 * Without ``sync_begun`` nothing is checked: only where syncs are seen is every vote and promise reported before the process
   ends.
 * ``Promises`` and ``Votes`` handle ``recovered`` afterwards: they still know what the acceptor had before the restart.

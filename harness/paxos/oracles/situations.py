@@ -109,9 +109,9 @@ class Situations:
             voted = (round_, node)
             # A repeated Prepare is also answered with votes of its own ballot.
             if not chosen and voted < ballot and told.setdefault(at, voted) != voted:
-                self._two_told(at, told[at], voted)
+                self._two_ballots_reported(at, told[at], voted)
 
-    def _two_told(self, slot: int, one: Ballot, other: Ballot) -> None:
+    def _two_ballots_reported(self, slot: int, one: Ballot, other: Ballot) -> None:
         self.reached.add("two ballots told")
         tallies = self.votes.slots.get(slot, {})
         if one in tallies and other in tallies and tallies[one].value != tallies[other].value:

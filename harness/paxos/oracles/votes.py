@@ -1,7 +1,6 @@
 """Votes: one value for each ballot and slot, no other value after a quorum voted for one, and chosen values survive.
 
 Rules
------
 * vote/two-values: there is one value for each ballot and slot (Part-Time Parliament 2.1, B1).
 * vote/unsafe-value: a proposed value is that of the highest-ballot vote among the quorum whose promises were counted, or
   free if none of them voted (B3; Paxos Made Simple 2.2, phase 2a). If it is not known which promises were counted, some
@@ -12,7 +11,6 @@ Rules
 * decision/no-quorum: a value that a learner considers chosen was voted for by a quorum in one ballot (PMS 2.3).
 
 Assumptions about the events
-----------------------------
 * That a vote has left its acceptor follows from what others did with it: a chosen value had a quorum of durable votes. The
   rule on forgetting applies to that quorum, not to a single acceptor. (If outgoing messages are seen, ``AcceptorMemory``
   checks each one.)

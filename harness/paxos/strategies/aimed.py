@@ -80,8 +80,7 @@ def leader_in_mid_proposal(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def value_at_one_acceptor(plan: Plan, draw: Draw) -> list[Fault]:
-    """Only one message of a broadcast arrives, and its sender fails. The next leader finds the value at one acceptor or
-    none."""
+    """Only one message of a broadcast arrives, and its sender fails. The next leader may or may not find the value."""
     event = choice(draw, ("sent_accept", "sent_accept", "sent_prepare"))
     number, lost = between(draw, 1, choice(draw, (4, 150))), between(draw, 1, 3)
     kind = choice(draw, ("kill", "pause", "partition", "power"))
@@ -111,8 +110,7 @@ def new_leader(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def edge_of_the_quorum(plan: Plan, draw: Draw) -> list[Fault]:
-    """A minority is away for long, so that every vote counts. One more voter loses power, and then the minority
-    returns."""
+    """While a minority is away, so that every vote counts, one more voter loses power. Then the minority returns."""
     at_ns = spread(draw, plan.duration_ns, 0.05, 0.5)
     away_ns = spread(draw, unit(plan), 3.0, 8.0)
     kind = choice(draw, ("kill", "pause", "power"))

@@ -28,7 +28,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     at_ns = spread(draw, unit(plan), 0.0, 2.0)
     while at_ns < plan.duration_ns:
         lasts_ns = spread(draw, unit(plan), 3.0, 8.0)
-        faults += _brink(plan, draw, at_ns, min(lasts_ns, plan.duration_ns - at_ns))
+        faults += _bare_quorum_period(plan, draw, at_ns, min(lasts_ns, plan.duration_ns - at_ns))
         at_ns += lasts_ns + spread(draw, unit(plan), 0.5, 3.0)
     faults += last_blow(plan, draw)
     return msgspec.structs.replace(plan, faults=tuple(faults))
@@ -44,7 +44,7 @@ def _few_in_flight(plan: Plan, draw: Draw, frame: Frame) -> Plan:
     )
 
 
-def _brink(plan: Plan, draw: Draw, at_ns: int, lasts_ns: int) -> list[Fault]:
+def _bare_quorum_period(plan: Plan, draw: Draw, at_ns: int, lasts_ns: int) -> list[Fault]:
     """A period with a bare quorum, and the crashes in it."""
     slow: dict[str, Parameter] = {"delay_ns": spread(draw, unit(plan), 0.05, 1.2)}
     copies: dict[str, Parameter] = {

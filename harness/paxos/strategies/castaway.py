@@ -44,7 +44,7 @@ def generate(seed: int, frame: Frame) -> Plan:
             kind, target = choice(draw, ("kill", "pause", "partition", "power")), choice(draw, ("majority", "minority"))
             faults.append(Fault(kind, target, at_ns=at_ns, duration_ns=away_ns))
         else:
-            faults += _cast_off(plan, draw, at_ns, away_ns, deaf)
+            faults += _isolate_leader(plan, draw, at_ns, away_ns, deaf)
         at_ns += away_ns
         if at_ns < plan.duration_ns:
             faults += _return(plan, draw, at_ns)
@@ -70,7 +70,7 @@ def _many_slots(plan: Plan, draw: Draw, frame: Frame) -> Plan:
     return msgspec.structs.replace(plan, workload=frame.workload or workload, limits=frame.limits or limits)
 
 
-def _cast_off(plan: Plan, draw: Draw, at_ns: int, away_ns: int, deaf: bool) -> list[Fault]:
+def _isolate_leader(plan: Plan, draw: Draw, at_ns: int, away_ns: int, deaf: bool) -> list[Fault]:
     """Few or no nodes hear the leader from now on, or it hears none."""
     faults: list[Fault] = []
     if draw() < 0.4:

@@ -64,8 +64,7 @@ def _candidates(plan: Plan, draw: Draw) -> list[str]:
 
 
 def _election(plan: Plan, draw: Draw, at_ns: int, stands: list[str]) -> list[Fault]:
-    """An election that only a bare quorum hears. With two candidates, one's Prepares may arrive when the other already
-    leads."""
+    """An election that only a bare quorum hears. A second candidate's Prepares may arrive after the first has won."""
     voters = playing(plan.cluster, "acceptor")
     others = sample(draw, [name for name in voters if name not in stands], len(voters))
     needed = len(voters) // 2 + 1 - sum(name in voters for name in stands[:1])

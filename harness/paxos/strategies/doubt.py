@@ -36,7 +36,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     faults = noise(plan, draw)
     at_ns = spread(draw, unit(plan), 0.5, 2.0)
     while at_ns < plan.duration_ns:
-        faults += _trouble(plan, draw, at_ns) if links else []
+        faults += _client_link_faults(plan, draw, at_ns) if links else []
         if draw() < 0.6:
             faults.append(_another_leader(plan, draw, at_ns))
         at_ns += spread(draw, unit(plan), 0.5, 2.5)
@@ -116,7 +116,7 @@ def _leaderless(plan: Plan, draw: Draw) -> list[Fault]:
     return faults
 
 
-def _trouble(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
+def _client_link_faults(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
     """Faults on client links only."""
     who = choice(draw, ("all", "leader", "one", "others"))
     length_ns = spread(draw, unit(plan), 0.5, 3.0)

@@ -34,7 +34,7 @@ def generate(seed: int, frame: Frame) -> Plan:
         faults += _absence(plan, draw, asking[place % len(asking)], at_ns)
         at_ns += spread(draw, unit(plan), 0.3, 2.0)
         place += 1
-    faults += _handed_on(plan, draw, turn, last_ns) if draw() < 0.7 else last_blow(plan, draw)
+    faults += _last_catch_up(plan, draw, turn, last_ns) if draw() < 0.7 else last_blow(plan, draw)
     return msgspec.structs.replace(plan, faults=tuple(faults))
 
 
@@ -55,7 +55,7 @@ def _absence(plan: Plan, draw: Draw, name: str, at_ns: int) -> list[Fault]:
     ]
 
 
-def _handed_on(plan: Plan, draw: Draw, turn: list[str], last_ns: int) -> list[Fault]:
+def _last_catch_up(plan: Plan, draw: Draw, turn: list[str], last_ns: int) -> list[Fault]:
     """One agent misses a lot. Just before it returns, the agent that was never away fails permanently."""
     kind, back_ns = choice(draw, ("kill", "pause", "partition")), spread(draw, unit(plan), 0.05, 0.5)
     before_ns = back_ns + spread(draw, unit(plan), 0.0, between(draw, 1, 2))

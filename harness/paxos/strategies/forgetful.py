@@ -98,8 +98,7 @@ def _on_its_way_back(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _while_others_are_away(plan: Plan, draw: Draw, loss: Fault) -> list[Fault]:
-    """A bare quorum chooses values while a minority is isolated. When that returns, only the agent that forgot is left of
-    the quorum."""
+    """A bare quorum chooses values while a minority is away. When that returns, only the forgetful agent is still up."""
     voters = playing(plan.cluster, "acceptor")
     mixed = sample(draw, voters, len(voters))
     quorum = len(voters) // 2 + 1

@@ -25,8 +25,17 @@ _RUN = (5.0, 9.0)
 def generate(seed: int, frame: Frame) -> Plan:
     plan = framed(seed, "gaps", frame)
     draw = stream(f"{seed}/gaps")
-    fate = choice(draw, (_goes, _goes, _goes, _yields, _reigns_on))
-    plan = some_in_flight(plan, draw, frame, (1,) if fate is _reigns_on else (0, 0, 1, 3))
+    fate = choice(
+        draw,
+        (
+            _second_leader_fails,
+            _second_leader_fails,
+            _second_leader_fails,
+            _second_leader_promises,
+            _second_leader_stays,
+        ),
+    )
+    plan = some_in_flight(plan, draw, frame, (1,) if fate is _second_leader_stays else (0, 0, 1, 3))
     plan = msgspec.structs.replace(plan, duration_ns=frame.duration_ns or stepped(spread(draw, unit(plan), *_RUN)))
     leads = playing(plan.cluster, "proposer")
     first, second, other = (sample(draw, leads, 3) * 3)[:3]
@@ -34,7 +43,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     faults, heard = _reign(plan, draw, first, slot)
     trigger = f"agent {first} propose slot {slot + between(draw, 1, 2)}"
     unheard = [name for name in playing(plan.cluster, "acceptor") if name not in heard]
-    faults = [stands_first(plan, first), *faults, *_follows(plan, draw, trigger, first, second, unheard)]
+    faults = [stands_first(plan, first), *faults, *_next_leader_campaigns(plan, draw, trigger, first, second, unheard)]
     again = slot + choice(draw, (0, 1, 1, 2))
     faults += _reign(plan, draw, second, again)[0]
     trigger = f"agent {second} propose slot {choice(draw, (slot, slot + 1, again + 1))}"
@@ -63,7 +72,9 @@ def _moment(plan: Plan) -> int:
     return max(100_000, stepped(hop(plan) // 4))
 
 
-def _follows(plan: Plan, draw: Draw, trigger: str, leads: str, next_one: str, without: Sequence[str]) -> list[Fault]:
+def _next_leader_campaigns(
+    plan: Plan, draw: Draw, trigger: str, leads: str, next_one: str, without: Sequence[str]
+) -> list[Fault]:
     """The leader is isolated, and the next one campaigns. Often the voters that it does not need are away too."""
     kind, after_ns = choice(draw, ("partition", "partition", "kill", "power")), spread(draw, hop(plan), 0.1, 3.0)
     waits_ns = after_ns + BACK_NS + spread(draw, hop(plan), 1.0, 12.0)
@@ -88,32 +99,41 @@ def _follows(plan: Plan, draw: Draw, trigger: str, leads: str, next_one: str, wi
     return faults
 
 
-def _goes(plan: Plan, draw: Draw, trigger: str, who: tuple[str, str, str], heard: list[str]) -> list[Fault]:
+def _second_leader_fails(
+    plan: Plan, draw: Draw, trigger: str, who: tuple[str, str, str], heard: list[str]
+) -> list[Fault]:
     """The second leader fails too. The third is often elected without the agent that has the values after the gap."""
     first, second, third = who
-    faults = _follows(plan, draw, trigger, second, third, choice(draw, ((), heard)))
-    crash = _falls(plan, draw, choice(draw, (first, third)), "3rd leader", 6.0)
+    faults = _next_leader_campaigns(plan, draw, trigger, second, third, choice(draw, ((), heard)))
+    crash = _leader_fails(plan, draw, choice(draw, (first, third)), "3rd leader", 6.0)
     return [*faults, *(crash if draw() < 0.3 else [])]
 
 
-def _yields(plan: Plan, draw: Draw, trigger: str, who: tuple[str, str, str], heard: list[str]) -> list[Fault]:
+def _second_leader_promises(
+    plan: Plan, draw: Draw, trigger: str, who: tuple[str, str, str], heard: list[str]
+) -> list[Fault]:
     """The second leader promises to the third, and reports chosen slots after an open one. Then the third crashes."""
     _, second, third = who
     after_ns = BACK_NS + spread(draw, hop(plan), 4.0, 16.0)
     rest = [name for name in playing(plan.cluster, "acceptor") if name not in (second, third)]
     quorum = just_enough(plan, draw, third, rest)
-    return [*stand_up(plan, draw, third, quorum, trigger, after_ns), *_falls(plan, draw, third, "3rd leader", 16.0)]
+    return [
+        *stand_up(plan, draw, third, quorum, trigger, after_ns),
+        *_leader_fails(plan, draw, third, "3rd leader", 16.0),
+    ]
 
 
-def _reigns_on(plan: Plan, draw: Draw, trigger: str, who: tuple[str, str, str], heard: list[str]) -> list[Fault]:
+def _second_leader_stays(
+    plan: Plan, draw: Draw, trigger: str, who: tuple[str, str, str], heard: list[str]
+) -> list[Fault]:
     """The second leader stays. The first installs a snapshot over its own votes, and crashes before it is durable."""
     slow: dict[str, Parameter] = {"delay_ns": spread(draw, hop(plan), 2.0, 12.0)}
     installed = f"first agent {who[0]} installed"
-    falls = _falls(plan, draw, who[0], installed, 16.0)
+    falls = _leader_fails(plan, draw, who[0], installed, 16.0)
     return [Fault("slow_sync", f"agent:{who[0]}", trigger=installed, duration_ns=unit(plan), params=slow), *falls]
 
 
-def _falls(plan: Plan, draw: Draw, who: str, trigger: str, hops: float) -> list[Fault]:
+def _leader_fails(plan: Plan, draw: Draw, who: str, trigger: str, hops: float) -> list[Fault]:
     kind, after_ns = choice(draw, ("kill", "kill", "power")), spread(draw, hop(plan), 0.0, hops)
     length_ns = spread(draw, unit(plan), 0.1, 1.0)
     return [Fault(kind, f"agent:{who}", trigger=trigger, after_ns=after_ns, duration_ns=length_ns)]

@@ -44,8 +44,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _lost_elections(plan: Plan, draw: Draw) -> list[Fault]:
-    """There is no leader. Every candidate gets its pre-votes and then loses phase 1 to lost or slow promises, so backoffs
-    grow."""
+    """Every candidate gets its pre-votes and then loses phase 1 to lost or slow promises, so backoffs grow."""
     first, way, begin_ns = (
         choice(draw, (1, 1, 2)),
         choice(draw, ("in", "in", "out")),
@@ -66,8 +65,7 @@ def _lost_elections(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _clocks_set_back(plan: Plan, draw: Draw) -> list[Fault]:
-    """Most clocks are ahead by more than the time left after the heal. The leader fails, and they are set back before an
-    election."""
+    """Most clocks run further ahead than the settle time. The leader fails, and they are set back before an election."""
     names = playing(plan.cluster, "proposer")
     voters = playing(plan.cluster, "acceptor")
     ahead: dict[str, Parameter] = {"offset_ns": stepped(int(unit(plan) * 5 * 20 ** draw()))}

@@ -51,11 +51,11 @@ def generate(seed: int, frame: Frame) -> Plan:
         limits=frame.limits or limits,
         client_links_faulty=frame.client_links_faulty is not False,
     )
-    stories = [_full_flight, _crashes_between_pieces, _sender_goes, _answers_lost]
+    stories = [_full_flight, _crashes_between_pieces, _sender_fails, _answers_lost]
     if plan.cluster.deployment == "classic":
-        stories += [_learners_go, _learners_go, _learners_forget, _learners_forget]
+        stories += [_learners_away, _learners_away, _learners_forget, _learners_forget]
     story = choice(draw, stories)
-    if story is _sender_goes and len(playing(plan.cluster, "learner")) < 3:
+    if story is _sender_fails and len(playing(plan.cluster, "learner")) < 3:
         plan = replace(plan, heal="all")  # only the sender's disk may have the compacted slots
     faults = story(plan, draw)
     return replace(plan, faults=tuple(fault for fault in faults if (fault.at_ns or 0) < plan.duration_ns))
@@ -86,7 +86,7 @@ def _crashes_between_pieces(plan: Plan, draw: Draw) -> list[Fault]:
     ]
 
 
-def _sender_goes(plan: Plan, draw: Draw) -> list[Fault]:
+def _sender_fails(plan: Plan, draw: Draw) -> list[Fault]:
     """A returning learner needs a snapshot, and its peer fails after a few round trips."""
     learners = playing(plan.cluster, "learner")
     away, back_ns = f"agent:{choice(draw, learners)}", spread(draw, plan.duration_ns, 0.5, 0.7)
@@ -112,7 +112,7 @@ def _answers_lost(plan: Plan, draw: Draw) -> list[Fault]:
     return [Fault("drop", "all", at_ns=0, duration_ns=-1, params=lost)]
 
 
-def _learners_go(plan: Plan, draw: Draw) -> list[Fault]:
+def _learners_away(plan: Plan, draw: Draw) -> list[Fault]:
     """Learners are away for so long that the leader compacts the log without them."""
     one = f"agent:{choice(draw, playing(plan.cluster, 'learner'))}"
     early_ns, late_ns = spread(draw, unit(plan), 2, 3), spread(draw, unit(plan), 3, 6)

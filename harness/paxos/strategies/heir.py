@@ -30,7 +30,7 @@ _RUN = (5.0, 9.0)
 def generate(seed: int, frame: Frame) -> Plan:
     plan = framed(seed, "heir", frame)
     draw = stream(f"{seed}/heir")
-    stories = [(_first_word, 100), (_gone, 0), (_stays, 0)]
+    stories = [(_vote_under_snapshot, 100), (_gone, 0), (_stays, 0)]
     if plan.cluster.deployment == "collapsed":  # classic acceptors compact only what learners have snapshotted
         stories.append((_overtaken, 0))
     story, kept = choice(draw, stories)
@@ -82,9 +82,8 @@ def _off(names: list[str], trigger: str, after_ns: int, lasts_ns: int, direction
     return [off] if names else []
 
 
-def _first_word(plan: Plan, draw: Draw, knows: str, heir: str) -> list[Fault]:
-    """The informed agent is not heard and misses the heir's Prepare. It votes for slots that its snapshot covers, and
-    crashes."""
+def _vote_under_snapshot(plan: Plan, draw: Draw, knows: str, heir: str) -> list[Fault]:
+    """The informed agent misses the heir's Prepare, votes for slots that its snapshot covers, and crashes."""
     event = choice(draw, ("chosen", "chosen", "applied"))
     trigger = f"{ordinal(between(draw, 1, choice(draw, (4, 12))))} agent {knows} {event}"
     others = _others(plan, draw, knows, heir)
@@ -103,8 +102,7 @@ def _first_word(plan: Plan, draw: Draw, knows: str, heir: str) -> list[Fault]:
 
 
 def _overtaken(plan: Plan, draw: Draw, knows: str, heir: str) -> list[Fault]:
-    """The informed agent misses the Prepare, and answers the first Accepts with Truncated while other votes wait for slow
-    disks."""
+    """The informed agent misses the Prepare, and answers Truncated while other votes wait for slow disks."""
     trigger = (
         f"{ordinal(between(draw, 1, choice(draw, (4, 12))))} agent {knows} {choice(draw, ('applied', 'snapshot'))}"
     )
@@ -123,8 +121,7 @@ def _overtaken(plan: Plan, draw: Draw, knows: str, heir: str) -> list[Fault]:
 
 
 def _gone(plan: Plan, draw: Draw, knows: str, heir: str) -> list[Fault]:
-    """The informed agent is not heard until it has compacted what only it knows. Then it elects the heir and fails
-    permanently."""
+    """The informed agent is silenced until it has compacted what only it knows, elects the heir, and fails for good."""
     event = choice(draw, ("chosen", "chosen", "applied", "snapshot"))
     trigger = f"{ordinal(between(draw, 1, choice(draw, (4, 12))))} agent {knows} {event}"
     others = _others(plan, draw, knows, heir)

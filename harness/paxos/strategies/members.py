@@ -161,7 +161,7 @@ def _alone_with_spares(plan: Plan, draw: Draw) -> list[Fault]:
     ]
 
 
-def _taken_back(plan: Plan, draw: Draw) -> list[Fault]:
+def _undo_at_stale_leader(plan: Plan, draw: Draw) -> list[Fault]:
     """A leader is paused through a change while its clock hardly moves. Then an operator asks it to undo that change."""
     spare, at_ns = f"agent:r{plan.cluster.nodes}", spread(draw, unit(plan), 1.0, 2.0)
     away_ns = spread(draw, unit(plan), 5.0, 8.0)
@@ -206,6 +206,6 @@ _MOMENTS = (
     _at_its_proposal,
     _second_comes_soon,
     _alone_with_spares,
-    _taken_back,
+    _undo_at_stale_leader,
     _all_power_fails,
 )

@@ -27,7 +27,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     at_ns = spread(draw, unit(plan), 0.5, 3.0)
     while at_ns < plan.duration_ns:
         agent = choice(draw, playing(plan.cluster, "acceptor"))
-        faults += _lives(plan, draw, agent, at_ns, slow_ns)
+        faults += _short_incarnations(plan, draw, agent, at_ns, slow_ns)
         at_ns += spread(draw, unit(plan), 0.5, 2.0)
     faults += last_blow(plan, draw)
     return msgspec.structs.replace(plan, faults=tuple(faults))
@@ -51,7 +51,7 @@ def _many_writes(plan: Plan, draw: Draw, frame: Frame) -> Plan:
     )
 
 
-def _lives(plan: Plan, draw: Draw, agent: str, at_ns: int, slow_ns: int) -> list[Fault]:
+def _short_incarnations(plan: Plan, draw: Draw, agent: str, at_ns: int, slow_ns: int) -> list[Fault]:
     """Several short incarnations of one agent, or sometimes of all."""
     whom = choice(draw, (f"agent:{agent}", f"agent:{agent}", f"agent:{agent}", "all"))
     faults: list[Fault] = []

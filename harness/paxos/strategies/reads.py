@@ -64,7 +64,7 @@ def with_old_leaders(plan: Plan, way: Reads, frame: Frame) -> Plan:
     faults: list[Fault] = []
     at_ns = spread(draw, unit(plan), 1.5, 4.0)
     while at_ns < plan.duration_ns:
-        faults += _replaced(plan, draw, at_ns) if way == "index" else _parted(plan, draw, at_ns)
+        faults += _replaced(plan, draw, at_ns) if way == "index" else _isolated_with_leases(plan, draw, at_ns)
         at_ns += spread(draw, unit(plan), 2.0, 5.0)
     if way == "lease" and draw() < _DRIFTING:
         faults.append(Fault("clock_drift", "all", at_ns=0, duration_ns=-1))  # ``with_reads`` chooses the rates
@@ -75,8 +75,7 @@ def with_old_leaders(plan: Plan, way: Reads, frame: Frame) -> Plan:
 
 
 def _busy(plan: Plan, draw: Draw, frame: Frame) -> Plan:
-    """Many impatient clients mostly read a few keys, so that some still ask an old leader. In some plans heartbeats are
-    rare."""
+    """Many impatient clients mostly read a few keys, so some still ask an old leader. Heartbeats may be rare."""
     rate, clients, keys = choice(draw, (120.0, 300.0)), choice(draw, (8, 24)), choice(draw, (1, 1, 2))
     workload = msgspec.structs.replace(
         plan.workload, clients=clients, rate=rate, settle_rate=settle_share(rate), keys=keys, mix=_MIX
@@ -107,7 +106,7 @@ def _replaced(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
     ]
 
 
-def _parted(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
+def _isolated_with_leases(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
     """The leader is isolated while it holds leases. Either their replies were delayed, or a node that has not heard it for
     long campaigns just after the granting acceptors restart."""
     voters = playing(plan.cluster, "acceptor")
@@ -132,8 +131,7 @@ def _parted(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
 
 
 def _heard_during_phase_1(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
-    """The leader's heartbeats are so late that a candidate gets its pre-votes. They arrive while its Prepare waits for the
-    disk."""
+    """Heartbeats are so late that a candidate gets its pre-votes, and arrive while its Prepare waits for the disk."""
     late: dict[str, Parameter] = {"delay_ns": spread(draw, unit(plan), 1.2, 2.0), "way": "out"}
     slow: dict[str, Parameter] = {"delay_ns": spread(draw, unit(plan), 0.2, 0.6)}
     return [

@@ -32,7 +32,7 @@ def generate(seed: int, frame: Frame) -> Plan:
         faults += _absence(plan, draw, turn[place % len(turn)], at_ns, away_ns)
         at_ns += max(1, away_ns + spread(draw, unit(plan), 0.0, 0.5) - spread(draw, unit(plan), 0.0, 0.3))
         place += 1
-    faults += _for_good(plan, draw, turn[place % len(turn)]) if draw() < 0.6 else last_blow(plan, draw)
+    faults += _permanent_failure(plan, draw, turn[place % len(turn)]) if draw() < 0.6 else last_blow(plan, draw)
     return msgspec.structs.replace(plan, faults=tuple(faults))
 
 
@@ -64,7 +64,7 @@ def _absence(plan: Plan, draw: Draw, name: str, at_ns: int, away_ns: int) -> lis
     return faults
 
 
-def _for_good(plan: Plan, draw: Draw, name: str) -> list[Fault]:
+def _permanent_failure(plan: Plan, draw: Draw, name: str) -> list[Fault]:
     """At the end one agent fails, and stays down while the others continue."""
     before_ns = spread(draw, unit(plan), 0.05, between(draw, 1, 3))
     kind = choice(draw, ("kill", "pause", "partition"))

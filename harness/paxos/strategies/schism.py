@@ -55,7 +55,7 @@ def story(plan: Plan, draw: Draw) -> list[Fault]:
         *stand_up(plan, draw, second, quorum, began, stands_ns),
         *_heard_by(plan, draw, second, hear_second, went_on),
     ]
-    falls = _falls(plan, draw, second, went_on)
+    falls = _leader_fails(plan, draw, second, went_on)
     back = hear_second if draw() < _WITHOUT_FIRST else [*hear_first, *hear_second]
     quorum = just_enough(plan, draw, third, [name for name in voters if name not in back])
     rest = [name for name in voters if name not in (*quorum, second)]
@@ -103,7 +103,7 @@ def _away(plan: Plan, names: list[str], trigger: str, after_ns: int, length_ns: 
     ]
 
 
-def _falls(plan: Plan, draw: Draw, leads: str, trigger: str) -> Fault:
+def _leader_fails(plan: Plan, draw: Draw, leads: str, trigger: str) -> Fault:
     """The leader crashes or is cut off, soon after it was heard."""
     kind, after_ns = choice(draw, ("kill", "kill", "power", "clock_jump")), spread(draw, hop(plan), 2.0, 4.0)
     length_ns = spread(draw, hop(plan), 2.0, 4.0) if kind == "clock_jump" else DOWN_NS

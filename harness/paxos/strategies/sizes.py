@@ -21,15 +21,13 @@ _VALUES = ((1000, 100), (100, 1000), (30, 4000), (5, 8000))
 """(keys, bytes of a value)"""
 _RATES = (60.0, 120.0, 120.0, 400.0)
 _LISTS_SHARE = 0.1
-"""The largest share of a processor's or link's time for reading lists. They grow, so without a bound no cluster could keep
-up."""
+"""The largest share of a processor's or link's time for reading lists. They grow, so they need a bound."""
 _BUSY_SHARE = 0.5
 """The largest share of a processor's or link's time for the whole load."""
 _MESSAGES = 10
 """The messages that a leader of five nodes sends and receives per operation."""
 _SETTLE_TIMEOUTS = 20
-"""The fewest election timeouts after the heal. Each of many clients asks rarely, so the leadership must settle in the first
-half."""
+"""The fewest election timeouts after the heal. Clients ask rarely, so the leader must settle in the first half."""
 _LARGE = 0.5
 """The share of this strategy's own plans that are large."""
 _LARGE_VALUES = ((10_000, 400), (1000, 4000), (200, 16_000))
@@ -89,8 +87,7 @@ def _with_patience_for(costs: Costs, plan: Plan, frame: Frame) -> Plan:
 
 
 def within_capacity(workload: Workload, costs: Costs, plan: Plan) -> Workload:
-    """Limit the load so that the cluster can catch up after a fault, and the clients so that their retries cannot fill a
-    link."""
+    """Limit the load so that the cluster can catch up after a fault, and so that retries cannot fill a link."""
     each_ns = operation_ns(workload, costs)
     rate = min(workload.rate, _BUSY_SHARE * SECOND / each_ns, rate_for_lists(workload, costs, plan))
     clients = max(1, min(workload.clients, int(plan.timing.client_retry_ns / each_ns)))
@@ -98,8 +95,7 @@ def within_capacity(workload: Workload, costs: Costs, plan: Plan) -> Workload:
 
 
 def operation_ns(workload: Workload, costs: Costs) -> float:
-    """A write's time on the leader's processor, or on a link if that is longer. Each byte is received, sent, logged and
-    snapshotted."""
+    """A write's time on the leader's processor, or on a link if that is longer."""
     size = workload.value_bytes * (1 + workload.mix.get("cas", 0.0) / sum(workload.mix.values()))
     kb_ns = 2 * costs.coding_ns_per_kb + 2 * costs.log_ns_per_kb + costs.state_ns_per_kb
     work_ns = costs.slower * (costs.command_ns + _MESSAGES * costs.message_ns + kb_ns * size / 1000)

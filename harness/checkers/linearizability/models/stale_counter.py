@@ -15,8 +15,7 @@ def amount(op: Op) -> Any:
 
 
 class StaleCounter(OwnCheck):
-    """Each client's last read, if it began after all changes returned, must equal their sum plus any subset of the pending
-    ones."""
+    """Each client's last read after all changes must equal their sum plus any subset of the pending ones."""
 
     name = "stale-counter"
     about = "an eventually consistent counter: each client's final read must return the sum"

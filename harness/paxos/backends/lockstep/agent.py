@@ -149,14 +149,14 @@ class LockstepAgent:
     def _traced(self, kind: str, ballot: Any = None, slot: int = 0, value: Any = None, extra: Any = None, /) -> None:
         self.effects.append(Traced(kind, ballot, slot, value, extra))
         if kind in self.watched:
-            self._wait_for_leave()
+            self._wait_for_release()
 
     def _changed(self, change: FileChange) -> None:
         self.effects.append(change)
         if change.what == "append" and "appended" in self.watched:
-            self._wait_for_leave()
+            self._wait_for_release()
 
-    def _wait_for_leave(self) -> None:
+    def _wait_for_release(self) -> None:
         """At a watched event, wait for the loop to continue or kill this agent."""
         self._answer(done=False, error=None)
         while (order := decode_order(self.link.get())).what == "rot":

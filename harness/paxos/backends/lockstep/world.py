@@ -259,8 +259,7 @@ class LockstepProcess(SimulatedProcess):
             raise HarnessFault(f"the process of {self.name} exited although it was not killed") from error
 
     def _ended_by_itself(self) -> Exception:
-        """The process ended unexpectedly, which with a planted bug is the bug's doing. Its unreported file changes are
-        undone."""
+        """The process exited, perhaps because of a planted bug. Its unreported file changes are undone."""
         os.kill(self.pid, signal.SIGKILL)  # in case it has only closed the connection
         found = os.waitid(os.P_PID, self.pid, os.WEXITED | os.WNOWAIT)
         assert found is not None

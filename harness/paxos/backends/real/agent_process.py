@@ -41,8 +41,7 @@ def run_agent(
     *,
     founded: bool = False,
 ) -> int:
-    """Run until stopped or failed, and return the exit code. ``founded``: each disk was given a marker, so an empty one was
-    lost."""
+    """Run until stopped or failed, and return the exit code. ``founded``: see ``Config.founded``."""
     # Collect only young objects. State and log have no cycles, and scanning them is slow.
     gc.set_threshold(5000, _NEVER, _NEVER)
     name = agent_specs(plan)[agent].name

@@ -204,7 +204,7 @@ class RealWorld(RealTimeBackend[_Member]):
             path = log_path(self.plan, self.directory, member.id, member.incarnation)
             raise BackendError(f"{member.name} {_how_it_ended(notice.code, path)}")
         if not member.expected_to_die:
-            words = self._last_words(member)
+            words = self._last_output(member)
             self.note("exit", (member.name,), {"code": notice.code, "meaning": _meaning(notice.code), "said": words})
 
     def _on_report(self, source: int, incarnation: int, content: list[Any]) -> None:
@@ -222,7 +222,7 @@ class RealWorld(RealTimeBackend[_Member]):
             _, kind, slot, number = content
             self.events.append(WatchedEvent(source, kind, slot, number))
 
-    def _last_words(self, member: _Member) -> str:
+    def _last_output(self, member: _Member) -> str:
         return _last_line(log_path(self.plan, self.directory, member.id, member.incarnation))
 
     # -- clients ------------------------------------------------------------------------------------------------------
@@ -313,7 +313,7 @@ class RealWorld(RealTimeBackend[_Member]):
     def _how_it_started(self, member: _Member, began: float) -> Evidence:
         seen: Evidence = {"incarnation": member.incarnation, "ms": round((time.monotonic() - began) * 1000, 1)}
         if not member.alive:
-            return {**seen, "exit_code": member.exit_code, "said": self._last_words(member)}
+            return {**seen, "exit_code": member.exit_code, "said": self._last_output(member)}
         return {**seen, "pid": member.victim.process.pid if member.victim else None}
 
     def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:

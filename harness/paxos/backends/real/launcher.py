@@ -160,7 +160,7 @@ class Launcher:
         try:
             self.control.send(orders.encode(Spawn(role, address, incarnation)))
         except (BrokenPipeError, ConnectionResetError):
-            raise LauncherError(f"the launcher is gone: {self._last_words(None)}") from None
+            raise LauncherError(f"the launcher is gone: {self._last_output(None)}") from None
 
     def start_switchboard(self, timeout_s: float) -> tuple[Started, SeqQueue]:
         """The switchboard's pid and the harness's queue to it. Raises LauncherError."""
@@ -170,7 +170,7 @@ class Launcher:
         data, fds = self._receive()
         notice = orders.decode_notice(data) if data else None
         if not isinstance(notice, Started) or not fds:
-            raise LauncherError(f"the launcher did not start the switchboard: {self._last_words(notice)}")
+            raise LauncherError(f"the launcher did not start the switchboard: {self._last_output(notice)}")
         return notice, SeqQueue.from_fd(fds[0])
 
     def listen(self) -> None:
@@ -178,7 +178,7 @@ class Launcher:
         while self._readable(0):
             data, _ = self._receive()
             if not data:
-                raise EOFError(f"the launcher is gone: {self._last_words(None)}")
+                raise EOFError(f"the launcher is gone: {self._last_output(None)}")
             self.heard.append(orders.decode_notice(data))
 
     def close(self) -> None:
@@ -198,7 +198,7 @@ class Launcher:
     def _readable(self, timeout_s: float) -> bool:
         return bool(select.select([self.control], [], [], timeout_s)[0])
 
-    def _last_words(self, notice: Notice | None) -> str:
+    def _last_output(self, notice: Notice | None) -> str:
         if isinstance(notice, Failed):
             return notice.text
         try:

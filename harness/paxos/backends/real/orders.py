@@ -14,8 +14,7 @@ Role = Literal["switchboard", "agent", "client"]
 
 
 class Setup(msgspec.Struct, frozen=True):
-    """Shared by all children of a run. ``plan``: JSON, in real time. It is passed on standard input, since it may exceed a
-    message."""
+    """Passed to all children on standard input, since it may exceed a message. ``plan``: JSON, in real time."""
 
     plan: bytes
     directory: str

@@ -508,8 +508,7 @@ class SimulatedCluster:
             self._step(process, node.handle, ((sender, message),))
 
     def _ended_by(self, process: SimulatedProcess, error: BaseException) -> None:
-        """Handle an exception from an agent's code: a disk failure, a safety violation or a bug. Harness errors are
-        re-raised."""
+        """Handle an agent's exception: a disk failure, a safety violation or a bug. Harness errors are re-raised."""
         if isinstance(error, NOT_THE_TESTED_CODE):
             raise error
         if isinstance(error, StorageFault):

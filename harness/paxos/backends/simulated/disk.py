@@ -142,7 +142,7 @@ class SimulatedDisk:
             if durable > file.durable:
                 file.earlier.append(file.durable)
                 file.durable = durable
-                file.writes = [] if file.writes == [durable] else _beyond(durable, file.writes)
+                file.writes = [] if file.writes == [durable] else _non_default(durable, file.writes)
         if changes:
             for change in self._directory_changes[:changes]:
                 _apply(self._durable_names, change)
@@ -216,8 +216,7 @@ class SimulatedDisk:
         return lost
 
     def corrupt(self, draw: Callable[[], float], newest: bool = False) -> dict[str, int | str]:
-        """Flip one bit of old synced data, or of the newest synced record, but never of the marker. Returns {} if there is
-        none."""
+        """Flip one bit of old synced data, or of the newest synced record, never of the marker; {} if there is none."""
         if newest:
             return self._corrupt_newest(draw)
         names = [name for name, file in sorted(self.files.items()) if file.settled > 0 and not is_marker(name)]
@@ -290,5 +289,5 @@ def _apply(names: dict[str, _File], change: tuple[str, str, _File | None]) -> No
     names[name] = file
 
 
-def _beyond(size: int, ends: list[int]) -> list[int]:
+def _non_default(size: int, ends: list[int]) -> list[int]:
     return [end for end in ends if end > size]

@@ -126,7 +126,7 @@ class SeenMessages:
             self._arrives |= {
                 Accept: self._hear_leader,
                 Heartbeat: self._hear_leader,
-                Learn: self._note_teller,
+                Learn: self._note_commit_source,
                 Request: self._hear_request,
                 Promise: self._hear_promise,
                 Accepted: self._hear_vote,
@@ -153,7 +153,7 @@ class SeenMessages:
         handler: Handler = self._handlers.get(kind, ignore)
         handler(process.id, process.incarnation, self.loop.now_ns, ballot, slot, value, extra)
 
-    def _means_it_now(self, process: SimulatedProcess) -> bool:
+    def _is_fresh(self, process: SimulatedProcess) -> bool:
         """Whether the message was created just now, by a clock that has been right for long enough."""
         runs_true = process.clock_is_true or process.clock.rate == 1.0
         return runs_true and self.loop.now_ns > process.held_until_ns + self.recent_ns
@@ -189,7 +189,7 @@ class SeenMessages:
         if message is process.said:
             return  # the same heartbeat, to another agent
         process.said = message
-        heard = self._heard_lately(process) if self._means_it_now(process) else None
+        heard = self._heard_lately(process) if self._is_fresh(process) else None
         self._tell("told_heartbeat", process, message.ballot, message.commit, message.beat, [message.stable, heard])
         self._report_what_is_wanted()
 
@@ -206,12 +206,12 @@ class SeenMessages:
         self._tell("told_prepare", process, message.ballot, message.slot)
 
     def _report_pre_vote(self, process: SimulatedProcess, target: int, message: PreVote) -> None:
-        heard_ns = max(process.led_ns, process.held_until_ns) if self._means_it_now(process) else None
+        heard_ns = max(process.led_ns, process.held_until_ns) if self._is_fresh(process) else None
         self._tell("told_pre_vote", process, message.ballot, extra=heard_ns)
 
     def _report_grant(self, process: SimulatedProcess, target: int, message: PreVoteReply) -> None:
         if message.granted:
-            led_by = process.led_by if self._means_it_now(process) else None
+            led_by = process.led_by if self._is_fresh(process) else None
             self._tell("told_grant", process, message.ballot, extra=led_by)
 
     def _report_accept(self, process: SimulatedProcess, target: int, message: Accept) -> None:
@@ -223,7 +223,7 @@ class SeenMessages:
         self._tell("told_catch_up", process, slot=message.slot, extra=(target, process.tellers))
 
     def _report_fetch(self, process: SimulatedProcess, target: int, message: FetchPage) -> None:
-        question = (target, message.page) if self._means_it_now(process) else None
+        question = (target, message.page) if self._is_fresh(process) else None
         self._tell("told_fetch", process, slot=message.slot, extra=question)
 
     def _report_learn(self, process: SimulatedProcess, target: int, message: Learn) -> None:
@@ -260,18 +260,20 @@ class SeenMessages:
         if hear is not None:
             hear(process, sender, message)
 
-    def _is_of_this_life(self, sender: Sender) -> bool:
+    def _is_current_incarnation(self, sender: Sender) -> bool:
         """An agent ignores a node's messages from before its restart, once it has heard the new incarnation."""
         return sender[1] == self.processes[sender[0]].incarnation
 
     def _hear_leader(self, process: SimulatedProcess, sender: Sender, message: Accept | Heartbeat) -> None:
         process.led_ns = self.loop.now_ns
         if sender[0] != process.teller:
-            self._note_teller(process, sender, message)
+            self._note_commit_source(process, sender, message)
         if sender == self.processes[sender[0]].sender:
             process.led_by = (message.ballot, process.led_ns)
 
-    def _note_teller(self, process: SimulatedProcess, sender: Sender, message: Accept | Heartbeat | Learn) -> None:
+    def _note_commit_source(
+        self, process: SimulatedProcess, sender: Sender, message: Accept | Heartbeat | Learn
+    ) -> None:
         """Track the peer that the agent would ask first for missing values."""
         if sender[0] != process.teller:
             process.teller = sender[0]
@@ -285,10 +287,10 @@ class SeenMessages:
 
     def _hear_checksum(self, process: SimulatedProcess, sender: Sender, message: StateChecksum) -> None:
         told = (sender[0], message.checksum)
-        self._tell("heard_checksum", process, slot=message.slot, value=self._is_of_this_life(sender), extra=told)
+        self._tell("heard_checksum", process, slot=message.slot, value=self._is_current_incarnation(sender), extra=told)
 
     def _hear_snapshot(self, process: SimulatedProcess, sender: Sender, message: HeartbeatReply) -> None:
-        if sender[0] in self._learners and self._is_of_this_life(sender):
+        if sender[0] in self._learners and self._is_current_incarnation(sender):
             self._tell("heard_snapshot", process, slot=message.durable, extra=sender[0])
 
     def _hear_promise(self, process: SimulatedProcess, sender: Sender, message: Promise) -> None:
@@ -302,8 +304,8 @@ class SeenMessages:
         )
 
     def _hear_catch_up(self, process: SimulatedProcess, sender: Sender, message: CatchUp) -> None:
-        if self._is_of_this_life(sender):
-            self._tell("heard_catch_up", process, slot=message.slot, extra=(sender[0], self._means_it_now(process)))
+        if self._is_current_incarnation(sender):
+            self._tell("heard_catch_up", process, slot=message.slot, extra=(sender[0], self._is_fresh(process)))
 
     def _hear_applied(self, process: SimulatedProcess, sender: Sender, message: Applied) -> None:
         self._tell("heard_applied", process, slot=message.slot)
@@ -312,6 +314,6 @@ class SeenMessages:
         self._tell("heard_page", process, slot=message.slot)
 
     def _hear_cut(self, process: SimulatedProcess, sender: Sender, message: Truncated) -> None:
-        if self._is_of_this_life(sender):
+        if self._is_current_incarnation(sender):
             self._tell("heard_cut", process, message.ballot, message.floor)
             self._report_what_is_wanted()

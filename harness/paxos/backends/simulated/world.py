@@ -215,8 +215,7 @@ class SimulatedWorld(FaultyCluster):
             )
 
     def _must_have_rejoined(self) -> None:
-        """Liveness: long after the heal, every agent that lost its memory is readmitted, unless the leader has a link that
-        stays cut."""
+        """Liveness: long after the heal, agents that lost their memory are readmitted, unless a leader's link stays cut."""
         broken = self.conductor.broken()
         if self.last_leader in broken:
             return
