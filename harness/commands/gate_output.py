@@ -27,7 +27,7 @@ def finish(result: GateResult, directory: Path, as_json: bool) -> int:
     except UserError as error:
         if result.exit_code == 0:
             raise
-        warnings = [str(error)]  # what was found is worse, and must be told
+        warnings = [str(error)]  # the gate's finding matters more than this error
     if as_json:
         emit(
             {

@@ -41,8 +41,6 @@ POWER = Path("docs/reference/power.md")
 
 
 class Options(msgspec.Struct, frozen=True):
-    """What was asked for, as the command's help describes it."""
-
     ids: str | None
     mutants: Path | None
     strategies: tuple[str, ...]
@@ -178,7 +176,7 @@ def command(**given: Any) -> int:
 def _systems(
     ids: str | None, trials: int | None, state: Path, as_gate: bool, write: bool, as_json: bool, **others: Any
 ) -> int:
-    """Known bugs of real systems, found again from outside."""
+    """Reproduce known bugs of real systems."""
     from harness.commands.matrix_systems import matrix_systems
 
     if meant := asked_for(*(name for name in others if name != "jobs")):
@@ -247,7 +245,6 @@ def _measure(options: Options, names: list[str] | None, watch: Watch | None) -> 
 
 
 def _report(result: MatrixResult, options: Options) -> int:
-    """The table, the page, and what is written down."""
     from harness.paxos.mutation.document import document
     from harness.paxos.mutation.page import write_page
     from harness.paxos.mutation.record import read_recorded, write_recorded
@@ -284,7 +281,7 @@ def _names(ids: str | None, mutants: Path | None) -> list[str] | None:
 
 
 def _in_file(name: str, mutants: Path, known: list[str]) -> str:
-    """An id of that file, or FILE.py:ID, as the latter."""
+    """Expand an id of that file to FILE.py:ID."""
     path, _, id_ = name.rpartition(":")
     id_ = id_ if Path(path).resolve() == mutants.resolve() else name
     return f"{mutants}:{Name('planted bug', lambda: known).convert(id_, None, None)}"

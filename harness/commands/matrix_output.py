@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 PLAIN_EVERY_S = 10.0
 FEW = 100
-"""Trials that are told one by one."""
+"""Up to this many trials are reported individually."""
 SLIPS = {
     *(
         "AttributeError",
@@ -33,7 +33,7 @@ SLIPS = {
     ),
     *("RecursionError", "TypeError", "UnboundLocalError", "ZeroDivisionError"),
 }
-"""What Python raises where whoever wrote the code made a slip: it may be the planted bug's own."""
+"""Exceptions that suggest a typo in the planted bug itself."""
 
 
 def verdict(exit_code: int) -> str:
@@ -41,7 +41,7 @@ def verdict(exit_code: int) -> str:
 
 
 class Watch:
-    """Tells how it goes: the rounds, and the end of each trial if they are few; of many one line in ten seconds."""
+    """Prints progress: each round, and each finished trial, or one line every ten seconds if there are many."""
 
     def __init__(self, own: Path | None) -> None:
         self._own = own
@@ -157,7 +157,7 @@ def print_matrix(result: MatrixResult, own: Path | None) -> None:
 
 
 def slips_in(trials: Sequence[Trial]) -> list[Trial]:
-    """Of each bug the first kill that may be by a slip in its own code."""
+    """Each bug's first kill that may be due to a typo in its own code."""
     first: dict[str, Trial] = {}
     for trial in trials:
         if trial.rule == "harness/raised" or trial.rule.removeprefix("crash/") in SLIPS:
@@ -181,7 +181,7 @@ def command_for(kill: Trial) -> str:
 
 
 def fate(row: MatrixRow) -> str:
-    """What killed it first, or what it survived."""
+    """The rule that killed the bug first, or what it survived."""
     if row.killed:
         return max(row.rules, key=lambda rule: row.rules[rule])
     return f"survived {row.most_schedules:,}{' so far' if row.unfinished else ''}"
@@ -214,7 +214,7 @@ def sentence_of(result: MatrixResult) -> str:
 
 
 def state_line(result: MatrixResult) -> str:
-    """What stands in the state file, and what to do next."""
+    """What the state file contains, and what to do next."""
     told = f"{len(result.trials)} of {result.planned} trials ended"
     if result.known:
         told += f", {result.known} of them in an earlier session"

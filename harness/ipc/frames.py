@@ -18,7 +18,7 @@ from harness.ipc.seq_queue import MAX_FRAME_BYTES
 HEAD = struct.Struct("<IIHHI")
 """Source, incarnation, number of messages, number of targets, the first target."""
 CONTROL_ADDRESS = 0xFFFF_FFFF
-"""The host's overseer: gets reports, gives orders. Their content is plain msgpack, not messages."""
+"""The supervisor's address. Its orders and reports are plain msgpack, not messages."""
 _encode = msgspec.msgpack.Encoder().encode
 _decode_any = msgspec.msgpack.Decoder().decode
 COUNTS = struct.Struct("<IIHH")
@@ -28,7 +28,7 @@ TARGETS_AT = COUNTS.size
 
 @cache
 def _addresses(count: int) -> struct.Struct:
-    """So many targets."""
+    """The format of this many target addresses."""
     return struct.Struct(f"<{count}I")
 
 

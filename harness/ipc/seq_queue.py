@@ -19,17 +19,17 @@ from multiprocessing import context, reduction
 from typing import Any
 
 SOCKET_BUFFER_BYTES = 4 << 20
-"""Asked for; the kernel gives what its settings allow (``net.core.wmem_max``), 425,984 with common ones."""
+"""The requested size. The kernel limits it to ``net.core.wmem_max``, which commonly gives 425,984."""
 KERNEL_BYTES = 32
-"""Of the buffer, for itself: a packet must be so much shorter."""
+"""The kernel's overhead in the buffer, by which a packet must be shorter."""
 MAX_FRAME_BYTES = 131_072
-"""Frames with more than one message stay below."""
+"""The limit for frames with more than one message."""
 MAX_PACKET_BYTES = MAX_FRAME_BYTES + 4096
-"""What is longer goes in pieces, also where the socket would take more: every receiver keeps a buffer for two of them."""
+"""Longer items are split even if the socket would take them, because every receiver keeps a buffer of twice this size."""
 LONGEST_BYTES = 128 << 20
-"""No longer frame can be sent. A full list of the longest values fits."""
+"""The longest frame. A full list of the longest values fits."""
 PIECE = struct.Struct("<IHH")
-"""Before each piece: number of the frame, place of the piece, number of pieces."""
+"""The header of a piece: item number, piece index, number of pieces."""
 
 
 class SeqQueue:
@@ -45,9 +45,9 @@ class SeqQueue:
         """Sends an item of at most ``packet_bytes``, without waiting; raises the errors of the socket."""
         self._buffer = memoryview(bytearray(PIECE.size + 2 * self.packet_bytes))
         self._cut = 0
-        """Number of the last item that was cut into pieces here."""
+        """The number of the last item that this end split."""
         self._begun = 0
-        """Number of the item of which the other end has sent ``_pieces`` so far."""
+        """The number of the item being reassembled in ``_pieces``."""
         self._pieces: list[bytes] = []
 
     @classmethod
@@ -118,7 +118,7 @@ class SeqQueue:
                     raise queue.Empty from None
 
     def receive(self) -> bytes:
-        """The fast way of ``get``: raises BlockingIOError if nothing whole is at hand, EOFError at the end."""
+        """A fast ``get``: raises BlockingIOError if no complete item is available, and EOFError at the end."""
         # Into a buffer and out again: sock.recv(2 * MAX_PACKET_BYTES) would take several times as long.
         while True:
             try:
@@ -134,7 +134,7 @@ class SeqQueue:
                 return item
 
     def _join(self, size: int) -> bytes | None:
-        """Take the piece in the buffer; returns the item if that was its last. What an item lacks never comes later."""
+        """Add the piece in the buffer, and return the item if it is complete. Missing pieces never arrive later."""
         number, place, count = PIECE.unpack_from(self._buffer)
         if place == 0:
             self._begun, self._pieces = number, []
@@ -162,14 +162,13 @@ class SeqQueue:
         self._socket.close()
 
     def _wait(self, event: int, until: float | None) -> bool:
-        """``until``: by time.monotonic(); None: without end."""
+        """``until``: a ``time.monotonic()`` deadline, or None."""
         poll = select.poll()
         poll.register(self._socket, event)
         return bool(poll.poll(None if until is None else max(0.0, (until - time.monotonic()) * 1000)))
 
 
 def _deadline(block: bool, timeout: float | None) -> float | None:
-    """By time.monotonic(); None: none."""
     if not block:
         return 0.0
     return None if timeout is None else time.monotonic() + timeout

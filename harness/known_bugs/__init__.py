@@ -1,1 +1,1 @@
-"""Known bugs and weak promises of real systems, found again from outside. A new one is some lines of ``rows.toml``."""
+"""Reproduces known bugs and documented limitations of real systems. To add one, add a row to ``rows.toml``."""

@@ -1,7 +1,7 @@
-"""The record of real bugs: runs what the state does not hold yet.
+"""Runs the trials of known bugs that the state file does not have yet.
 
-All rows get their first trial, then those that were found their smallest plan, then all their second trial, and so on: an
-interrupted record has something of every row. Each result is written down at once. Several runs may go on side by side.
+Every row gets its first trial, then its smallest plan, then its second trial, and so on, so that an interrupted record
+covers every row. Each result is saved immediately, and runs may be parallel.
 """
 
 from __future__ import annotations
@@ -24,24 +24,22 @@ from harness.record.state_file import append
 from harness.search.pool import Pool, WorkerDied, local_executor
 
 GATE_TRIES = 3
-"""Runs in which a quick row must show at least once."""
+"""A quick row must be reproduced within this many runs."""
 GATE_CONTROL_S = 15
-"""The load of a control in a gate; in the record it stands much longer."""
+"""The load duration of a control in CI. The record uses much longer runs."""
 Tell = Callable[[str], None]
 Call = tuple[Row, Callable[..., Any], Any]
-"""Of which row, a function and its last argument."""
+"""(row, function, its last argument)"""
 
 
 class Outcome(msgspec.Struct, frozen=True):
-    """What a call of the matrix did."""
-
     ran: int
     skipped: dict[str, str]
     """Row -> what is not installed."""
     alarms: tuple[Trial, ...]
-    """Of controls."""
+    """Failures of controls."""
     not_found: tuple[str, ...] = ()
-    """Rows that a gate looked for in vain."""
+    """Rows that the CI check did not reproduce."""
     interrupted: bool = False
 
     @property
@@ -55,7 +53,7 @@ class Outcome(msgspec.Struct, frozen=True):
 
 
 def measure(rows: Sequence[Row], state: State, file: Path, trials: int, tell: Tell, jobs: int = 1) -> Outcome:
-    """``trials``: of each row in all, those that the state holds included. ``jobs``: runs side by side."""
+    """``trials``: the total per row, including recorded ones. ``jobs``: parallel runs."""
     rows = [row for row in rows if not row.broken_by]
     versions, skipped = _installed(rows)
     interrupted = False
@@ -76,7 +74,7 @@ def measure(rows: Sequence[Row], state: State, file: Path, trials: int, tell: Te
 
 
 class _Measurement:
-    """What is still to be run, and what came of it. ``apart``: other processes run it."""
+    """The remaining calls and their results. ``apart``: they run in other processes."""
 
     def __init__(
         self,
@@ -102,10 +100,10 @@ class _Measurement:
         self._shrunk: set[str] = set()
         """Rows whose smallest plan was looked for."""
         self._not_repeated: set[str] = set()
-        """Those of them whose old seed did not show it again: the next run that shows it is shrunk."""
+        """Rows whose recorded seed did not reproduce. Their next failing run is shrunk instead."""
 
     def trials(self, count: int) -> Iterator[Call]:
-        """Up to so many of each row, and the smallest plans of what is found by then."""
+        """Up to ``count`` trials of each row, and the shrinks of what has been found by then."""
         done = {row.id: [trial.seed for trial in self.state.current(row.id)] for row in self.rows}
         unused = {id_: [seed for seed in range(1, count + 1) if seed not in seeds] for id_, seeds in done.items()}
         for number in range(count):
@@ -116,7 +114,7 @@ class _Measurement:
             yield from self.shrinks()
 
     def shrinks(self) -> Iterator[Call]:
-        """The smallest plans of what was found and has none."""
+        """The shrinks of found rows that have no smallest plan yet."""
         for row in self.rows:
             seeds = [trial.seed for trial in self.state.current(row.id) if trial.found_s is not None]
             if seeds and row.kind != "control" and row.id not in self._shrunk | set(self.state.smallest):
@@ -125,7 +123,7 @@ class _Measurement:
                 yield row, partial(find_smallest, row, seeds[0], self._runs.get(row.id)), progress
 
     def take(self, row: Row, result: tuple[Trial, Path] | Smallest | None) -> None:
-        """Write it down, and keep the first run that shows the row."""
+        """Save the result, and keep the first run that reproduces the row."""
         if result is None:
             self._not_repeated.add(row.id)
             return
@@ -151,7 +149,6 @@ class _Measurement:
 
 
 def _here(calls: Iterable[Call]) -> Iterator[tuple[Row, Callable[[], Any]]]:
-    """One after the other, in this process."""
     for row, function, argument in calls:
         yield row, partial(function, argument)
 
@@ -161,11 +158,11 @@ def _tell_of(tell: Tell, row: Row, text: str) -> None:
 
 
 def _silent(text: str) -> None:
-    """For other processes: several would speak at once."""
+    """Drops the progress of workers, whose lines would interleave."""
 
 
 def gate(rows: Sequence[Row], tell: Tell) -> Outcome:
-    """The quick rows once more: each must show within a few runs, and controls must pass. Nothing is written down."""
+    """Repeat the quick rows without recording: each must be reproduced within a few runs, and controls must pass."""
     versions, skipped = _installed(rows)
     ran = 0
     alarms: list[Trial] = []
@@ -194,12 +191,12 @@ def gate(rows: Sequence[Row], tell: Tell) -> Outcome:
 
 
 def alarms_of(row: Row, trials: Iterable[Trial]) -> list[Trial]:
-    """Of a control any broken rule is one, whatever check found it."""
+    """The failed trials of a control, whichever check found them."""
     return [trial for trial in trials if row.kind == "control" and trial.verdict == "FAIL"]
 
 
 def told(row: Row, trial: Trial) -> str:
-    """A trial in a line."""
+    """A one-line summary of a trial."""
     if trial.cpu_s is not None:
         return f"{row.id}: {trial.rule or trial.verdict} after {trial.runs} runs, {trial.cpu_s:g} s of processor time"
     if trial.found_s is not None:

@@ -34,7 +34,7 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     """Operations a second."""
     clients: int | None = None
     duration_s: int = 15
-    """Of one run; 0: the default."""
+    """The duration of one run; 0 means the default."""
     search_s: int = 0
     """If not 0, a trial is a search in virtual time, limited to this many seconds of processor time."""
     versions: str = ""
@@ -44,7 +44,7 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     unaffected: str = ""
     """The result of the same command with a version that does not have the bug."""
     promised: str
-    """What a user expects, or is told."""
+    """What a user expects, or what the manual promises."""
     seen: str = ""
     """What happens instead."""
     shows: tuple[str, ...] = ("durability", "linearizability")

@@ -17,28 +17,26 @@ from harness.runs.system_plan import DEFAULT_STRATEGY
 
 
 class Trial(msgspec.Struct, frozen=True, tag="trial", omit_defaults=True):
-    """One run with a plan of its own."""
-
     row: str
     command: str
     version: str
     seed: int
     verdict: str
     load_s: float
-    """How long clients asked, faults included."""
+    """The duration of the load, including faults."""
     found_s: float | None = None
-    """When a client had first seen what the row is about, since the load began; None: it was not found."""
+    """Seconds from the start of the load until a client first saw the failure; None if it was not found."""
     rule: str = ""
     sentence: str = ""
     strategy: str = "outside"
-    """The default strategy of the day."""
+    """The default strategy at the time of the trial."""
     runs: int = 1
     cpu_s: float | None = None
-    """Of a search in virtual time: the processor time of all its runs, checks included."""
+    """For a search in virtual time: the processor time of all its runs, including checks."""
 
 
 class Smallest(msgspec.Struct, frozen=True, tag="smallest", omit_defaults=True):
-    """The smallest plan that still shows it."""
+    """The smallest plan that still reproduces the row."""
 
     row: str
     command: str
@@ -49,7 +47,7 @@ class Smallest(msgspec.Struct, frozen=True, tag="smallest", omit_defaults=True):
     last_cut: bool
     """The power cut of all nodes at the end is needed."""
     shown: int
-    """Of ``of`` runs of that plan."""
+    """How many of ``of`` runs of that plan reproduced it."""
     of: int
     minimal: bool
 
@@ -62,7 +60,7 @@ class Smallest(msgspec.Struct, frozen=True, tag="smallest", omit_defaults=True):
 
 
 class State:
-    """Of the rows given, by id."""
+    """The valid results of the given rows, by id."""
 
     def __init__(self, rows: Iterable[Row], lines: Iterable[Trial | Smallest]) -> None:
         commands = {row.id: row.command for row in rows}
@@ -87,7 +85,7 @@ class State:
 
 
 def read_lines(path: Path) -> list[Trial | Smallest]:
-    """None if there is no such file. A torn last line is left out."""
+    """Empty if the file does not exist. A torn last line is ignored."""
     if not path.exists():
         return []
     decoder = msgspec.json.Decoder(Trial | Smallest)

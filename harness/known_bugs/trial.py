@@ -29,19 +29,19 @@ from harness.systems.find import load, must_have_packages, named
 from nemesis.plan import load_plan
 
 BUDGET = 40
-"""Most runs to find a smallest plan."""
+"""The most runs for a shrink."""
 BUDGET_S = 2400
-"""Most load of all these runs: of a row that shows only after minutes there are fewer."""
+"""The most seconds of load for a shrink, which limits rows that need long runs."""
 TRIES = 3
 VIRTUAL_S, REPLAYS = 120, 20
 """In virtual time: the limit of a shrink on one core, and how often its result is replayed."""
 USUAL_S = 30
 ASK_S = 120
-"""Longest that a program may take to tell its version: on a busy machine `npm list` needs a minute."""
+"""The timeout of a version query. On a busy machine `npm list` needs a minute."""
 
 
 def installed_version(row: Row) -> str:
-    """Of the program, or of the Python package if the system is one. Raises UserError if no affected one is installed."""
+    """The version of the program or Python package. Raises UserError if no affected version is installed."""
     version = _version(row)
     if row.versions and not re.fullmatch(row.versions, version):
         raise UserError(f"{row.system} {version} is not affected; the row needs a version that matches {row.versions}")
@@ -111,7 +111,7 @@ def _backend(row: Row) -> str:
 
 
 def found(row: Row, results: Results, run: Path) -> list[Violation]:
-    """The violations of a run that are what the row is about."""
+    """The run's violations that match the row."""
     outputs = (path.read_text("utf-8", "replace") for path in (run / "logs").glob("n*.log"))
     if row.logged and not any(re.search(row.logged, output) for output in outputs):
         return []
@@ -124,7 +124,7 @@ def found(row: Row, results: Results, run: Path) -> list[Violation]:
 
 
 def seen_ns(results: Results, violation: Violation) -> int:
-    """When the last operation had ended that proves it, since the run began."""
+    """When the last operation of the proof ended, since the start of the run."""
     return max(
         (end_ns for one in violation.operations if (end_ns := times_ns(one, results.started_ns)[1])),
         default=violation.time_ns,

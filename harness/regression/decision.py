@@ -103,14 +103,14 @@ class GateResult(msgspec.Struct, frozen=True):
             return 4
         if self.interrupted:
             return 130
-        return 3 if self.unknown or self._inconclusive_metrics else 0
+        return 3 if self.unknown or self._undecided else 0
 
     def _names(self, decision: Decision, *, hard: bool) -> list[str]:
         """The metrics with this decision, in the hard or the advisory comparisons."""
         return [name for one in self.comparisons if one.hard is hard for name in one.having(decision)]
 
     @property
-    def _inconclusive_metrics(self) -> list[str]:
+    def _undecided(self) -> list[str]:
         """The inconclusive deciding metrics, or the advisory ones if nothing else was compared."""
         return self._names("unknown", hard=any(one.hard for one in self.comparisons))
 
@@ -128,8 +128,8 @@ class GateResult(msgspec.Struct, frozen=True):
             return f"Worse than {self.base} in {', '.join(worse)}."
         if self.interrupted:
             return "Interrupted before everything was compared."
-        if self.unknown or self._inconclusive_metrics:
-            return f"Cannot tell: {self.unknown[0] if self.unknown else 'too noisy in ' + ', '.join(self._inconclusive_metrics)}."
+        if self.unknown or self._undecided:
+            return f"Cannot tell: {self.unknown[0] if self.unknown else 'too noisy in ' + ', '.join(self._undecided)}."
         advice = self._names("worse", hard=False)
         if advice:
             return f"No hard regression; it looks worse than {self.base} in {', '.join(advice)} (advisory)."

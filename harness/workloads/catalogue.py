@@ -1,4 +1,4 @@
-"""The workloads there are. A new one is a file beside this one and a line here; a user's own needs neither (``FILE.py``)."""
+"""The bundled workloads. To add one, add a file here and a line below. A user's ``FILE.py`` needs no registration."""
 
 from __future__ import annotations
 

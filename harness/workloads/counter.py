@@ -41,7 +41,7 @@ class Counting(Workload):
 
 
 class CountingOnes(Counting):
-    """Changes of one size can be judged however many are in flight."""
+    """Changes of equal size can be checked at any concurrency."""
 
     amounts = (1,)
 

@@ -1,4 +1,4 @@
-"""Single decisions: clients propose different values for one instance after the other. Each may be decided once, for all."""
+"""Single decisions: clients propose different values for one instance after another. Each is decided at most once."""
 
 from __future__ import annotations
 

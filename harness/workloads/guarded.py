@@ -11,7 +11,7 @@ from typing import Any
 from nemesis.draws import Draw, between, choice
 
 GUARDED = "guarded"
-"""The name in a mix, and the beginning of all its keys."""
+"""The name in a mix, and the prefix of its keys."""
 COMMANDS_A_GROUP = 12
 _TEXTS = ("a", "b", "")
 _NUMBERS = (-1, 0, 1, 2)
@@ -44,6 +44,6 @@ class GuardedCommands:
 
 
 def group_of(asked: Any) -> str | None:
-    """The group of keys of a MultiOp, ``[guard, [then, else]]``; None if it is of another workload."""
+    """The key group of a MultiOp ``[guard, [then, else]]``; None if it belongs to another workload."""
     guard, (then, _) = asked
     return next((key.partition(".")[0] for _, key, _ in (*guard, *then) if key.startswith(GUARDED)), None)

@@ -1,4 +1,4 @@
-"""Values are sent to a few logs and polled from them, each client going on where it was: none lost, none twice, one order."""
+"""Clients send values to a few logs and poll them. No value may be lost, duplicated or reordered."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from harness.workloads.workload import Request, Workload
 
 
 class Logs(Workload):
-    """``keys``: logs in use at a time. ``writes``: to one log, then a fresh one takes its place; 0: without end."""
+    """``keys``: logs in use at a time. ``writes``: per log before it is replaced; 0 means no limit."""
 
     name = "log"
     about = "sends to three logs, and polls them by offset (as with Kafka)"
@@ -50,7 +50,7 @@ class Logs(Workload):
             self._offset[client, request.key] = answer[-1][0] + 1
 
     def last(self, client: int) -> list[Request]:
-        """From the beginning, so that each log is seen whole."""
+        """Poll each log from its beginning."""
         return [Request("poll", topic, (0,)) for topic in self._count_of]
 
     def is_behind(self, request: Request, answer: Any) -> bool:

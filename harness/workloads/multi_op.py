@@ -8,7 +8,7 @@ from harness.workloads.bank import ACCOUNTS
 from harness.workloads.workload import Request
 
 MAY_OWE = 20
-"""An account may hold as little as -20: the transfer that would take more is refused by its guard."""
+"""The overdraft limit. A transfer's guard refuses to exceed it."""
 
 
 QUEUES = {"queue": "unordered-queue", "fifo-queue": "fifo-queue"}
@@ -18,7 +18,7 @@ LAST_ID = "last-id"
 
 
 def as_command(request: Request) -> tuple[list[Any], list[Any]]:
-    """The guard, and both lists of operations, of what a workload asks for."""
+    """The guard and both operation lists for a workload's request."""
     if request.f == "txn":
         names = {"r": "read", "w": "write"}
         return [], [[[names.get(f, f), key, value] for f, key, value in request.arguments[0]], []]
@@ -46,7 +46,7 @@ def _name(account: int) -> str:
 
 
 def as_operation(asked: Any, answer: Any) -> tuple[str, str, Any, Any]:
-    """Model, function, question and answer (None: not told) of such a command, as the models of the workloads know them."""
+    """(model, function, argument, result or None) of such a command, in the workload models' terms."""
     _, (then, otherwise) = asked
     answers = None if answer is None else answer[1]
     key = then[0][1]

@@ -8,11 +8,11 @@ from harness.workloads.workload import Request, Workload
 
 KEY = "queue"
 LAST_DEQUEUES = 1000
-"""Dequeues at the end beyond one for each value that went in: values may come twice. An empty queue is asked no further."""
+"""Extra final dequeues, because values may be delivered twice. They stop when the queue is empty."""
 TIDE = 200
-"""Requests after which a queue that was filled is emptied, and the other way round: what is lost must be in it."""
+"""The queue is alternately filled and emptied for this many requests, so that a crash finds values to lose."""
 SHARES = (0.75, 0.4)
-"""Of enqueues, while it is filled and while it is emptied."""
+"""The share of enqueues while filling and while emptying."""
 
 
 class Queueing(Workload):
@@ -48,7 +48,7 @@ class FirstInFirstOut(Queueing):
 
 
 class ShortQueueing(Queueing):
-    """For a system that hands out the whole queue each time: it must be empty often."""
+    """For a system that returns the whole queue each time, so it must be kept short."""
 
     shares = (0.7, 0.2)
 

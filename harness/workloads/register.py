@@ -16,7 +16,7 @@ KEYS = ("r0", "r1", "r2", "r3", "r4")
 LIVES = (1, 2, 2, 3, 4, 4, 8, 24)
 """How often a key is written; each key gets one of these. Few writes keep the evidence, many cause contention."""
 SLOWING = 200
-"""Lives grow by their first length with each so many keys, which keeps the final reads of a long run few."""
+"""The writes per key grow with every this many keys, which limits the final reads of a long run."""
 DELEGATED = 0.7
 """Share of the reads that pinned readers take over."""
 RECENT = 6
@@ -38,9 +38,9 @@ class Registers(Workload):
         super().__init__(*args, **options)
         self._seen: dict[str, Any] = {}
         self._live: dict[int, str] = {}
-        """Place -> the key in use there."""
+        """Key slot -> its current key."""
         self._writes_left: dict[str, int] = {}
-        """Of every key that was ever used."""
+        """For every key used so far."""
         self._next_number = self.settings.get("keys", len(KEYS))
         self._places = self._next_number
         self._acknowledged: list[str] = []

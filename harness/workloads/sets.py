@@ -1,4 +1,4 @@
-"""Elements are added to a set, which is read now and then: is any lost?"""
+"""Clients add elements to a set and occasionally read it. None may be lost."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class Sets(Workload):
 
 
 class Broadcast(Sets):
-    """The same, for systems that may answer late (gossip, replicas without consensus)."""
+    """For eventually consistent systems, such as gossip or replicas without consensus."""
 
     name = "broadcast"
     about = "a set whose reads may be stale; the final read must be complete"

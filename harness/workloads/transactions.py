@@ -1,4 +1,4 @@
-"""Transactions append unique numbers to lists and read them: the order of a list tells which transaction came first."""
+"""Transactions append unique numbers to lists and read them. A list's order reveals the order of the transactions."""
 
 from __future__ import annotations
 
@@ -8,8 +8,7 @@ from harness.workloads.workload import Request, Workload
 
 
 class _Transactions(Workload):
-    """``keys``: in use at a time. ``steps``: the most per transaction. ``writes``: per key before it is replaced; 0: no
-    limit."""
+    """``keys``: in use at a time. ``steps``: the most per transaction. ``writes``: per key; 0 means no limit."""
 
     needs = ("txn",)
     model = "multi-register"
@@ -19,7 +18,7 @@ class _Transactions(Workload):
         super().__init__(*args, **options)
         self._written: dict[str, int] = {}
         self._replaced = [0] * self.settings["keys"]
-        """By place: how many keys stood there before."""
+        """How often each key slot has been rotated."""
 
     def next(self, client: int) -> Request:
         most = self.settings["steps"]
@@ -40,7 +39,7 @@ class _Transactions(Workload):
 
 
 class Appends(_Transactions):
-    """Every read carries all of a list, so that lists must not grow without end."""
+    """Every read returns a whole list, so lists must stay bounded."""
 
     name = "append"
     about = "transactions of up to four appends to lists and reads of them"
@@ -60,7 +59,7 @@ class Appends(_Transactions):
 
 
 class RegisterTransactions(_Transactions):
-    """Registers tell less of the order of transactions than lists do."""
+    """Registers reveal less about the order of transactions than lists do."""
 
     name = "txn-register"
     about = "transactions of up to four writes to registers and reads of them"

@@ -46,29 +46,29 @@ METHODS = {
     "generate": "an identity that was never given before: generate()",
     "echo": "the value itself: echo(value)",
 }
-"""Methods of clients that the workloads of the list ask for, and what they answer."""
+"""The client methods that bundled workloads call, and their results."""
 
 
 class Request(msgspec.Struct, frozen=True):
-    """What a client is to ask for."""
+    """An operation for a client to invoke."""
 
     f: str
     """The method of the client."""
     key: Any = None
     """Its first argument, unless None."""
     arguments: tuple[Any, ...] = ()
-    """The others."""
+    """Its further arguments."""
     recorded: str = ""
     """The function as the history names it, where that is not the method's name."""
 
     @property
     def function(self) -> str:
-        """What the history calls it."""
+        """The function's name in the history."""
         return self.recorded or self.f
 
     @property
     def value(self) -> Any:
-        """What the history holds as asked: nothing, the one argument, or a list of several."""
+        """The argument in the history: None, the single argument, or a list of several."""
         if len(self.arguments) == 1:
             return self.arguments[0]
         return list(self.arguments) or None
@@ -82,12 +82,12 @@ class Workload:
     needs: ClassVar[tuple[str, ...]] = ()
     """Methods that a client of the system must have."""
     model: ClassVar[str] = "register"
-    """What judges the history: a name of `torture list models`, or ``FILE.py:Class``."""
+    """The model that checks the history: a name from `torture list models`, or ``FILE.py:Class``."""
     init: ClassVar[Any] = None
-    """The first value for the model; None: its own."""
+    """The model's initial value; None means its default."""
 
     settings: ClassVar[dict[str, int]] = {}
-    """What ``NAME@setting=3`` can change, with what it is otherwise."""
+    """The settings that ``NAME@setting=3`` can change, with their defaults."""
     level: ClassVar[str | None] = None
     """The isolation level of transactions, or the consistency level of registers and sets; None: the system's."""
     final_reads_agree: ClassVar[bool] = False
@@ -99,14 +99,14 @@ class Workload:
     ``clients`` on, and replace one that is still waiting for an answer."""
 
     def __init__(self, draw: Callable[[], float], writer: str = "", clients: int = 1) -> None:
-        """``draw``: floats in [0, 1). ``writer``: no other object of the run has the same; it makes values unique."""
+        """``draw``: floats in [0, 1). ``writer``: a prefix, unique in the run, that keeps values unique."""
         self.draw = draw
         self.writer = writer
         self.clients = clients
         self._count = 0
 
     def next(self, client: int) -> Request | None:
-        """What this client asks next; None: nothing now."""
+        """This client's next request; None if there is none now."""
         raise NotImplementedError
 
     @cached_property
@@ -143,10 +143,10 @@ class Workload:
         """Learn from an answer."""
 
     def refused(self, client: int, request: Request) -> None:
-        """Learn that it surely did nothing."""
+        """Called when a request definitely had no effect."""
 
     def last(self, client: int) -> list[Request]:
-        """What is asked one by one after all faults are over, such as a last read."""
+        """The requests to send one by one after all faults, such as a final read."""
         return []
 
     def whole(self, answers: list[Any]) -> bool:
@@ -164,16 +164,16 @@ class Workload:
         return f"{self.writer}{self._count}"
 
     def choose(self, *options: Any) -> Any:
-        """One of these, each as likely."""
+        """A uniformly random option."""
         return options[min(int(self.draw() * len(options)), len(options) - 1)]
 
 
 def ask(client: object, request: Request) -> Any:
-    """Ask a client of a system; returns its answer, raises what it raises."""
+    """Call the request's method on a system's client."""
     method = getattr(client, request.f.replace("-", "_"))
     return method(*([] if request.key is None else [request.key]), *request.arguments)
 
 
 def offers(client: object, workload: type[Workload]) -> list[str]:
-    """The methods that the workload needs and the client does not have; none: they fit."""
+    """The methods that the workload needs and the client lacks."""
     return [name for name in workload.needs if not callable(getattr(client, name.replace("-", "_"), None))]

@@ -43,11 +43,11 @@ ANSWER_S = 30.0
 DEATH_S = 10.0
 STARTED_S = 30.0
 LOOK_S = 0.25
-"""How often programs are looked at that have not answered ``init``."""
+"""The polling interval for programs that have not answered ``init``."""
 IDLE_MAX_S = 10.0
-"""So long a program may do nothing without that answer. Maelstrom waits so long for all, even for who is busy starting."""
+"""How long an idle program may take to answer. Maelstrom applies this limit even to busy ones."""
 START_MAX_S = 300.0
-"""For who is busy: 25 virtual machines on a small computer need minutes."""
+"""The limit for a busy program: 25 JVMs on a small machine need minutes."""
 NOT_HERE = "Maelstrom nodes are ordinary processes: the harness does not control their disks, clocks or memory"
 UNSUPPORTED = {
     kind.name: NOT_HERE
@@ -68,8 +68,6 @@ class Family(Tree):
 
 
 class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
-    """Implements ``contract.BlackBoxBackend``."""
-
     switch_log = "host.log"
     nodes_listen = False
 
@@ -84,7 +82,6 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
         setting = read_setting(system.arguments)
         self._one_mistake = setting.one_mistake
         self.offered = functions_of(CLIENTS[setting.workload])
-        """Functions of the clients."""
         self.nodes = {name: SILENT for name, _ in names}
         """Node -> ready, or why it is not."""
         self._watched: frozenset[str] = frozenset()
@@ -168,7 +165,7 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
             if member.victim is not None:
                 member.victim.kill()
         if self._line is not None:
-            self._line.queue.close()  # the host ends, and what it started
+            self._line.queue.close()  # this ends the host and its children
             self._line = None
         if self._load is not None:
             self._load.queue.close()
@@ -179,19 +176,18 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
         shutil.rmtree(self._place, ignore_errors=True)
 
     def ask_nodes(self) -> None:
-        """The host tells who is ready."""
+        """Nothing to do: the host reports ready nodes itself."""
 
     def start_clients(self, workload: str) -> None:
         assert self._load is not None
         self._load.queue.put(workload.encode())
 
     def stop_agents(self) -> None:
-        """Maelstrom programs end when nothing more comes, or are killed."""
+        """Maelstrom programs exit at the end of their input, or are killed."""
         self.kill([member.id for member in self._members])
 
     @property
     def started_ns(self) -> int:
-        """When the time of the run began, by the monotonic clock."""
         return self._started_ns
 
     @started_ns.setter
@@ -228,7 +224,7 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
             try:
                 member.victim = Family(member.name, rest[0])
             except psutil.NoSuchProcess:
-                return  # it ended at once; the notice of that follows
+                return  # it exited at once, and its exit notice follows
             if "started" in self._watched:
                 self.events.append(WatchedEvent(number, "started", 0, incarnation))
         elif word == "failed":
@@ -250,18 +246,17 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
     # -- the port -----------------------------------------------------------------------------------------------------
 
     def watch(self, kinds: Iterable[str]) -> None:
-        """Report these moments: started is the only one."""
+        """``started`` is the only event on this backend."""
         self._watched = frozenset(kinds)
 
     def go_on(self, event: WatchedEvent) -> None:
-        """Nobody waits."""
+        """Nothing to do: nodes are never held."""
 
     def leader(self) -> int | None:
-        """Nobody can tell."""
         return None
 
     def restart(self, agents: list[int]) -> Evidence:
-        """A new incarnation each: it knows nothing and gets ``init`` again."""
+        """Each new incarnation starts without state, and gets ``init`` again."""
         down = [self._members[one] for one in agents if not self._members[one].alive]
         for member in down:
             member.incarnation += 1
@@ -292,7 +287,6 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
     # -- looked at from outside ---------------------------------------------------------------------------------------
 
     def processes(self, name: str) -> list[int]:
-        """Those of a node's program."""
         return [
             process.pid for one in self._members if one.name == name and one.victim for process in one.victim.members()
         ]
@@ -307,7 +301,6 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
         return []
 
     def disk_counts(self, name: str) -> dict[str, int] | None:
-        """Its disk is not ours."""
         return None
 
 

@@ -70,7 +70,7 @@ BLOCKED_NS = 20_000
 DELAY_STEP_NS = 100_000
 DELAY_STEPS = 10_000
 MESSAGES_KEPT = 200_000
-"""Rows of the trace."""
+"""The most rows in the trace."""
 ROWS_AT_ONCE = 1000
 LONGEST_LINE = 16 << 20
 REMARK = b"!"
@@ -102,7 +102,7 @@ def init_body(name: str, names: list[str]) -> bytes:
 
 
 class Client:
-    """A connection: a line of JSON is a body, in both directions. Its first line is the number of a node."""
+    """A client connection. Its first line names a node, and each further line is a JSON body."""
 
     def __init__(self, connection: socket.socket, name: str) -> None:
         self.connection = connection
@@ -139,7 +139,7 @@ class OwnDelay:
 
 
 class Latencies:
-    """How long messages are on their way, by link and how many went before."""
+    """Message latencies, determined by the link and the message's position on it."""
 
     def __init__(self, setting: Setting, seed: int) -> None:
         self.mean_ns = setting.latency_ms * 1e6
@@ -182,7 +182,6 @@ class Host:
         self._number = 0
         self._client_number = 0
         self._messages = 0
-        """The total number of messages sent."""
         self._log_sent = self.setting.log_net in ("send", "both")
         self._log_received = self.setting.log_net in ("recv", "both")
         self._looked_ns = self._arrived_ns = time.monotonic_ns()
@@ -296,13 +295,13 @@ class Host:
             self._on_output(program)
         for fd in (program.output, program.log.fileno(), program.ended):
             self._ignore(fd)
-        with suppress(ProcessLookupError):  # what it started and left behind
+        with suppress(ProcessLookupError):  # its leftover children
             os.killpg(program.process.pid, signal.SIGKILL)
         program.close()
         if self.nodes.get(program.number) is program:
             del self.nodes[program.number]
         for client in [one for one in self.clients.values() if one.node == program.number]:
-            self._hang_up(client)  # whoever waits for an answer learns that none will come
+            self._hang_up(client)  # waiting clients learn that no answer will come
         self._tell("exited", program.number, program.incarnation, program.process.returncode)
 
     def _mistake(self, program: Program, kind: str, text: str) -> None:
@@ -385,7 +384,7 @@ class Host:
             self.own_delay.add(time.monotonic_ns() - self._arrived_ns)
         elif dest == HOST:
             self._on_answer(program, kind, in_reply_to, message.body)
-        elif not is_client(dest):  # one that has given up is no mistake
+        elif not is_client(dest):  # a reply to a client that gave up is legal
             there = f"valid destinations are {', '.join((*self.names, *SERVICES))} and clients"
             self._mistake(program, "dest", f"it sent to the unknown destination {dest!r}; {there}")
 
@@ -425,7 +424,7 @@ class Host:
         self._at(time.monotonic_ns() + wait_ns, then, program)
 
     def _bring_early(self, program: Program) -> None:
-        """What others sent to a node before it had said anything."""
+        """Deliver the peer messages that were held until the node first wrote."""
         early, program.early = program.early or [], None
         now_ns = time.monotonic_ns()
         for message in early:
@@ -461,7 +460,7 @@ class Host:
             self._give(self.nodes[target], line)
 
     def _on_answer(self, program: Program, kind: str, in_reply_to: Any, body: msgspec.Raw) -> None:
-        """To what the host asked: ``init``, then ``topology``."""
+        """Handle a reply to the host's ``init`` or ``topology``."""
         if program.ready or (program.initialized and (kind, in_reply_to) == ("init_ok", INIT_ID)):
             if kind in ("init_ok", "topology_ok"):
                 self._mistake(program, "again", f"it sent {kind} again; each request needs only one reply")
@@ -533,7 +532,7 @@ class Host:
 
 
 def load_process(setup: Setup, line: SeqQueue) -> int:
-    """A child that carries the load when it is told the name of the workload. Returns its pid."""
+    """Start the process that runs the load once it is given a workload. Returns its pid."""
     host = os.getpid()
     pid = os.fork()
     if pid:

@@ -20,16 +20,16 @@ from harness.backends.output import NodeOutput
 from harness.record.log_lines import last_lines
 
 FAR_BEHIND = 1000
-"""In lines."""
+"""The backlog, in lines, at which a program counts as far behind."""
 MOST_WAITING = 100_000
-"""Lines for a program that does not read, a stopped one perhaps; more are lost."""
+"""The most lines buffered for a program that does not read. Further ones are lost."""
 FIRST_LOOK_NS, LAST_LOOK_NS = 200_000, 5_000_000
-"""How soon a pipe is looked at again that the program has not emptied."""
+"""The first and longest intervals for polling a pipe that the program has not emptied."""
 LAST_WORDS = 16
-"""Pieces of its output that are read when it is gone; something that it started may go on printing."""
+"""The most reads of a dead program's output, since its children may keep printing."""
 SAID_LINES = 5
 LOOKED_AT = 200
-"""Lines at the end of its log."""
+"""The lines read from the end of its log."""
 _PLACE = re.compile(r"\s+(at |\.\.\. \d+ more)")
 _NOTHING = bytes(struct.calcsize("i"))
 """What the kernel answers for an empty pipe."""
@@ -45,9 +45,9 @@ class Program:
         self.initialized = False
         """It has answered ``init``."""
         self.ready = False
-        """It has answered ``init``, and what was asked of it next."""
+        """It has answered ``init`` and any ``topology``."""
         self.early: list[tuple[int, int, str, bytes, int]] | None = []
-        """Messages of other nodes that wait for its first word; None: it has spoken."""
+        """Peer messages held until it first writes; None afterwards."""
         self.unheard = False
         """Its output is ignored from now on."""
         said, say = os.pipe2(os.O_CLOEXEC)
@@ -81,7 +81,7 @@ class Program:
         self.overflowed = 0
 
     def give(self, line: bytes) -> bool:
-        """Write a line, or keep it for later; whether ``give_more`` must be called after ``look_ns``."""
+        """Write or buffer a line. Returns whether ``give_more`` must be called after ``look_ns``."""
         if self.waiting:
             if len(self.waiting) < MOST_WAITING:
                 self.waiting.append(line)
@@ -112,7 +112,7 @@ class Program:
         return bool(waiting)
 
     def lines(self) -> list[bytes] | None:
-        """What it has written; None: it will write nothing any more."""
+        """Its new output lines; None at the end of its output."""
         try:
             data = os.read(self.output, 1 << 18)
         except BlockingIOError:
@@ -143,7 +143,7 @@ class Program:
             return True
 
     def _write(self, line: bytes) -> bytes:
-        """What the pipe did not take."""
+        """Returns the bytes that the pipe did not take."""
         try:
             return line[os.write(self.input, line) :]
         except BlockingIOError:
@@ -153,18 +153,18 @@ class Program:
 
 
 def said_last(log: Path) -> list[str]:
-    """What a program that ended said last, without the places in its code: Java and JavaScript list many behind the reason."""
+    """A dead program's last output, without the stack frames that Java and JavaScript print after the reason."""
     lines = last_lines(log, LOOKED_AT)
     return ([line for line in lines if not _PLACE.match(line)] or lines)[-SAID_LINES:]
 
 
 def environment() -> dict[str, str]:
-    """Without what hides on one machine that a program does not flush its output, and lets it fail on all others."""
+    """The environment without settings that would hide a missing flush on this machine only."""
     return {name: value for name, value in os.environ.items() if name != "PYTHONUNBUFFERED"}
 
 
 def _begin() -> None:
     die_with_parent()
     preferred = os.getpriority(os.PRIO_PROCESS, 0)
-    if preferred < 0:  # that is for the host alone
+    if preferred < 0:  # only the host has a raised priority
         os.nice(-preferred)

@@ -20,26 +20,26 @@ import psutil
 from harness.backends.maelstrom.program import environment
 
 IDLE_S = 1.0
-"""So long a program must have done nothing before a copy is tried."""
+"""How long a program must be idle before a copy is tried."""
 COPY_S = 3.0
 BUSY_SHARE = 0.05
-"""Of a processor: a program that uses more is not idle."""
+"""A program that uses more of a processor than this is not idle."""
 
 
 class Stillness:
-    """Whether a program does nothing. Who only waits for a processor, or a disk, does something."""
+    """Detects an idle program. Waiting for a processor or a disk does not count as idle."""
 
     def __init__(self) -> None:
         self._who = ""
         self._since_s = 0.0
         self._used_s = 0.0
         self.idle_s = 0.0
-        """How long the one that was looked at last has done nothing."""
+        """How long the last polled program has been idle."""
         self.used_s = 0.0
         """Processor time that it has used in all."""
 
     def look(self, who: str, processes: Iterable[psutil.Process]) -> bool:
-        """True once the one that was looked at last, too, has been idle for ``IDLE_S``."""
+        """Poll a program. Returns True once it has been idle for ``IDLE_S``."""
         used_s, at_work = 0.0, who != self._who
         for process in processes:
             with suppress(psutil.Error):

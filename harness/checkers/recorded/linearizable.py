@@ -47,7 +47,7 @@ def check(case: Case) -> CheckResult:
 
 
 def _without_misled(case: Case) -> list[Call]:
-    """An answer that a damaged entry gave says nothing; the operation may have happened."""
+    """Treat answers from a damaged entry as unknown."""
     return [replace(call, type="info", ret_ns=None) if call.index in case.misled else call for call in case.calls]
 
 
@@ -102,7 +102,7 @@ def judge_history(case: Case, history: History, model: Model) -> CheckResult:
 
 
 def _as_recorded(case: Case, told: CheckResult) -> CheckResult:
-    """With the names that the record has for these operations, and the time as the record has it."""
+    """Restore the record's own names and times of these operations."""
     rows = case.operations
 
     def named(operation: dict[str, Any]) -> dict[str, Any]:
@@ -116,7 +116,7 @@ def _as_recorded(case: Case, told: CheckResult) -> CheckResult:
 
 
 def to_history(calls: Iterable[Call]) -> History:
-    """The project's own history in the form that the engines take."""
+    """Convert the built-in Paxos's calls to the engines' form."""
     ops: list[Op] = []
     failed: list[Op] = []
     for call in calls:
