@@ -37,7 +37,7 @@ def describe(
         which = "this fault" if len(needed) == 1 else "any one of these faults"
         sentences.append(f"The violation disappears in a rerun without {which}: {_enumerated(needed, len(needed))}.")
     if harmless:
-        sentences.append(f"It remains without {'any one of ' * (len(harmless) > 1)}{_kinds(harmless)}.")
+        sentences.append(f"Not needed{', each tried alone' * (len(harmless) > 1)}: {_kinds(harmless)}.")
     if active:
         sentences.append(f"Faults at that time: {_enumerated(active, MOST_DESCRIBED)}.")
     room = max(0, MOST_DESCRIBED - len(active))
