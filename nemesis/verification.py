@@ -35,8 +35,6 @@ class Order(msgspec.Struct, frozen=True):
 
 
 class Report(msgspec.Struct, frozen=True):
-    """The clients' progress."""
-
     number: int = 0
     stage: Literal["operations", "digests", "done"] = "operations"
     missing: list[tuple[str, int]] = []

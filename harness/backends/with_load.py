@@ -38,7 +38,6 @@ class Helper:
 
 
 def reports_of(helper: Helper | None) -> Iterator[dict[str, Any]]:
-    """Those that are at hand."""
     try:
         while helper is not None:
             yield msgspec.msgpack.decode(helper.queue.get(block=False))
@@ -58,7 +57,6 @@ class WithLoad:
     _load: Helper | None = None
     _orders = 0
     _told: dict[str, Any] = {}  # noqa: RUF012 (it is replaced, never changed)
-    """What it reported last."""
     _state = b""
     """What the system's ``setup`` has stored."""
 
@@ -83,7 +81,6 @@ class WithLoad:
         return started
 
     def clients_are_there(self) -> bool:
-        """Whether it has reported in."""
         return bool(self._told)
 
     def order_clients(self, word: str) -> None:

@@ -66,8 +66,6 @@ Role = Literal["roaming", "pinned", "reader", "surge", "probe"]
 
 
 class Client:
-    """One logical client, served by one thread."""
-
     def __init__(self, index: int, process: int, role: Role = "roaming") -> None:
         self.index = index
         """Its index in the load; a replacement keeps it."""
@@ -156,7 +154,6 @@ class BlackBoxClients:
     # -- the load -----------------------------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Begin the load."""
         threading.stack_size(STACK_BYTES)
         self.running = True
         self._next_ns = self.started_ns = time.monotonic_ns()
@@ -224,7 +221,6 @@ class BlackBoxClients:
                 self._add_client(client.index, client.turn + (client.role == "roaming"), client.role, client.rate)
 
     def progress(self) -> dict[str, Any]:
-        """The counts that the run follows."""
         return {
             **self.counts,
             "changes": self.changes,
@@ -477,7 +473,6 @@ def plain(answer: Any) -> Any:
 
 
 def close(connection: Any) -> None:
-    """Close a client, if it can be closed."""
     method = getattr(connection, "close", None)
     if callable(method):
         with suppress(Exception):

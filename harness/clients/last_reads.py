@@ -28,8 +28,6 @@ WHOLE_CLUSTER = "the cluster"
 
 
 class LastReads:
-    """Starts at once, with a thread for each node."""
-
     def __init__(self, clients: BlackBoxClients, keys: Collection[Any] | None = None) -> None:
         """``keys``: ask only for these."""
         self.clients = clients

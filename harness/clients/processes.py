@@ -107,8 +107,6 @@ def carry_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str
 
 
 class _Asked:
-    """A node, asked until it is ready."""
-
     def __init__(self, system: System, node: Node, cluster: Cluster) -> None:
         self._state = "no client has tried it yet"
         self._file = file_of(system)
@@ -188,8 +186,6 @@ def _names(answer: Any) -> list[str]:
 
 
 class _SetUp:
-    """Calls the system's ``setup`` until it returns."""
-
     def __init__(self, system: System, cluster: Cluster) -> None:
         self.done = threading.Event()
         self._failure = f"{SETUP} has not returned"

@@ -56,8 +56,6 @@ class Silence:
 
 
 class BlackBoxProcedure:
-    """Implements ``run.Procedure``."""
-
     def __init__(self, run: Run) -> None:
         self._run = run
         self._backend = cast(BlackBoxBackend, run.backend)

@@ -43,14 +43,11 @@ PATIENCE_NS = 60 * SECOND
 """How long a run may continue after its planned end, until the faults of a generated plan have taken effect."""
 OVERTIME_STEP_NS = 50 * MILLISECOND
 INTERRUPTED_WAIT_NS = 400 * MILLISECOND
-"""The longest wait for anything after Ctrl-C."""
 SETTLE_TIMEOUTS = 20
 """The minimum time, in election timeouts, that a system gets after the heal: twice what leadership may take to settle."""
 
 
 class RunOutcome(msgspec.Struct, frozen=True):
-    """What a run left behind."""
-
     directory: Path
     interrupted: bool
     errors: tuple[str, ...]

@@ -55,7 +55,6 @@ class RecordedRunner:
         return None
 
     def read(self, results: Results, directory: Path) -> Attempt:
-        """A checked run as an attempt."""
         found = [one for check in results.checks for one in check.violations]
         if self._wanted is not None:
             found = list(self._wanted(results, directory))

@@ -102,7 +102,6 @@ def node_roles(system: System, nodes: int) -> list[str]:
 
 
 def client_nodes(system: System, cluster: Cluster) -> tuple[Node, ...]:
-    """The nodes that clients connect to."""
     return tuple(node for node in cluster.nodes if node.role in system.client_roles) or cluster.nodes
 
 

@@ -48,7 +48,6 @@ class Incarnation(msgspec.Struct, frozen=True):
     isolated: bool
     """The node may change nothing on the host."""
     root: Root | None = None
-    """Set if it runs in an image."""
 
 
 def make_cluster(system: System, names: Sequence[str], address: Callable[[int], str], data: Path) -> Cluster:

@@ -124,7 +124,6 @@ class BoxesBackend(WithLoad, BoxedCluster):
     # -- looked at from outside ---------------------------------------------------------------------------------------
 
     def processes(self, name: str) -> list[int]:
-        """Those of a node's program."""
         victims = [member.victim for member in self._members if member.name == name and member.victim is not None]
         return [process.pid for victim in victims for process in victim.members()]
 

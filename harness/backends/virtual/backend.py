@@ -448,7 +448,6 @@ class VirtualBackend(WithLoad):
     def interfere(
         self, fault: int, operation: str, agents: list[int], params: dict[str, Parameter], seed: int
     ) -> Evidence:
-        """One of ``faults.OPERATIONS``."""
         self._injected.add(fault)
         return dict(self._call("inject", fault, operation, agents, params, seed))
 

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from harness.backends.virtual.tracee import Thread
 from harness.backends.virtual.x86_64 import NAMES
-from nemesis.links import CLIENTS
+from nemesis.faults.messages import CLIENTS
 
 FILE = Path("trace", "calls.bin")
 ROW = struct.Struct("<qiiiq")

@@ -88,7 +88,6 @@ class VirtualNode:
         )
 
     def start(self) -> Evidence:
-        """A new incarnation."""
         self.incarnations += 1
         self.node = replace(self.node, incarnation=self.incarnations)
         described = self._described(empty_disk := self.wiped or self.incarnations == 1)

@@ -32,7 +32,6 @@ def check(case: Case, since_ns: int, name: str, about: str) -> CheckResult:
 
 
 def _last_dequeue(case: Case, queue: str, since_ns: int) -> Call | None:
-    """The last successful dequeue of the final drain."""
     answered = (
         call
         for call in case.calls

@@ -44,8 +44,6 @@ CHANGES = frozenset(
 
 
 class _Sync(NamedTuple):
-    """A request to sync."""
-
     unique: int
     inode: Inode
     coverage: Coverage
@@ -54,8 +52,6 @@ class _Sync(NamedTuple):
 
 
 class _Held(NamedTuple):
-    """A request that waits at a watched moment."""
-
     event: wire.DiskEvent
     unique: int
     answer: Callable[[], None]
@@ -84,7 +80,7 @@ class Server:
         self.control = control
         self.volume = take_in(backing, uid, gid)
         self.unique = 0
-        """Of the request at hand."""
+        """The id of the current request."""
         self.counts = dict.fromkeys(
             ("writes", "written_bytes", "syncs", "syncs_failed", "syncs_slowed", "holds_expired"), 0
         )
@@ -150,7 +146,6 @@ class Server:
         self.go_on()
 
     def answer_kernel(self) -> None:
-        """One request."""
         try:
             length = os.readv(self.fuse_fd, [self.buffer])
         except OSError as error:
@@ -441,4 +436,3 @@ class Server:
 
 
 OPERATIONS = frozenset(Server._orders)
-"""What the harness can ask of a disk."""
