@@ -21,6 +21,8 @@ Each row names a system, its settings and the load. Faults and their times are l
 [default strategy](../search.md). `torture matrix --systems` continues this record;
 `--ids ID` runs one row. This page is generated from `docs/real-bugs.jsonl` and `harness/known_bugs/rows.toml`; do not edit it.
 
+* *Options* are what the row changes from `torture run --system NAME`. They were chosen with the bug in view, so a row with
+  options does not show that the defaults find it.
 * *Needs* is read from the smallest plan found: no fault, one fault, or a schedule (several, or one at a particular event).
 * *Found after* is the median over the trials that show it: seconds of load, or processor time of a search in virtual time.
 * † marks figures of the earlier default strategy, `outside`.
@@ -55,10 +57,10 @@ def document(rows: Sequence[Row], state: State) -> str:
     lines = [INTRODUCTION, f"{len(found)} of {len(bugs)} rows are found, in {len(systems)} systems."]
     for title, kinds, about in SECTIONS:
         if listed := [row for row in found if row.kind in kinds]:
-            lines += ["", f"## {title}", "", about, ""]
+            lines += ["", f"## {title}", "", f"{about} {_counts(listed, state)}", ""]
             lines += [
-                "| row | system | symptom | needs | found after | in trials | smallest plan |",
-                "|---|---|---|---|---:|---:|---|",
+                "| row | system | options | symptom | needs | found after | in trials | smallest plan |",
+                "|---|---|---|---|---|---:|---:|---|",
             ]
             lines += [_line(row, state.trials[row.id], state.smallest.get(row.id)) for row in listed]
     if tried:
@@ -95,6 +97,22 @@ def document(rows: Sequence[Row], state: State) -> str:
     return "\n".join(lines) + "\n"
 
 
+def _options(row: Row) -> list[str]:
+    numbers = {"nodes": row.nodes, "clients": row.clients, "rate": row.rate}
+    chosen = [f"--{name} {value:g}" for name, value in numbers.items() if value is not None]
+    return [*row.system.split(maxsplit=1)[1:], *(f"{name}={value}" for name, value in row.settings.items()), *chosen]
+
+
+def _counts(rows: Sequence[Row], state: State) -> str:
+    plain = sum(not _options(row) for row in rows)
+    only_cut = sum(one.last_cut and not one.faults for row in rows if (one := state.smallest.get(row.id)))
+    once = sum(len(state.trials[row.id]) == 1 for row in rows)
+    return (
+        f"Of these {len(rows)}: found without options, {plain}; needing only the power cut that ends every run, {only_cut}; "
+        f"tried only once, {once}."
+    )
+
+
 def _system(row: Row, state: State) -> str:
     versions = dict.fromkeys(trial.version for trial in state.trials[row.id] if trial.version)
     return " ".join((row.system.split()[0], ", ".join(versions))).strip()
@@ -105,6 +123,7 @@ def _line(row: Row, trials: Sequence[Trial], smallest: Smallest | None) -> str:
     cells = [
         f"[{row.id}](#{row.id}){' (new)' * (row.kind == 'new')}",
         f"{row.system.split()[0]} {trials[-1].version}".strip(),
+        ", ".join(f"`{one}`" for one in _options(row)) or "none",
         row.seen,
         "not shrunk" if smallest is None else ("" if smallest.minimal else "at most ") + smallest.needs,
         f"{median(times):.0f} s{' of CPU' * bool(row.search_s)}",
@@ -136,7 +155,9 @@ def _control(row: Row, state: State) -> str:
     trials = [trial for trial in state.trials[row.id] if trial.verdict in ("PASS", "FAIL")]
     minutes = sum(trial.load_s for trial in trials) / 60
     count = sum(trial.verdict == "FAIL" for trial in trials)
-    alarms = f"{count}: [{row.broken_by}](#{row.broken_by})" if row.broken_by else str(count)
+    alarms = (
+        f"{count}: [{row.broken_by}](#{row.broken_by})" if row.broken_by else f"{count}{', unexplained' * (count > 0)}"
+    )
     runs = f"{sum(trial.runs for trial in trials)}{_mark(trials)}"
     return f"| [{row.id}](#{row.id}) | {_system(row, state)} | {row.promised} | {runs} | {minutes:.0f} | {alarms} |"
 

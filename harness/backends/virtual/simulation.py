@@ -161,6 +161,8 @@ class Simulation:
                 self.scheduler.sites.count(machine.number, f"said:{event}")
                 self.scheduler.report(machine.number, f"said:{event}")
 
+        if terminal:
+            self.supervisor.terminals = os.fstat(theirs[1]).st_dev
         streams = {os.fstat(far).st_ino: near for near, far in zip(ours, theirs[1:], strict=False)}
         machine.known_files.update({inode: Output(partial(take, inode)) for inode in streams})
         process = self.supervisor.spawn(machine, name, lambda wait_for_tracer: fork([wait_for_tracer, *theirs]))

@@ -95,7 +95,7 @@ class Supervisor:
         self.breakpoints = Breakpoints()
         self.real_start_ns = pages.created_ns
         """The host's wall clock when the run began. A file time after it would leak real time."""
-        self.terminals = Path("/dev/pts").stat().st_dev
+        self.terminals = -1
         """The device of the terminals that programs print to."""
         self.executed: dict[str, None] = {}
         self.proc_device = os.stat("/proc").st_dev  # noqa: PTH116
