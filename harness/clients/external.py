@@ -128,7 +128,8 @@ class ClientProcesses:
             self._answered = True
         except _Misbehaved as error:
             self._count(error, process)
-            raise ClientError(f"the client program {error}") from None
+            advice = "; does it flush each answer?" if error.kind == HUNG and not self._answered else ""
+            raise ClientError(f"the client program {error}{advice}") from None
         finally:
             with self._changed:
                 if process in self._new:
@@ -254,7 +255,7 @@ class _Process:
             elif extensions and any(fcntl.ioctl(self._stdin, termios.FIONREAD, bytes(4))):
                 until_s, extensions = until_s + timeout_s, extensions - 1
             else:
-                raise _Misbehaved(HUNG, f" at {function} (each answer must end a line and be flushed)", self._quote())
+                raise _Misbehaved(HUNG, f" at {function}", self._quote())
 
     def _answer(self, function: str) -> Answer:
         try:
