@@ -40,7 +40,6 @@ def in_order(names: Sequence[str]) -> dict[str, str]:
 
 
 def bound(fault: Fault, names: Mapping[str, str]) -> Fault:
-    """The fault with names in the place of its aliases."""
 
     def named(text: str) -> str:
         return _ALIAS.sub(lambda alias: names.get(alias[0], alias[0]), text)

@@ -44,7 +44,6 @@ class Checksums(SnapshotTransfer):
     def __init__(self, context: Context, machine: StateMachine, make_tally: Callable[[QuorumTest], Tally]) -> None:
         super().__init__(context, machine, make_tally)
         self.decree_slot = 0
-        """The slot of the last applied checksum decree."""
         self.summed_at = 0
         """The applied slot when the last checksum was finished."""
         self.sum_began_ns = 0

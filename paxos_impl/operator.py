@@ -16,8 +16,6 @@ from paxos_impl.messages import BUSY, MALFORMED, OK, ChangeMembers, MembersReply
 
 
 class Wish(msgspec.Struct, eq=False):
-    """A requested membership change, and its outcome."""
-
     add: int = -1
     remove: int = -1
     status: str = ""

@@ -10,7 +10,6 @@ from reports.wording import joined
 
 MOMENTS_AT_MOST = 80
 LINES_AT_MOST = 12
-"""The most lines shown for one moment."""
 
 
 @dataclass(frozen=True)

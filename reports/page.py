@@ -279,7 +279,6 @@ def _fault_before(model: RunModel, time_ns: int) -> str:
 
 
 def active_faults(model: RunModel, time_ns: int) -> list[FaultResult]:
-    """Faults that were in force at that time of the run."""
     return [fault for fault, _, _ in model.fault_spans(time_ns, time_ns)]
 
 

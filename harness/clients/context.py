@@ -20,7 +20,6 @@ class Context(NamedTuple):
     folder: str = "."
     """The working directory of client programs."""
     environment: dict[str, str] = {}  # noqa: RUF012
-    """Their environment."""
     state: bytes = b""
     """What ``setup`` has stored."""
 

@@ -22,8 +22,6 @@ LONGEST = 80
 
 
 class Comparison:
-    """Compares the digests, in each verification of a run."""
-
     def __init__(self, system: System, cluster: Cluster) -> None:
         self._system, self._cluster = system, cluster
         self._silent: set[str] = set()

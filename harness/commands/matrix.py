@@ -281,7 +281,6 @@ def _names(ids: str | None, mutants: Path | None) -> list[str] | None:
 
 
 def _in_file(name: str, mutants: Path, known: list[str]) -> str:
-    """Expand an id of that file to FILE.py:ID."""
     path, _, id_ = name.rpartition(":")
     id_ = id_ if Path(path).resolve() == mutants.resolve() else name
     return f"{mutants}:{Name('planted bug', lambda: known).convert(id_, None, None)}"

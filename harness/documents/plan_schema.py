@@ -36,7 +36,6 @@ def document() -> str:
 
 
 def _records(info: Any) -> list[type]:
-    """The record types that occur in a type."""
     if isinstance(info, msgspec.inspect.StructType):
         return list(dict.fromkeys([info.cls, *(one for field in info.fields for one in _records(field.type))]))
     inner = [*getattr(info, "types", ()), getattr(info, "item_type", None)]

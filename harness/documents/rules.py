@@ -45,7 +45,6 @@ class Rule(msgspec.Struct, frozen=True):
 
 
 def rules_of(docstring: str) -> list[Rule]:
-    """The bullets of its section "Rules", or "Rule"."""
     section = _SECTION.search(docstring)
     if section is None:
         return []

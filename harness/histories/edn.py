@@ -35,8 +35,6 @@ class _Incomplete(Exception):
 
 
 class _Bad(Exception):
-    """Invalid EDN at a token."""
-
     def __init__(self, token: int, what: str) -> None:
         super().__init__(what)
         self.token = token

@@ -111,8 +111,6 @@ def _expect_same_verdict(stricter: Stream, asked: _Asked) -> None:
 
 
 class _Asked(NamedTuple):
-    """The options of ``check_file``."""
-
     model: str
     init: Any
     nothing: Nothing | None

@@ -97,8 +97,6 @@ def _full(file: BinaryIO, begin: bytes, line: int, task: Task) -> Iterator[Block
 
 
 class _Everything:
-    """All fields are wanted."""
-
     def __contains__(self, name: object) -> bool:
         return True
 

@@ -56,7 +56,6 @@ def is_json(line: str) -> bool:
 
 
 def _message(line: str) -> str:
-    """The message of a JSON log line."""
     try:
         found = msgspec.json.decode(line)
     except msgspec.DecodeError:

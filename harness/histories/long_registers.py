@@ -35,12 +35,9 @@ class _Unusual(Exception):
 
 
 class Broken(NamedTuple):
-    """An illegal history."""
-
     part: History
     """The operations on one illegal key."""
     counts: dict[str, Any]
-    """Statistics of the whole history."""
 
 
 def judge_registers(stream: Stream, init: Any, *, guessed: bool) -> CheckResult | Broken | None:
@@ -101,8 +98,6 @@ class _Paired(NamedTuple):
 
 
 class _Table:
-    """The events of a history as columns."""
-
     def __init__(self, in_values: bool, by_time: bool) -> None:
         self.in_values, self.by_time = in_values, by_time
         self.kinds: list[Ints] = []

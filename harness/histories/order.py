@@ -109,7 +109,6 @@ def _times(events: list[Event], *, reverse: bool) -> bool:
 
 
 def _agreeing(by_index: list[Event], tally: Tally, distinct: bool, order: Order) -> str:
-    """Which other orders agree with the one that was used."""
     if order == "index" and tally.times and _times(by_index, reverse=False):
         return ", with which the times agree"
     if order == "lines" and distinct and tally.times:

@@ -25,7 +25,6 @@ class Block(NamedTuple):
     """The first event's line, if there is one event per line; 0 if each has its own."""
 
     def lined(self) -> list[Event]:
-        """The events, with their line numbers filled in."""
         if self.line:
             for line, event in enumerate(self.events, self.line):
                 event.line = line
@@ -222,7 +221,6 @@ class Pairing:
         return key, value
 
     def line(self, event: Event) -> int:
-        """The line of an event in the current block."""
         if not self._block.line:
             return event.line
         place = next((at for at, other in enumerate(self._block.events) if other is event), 0)

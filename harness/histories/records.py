@@ -17,7 +17,6 @@ from harness.histories.times import ambiguous_comma, date_scale, scale_of, to_ns
 from harness.histories.unfolded import is_flat, unfolded
 
 Row = tuple[Mapping[str, Any], int]
-"""A record, and its line."""
 LOOK_AT = 5000
 """The roles of fields are inferred from this many records, and from every later one that has a new field."""
 ENDLESS = frozenset({"inf", "+inf", "infinity", "never"})

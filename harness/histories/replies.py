@@ -69,11 +69,9 @@ class Replies:
         return Reply("ok", None if status or f in NO_ANSWER else result, None, seen)
 
     def is_value(self, result: Any) -> bool:
-        """Whether the result of a read is the value that was read."""
         return result in self.written if is_flag(result) else result is not None and not self.status_in(result, "read")
 
     def status_in(self, result: Any, f: str) -> Outcome | None:
-        """The outcome that a result states instead of a value."""
         if is_flag(result) and (f in NO_ANSWER or f in ("acquire", "release")):
             return "ok" if result else "differed" if f == "cas" else None if result in self.written else "no"
         if f in NO_ANSWER and str(result) in self.task.names.own:

@@ -18,7 +18,6 @@ class Task(msgspec.Struct):
     fields: dict[str, str] = {}
     """Role -> field, from ``--fields``."""
     key_field: str | None = None
-    """The key field that the user named."""
     fails: Fails | None = None
     clock: Clock = "place"
     """Set by the reader: what orders the events."""

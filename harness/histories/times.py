@@ -30,7 +30,6 @@ UNITS = {
     "min": 60 * 10**9,
     "h": 3600 * 10**9,
 }
-"""Nanoseconds in a unit of time."""
 _NUMBER = re.compile(r"([+-]?(?:\d+(?:[.,]\d*)?|[.,]\d+)(?:[eE][+-]?\d+)?)\s*([a-zµμ]*)$", re.IGNORECASE)
 _PIECES = re.compile(r"(\d+(?:\.\d+)?)(h|ms|min|m|ns|us|µs|μs|s)")
 _DATE = re.compile(

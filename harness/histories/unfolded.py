@@ -62,7 +62,6 @@ def _is_enumerated(row: Record) -> bool:
 
 
 def is_flat(rows: Iterable[Record]) -> bool:
-    """Whether these records have nothing to flatten."""
     return not any(
         isinstance(value, Mapping)
         or (isinstance(value, list) and (plain(name) in _LISTS or (value and isinstance(value[0], Mapping))))

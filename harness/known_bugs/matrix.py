@@ -196,7 +196,6 @@ def alarms_of(row: Row, trials: Iterable[Trial]) -> list[Trial]:
 
 
 def told(row: Row, trial: Trial) -> str:
-    """A one-line summary of a trial."""
     if trial.cpu_s is not None:
         return f"{row.id}: {trial.rule or trial.verdict} after {trial.runs} runs, {trial.cpu_s:g} s of processor time"
     if trial.found_s is not None:

@@ -40,7 +40,6 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     versions: str = ""
     """A regular expression for the affected versions. With another one installed, the row is skipped."""
     install: str = ""
-    """How to install an affected version."""
     unaffected: str = ""
     """The result of the same command with a version that does not have the bug."""
     promised: str

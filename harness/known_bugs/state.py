@@ -36,8 +36,6 @@ class Trial(msgspec.Struct, frozen=True, tag="trial", omit_defaults=True):
 
 
 class Smallest(msgspec.Struct, frozen=True, tag="smallest", omit_defaults=True):
-    """The smallest plan that still reproduces the row."""
-
     row: str
     command: str
     rule: str

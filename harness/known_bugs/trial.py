@@ -111,7 +111,6 @@ def _backend(row: Row) -> str:
 
 
 def found(row: Row, results: Results, run: Path) -> list[Violation]:
-    """The run's violations that match the row."""
     outputs = (path.read_text("utf-8", "replace") for path in (run / "logs").glob("n*.log"))
     if row.logged and not any(re.search(row.logged, output) for output in outputs):
         return []

@@ -24,8 +24,6 @@ UNREADABLE = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 
 
 class Envelope(msgspec.Struct, forbid_unknown_fields=True):
-    """One line that a node writes."""
-
     src: str
     dest: str
     body: msgspec.Raw

@@ -136,7 +136,6 @@ class Services:
         }
 
     def ask(self, name: str, caller: str, body: dict[str, Any]) -> dict[str, Any]:
-        """The body of the reply."""
         try:
             answer = self._by_name[name].ask(caller, body)
         except Refusal as refusal:

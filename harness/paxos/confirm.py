@@ -12,8 +12,6 @@ from harness.search.tasks import Task
 
 
 class Confirmation(msgspec.Struct, frozen=True):
-    """A plan that gave the same digest in the simulator and in lockstep."""
-
     strategy: str
     seed: int
     rule: str

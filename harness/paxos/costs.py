@@ -190,7 +190,6 @@ def _reads(count: int) -> list[AnyMessage]:
 
 
 def measure_loads() -> list[Load]:
-    """One load for each price."""
     found = []
     with _agent(0) as agent:
         agent.ask(agent.writes(KEYS, SMALL_BYTES))

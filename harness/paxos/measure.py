@@ -19,7 +19,6 @@ from paxos_impl.messages import FIRST_CLIENT_ADDRESS
 
 
 def measure_simulated(plan: Plan) -> Measured:
-    """Simulate ``plan`` with all oracles."""
     world = SimulatedWorld(plan)
     messages = _count_messages(world)
     try:

@@ -65,7 +65,6 @@ class Calibration(msgspec.Struct, frozen=True):
 
 
 def _slower(metric: str, factor: float) -> Figured:
-    """Makes one metric worse."""
 
     def recovery(one: Figures) -> Figures:
         return msgspec.structs.replace(one, recovery_ns=round(one.recovery_ns * factor))

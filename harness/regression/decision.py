@@ -74,8 +74,6 @@ class Comparison(msgspec.Struct, frozen=True):
 
 
 class Broken(msgspec.Struct, frozen=True):
-    """A run in which a rule was broken."""
-
     what: str
     """Which run: a plan and its salt, or a real one."""
     rule: str

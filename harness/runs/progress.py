@@ -12,8 +12,6 @@ REPORTED_NS = 300_000_000
 
 
 class Status(msgspec.Struct, frozen=True):
-    """The current status of a run, for progress displays."""
-
     phase: str
     """start, torture, heal, settle, power cut, stop"""
     elapsed_ns: int

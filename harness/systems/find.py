@@ -244,7 +244,6 @@ def _advice(error: BaseException) -> str:
 
 
 def _class_of(module: ModuleType, file: Path, class_name: str) -> type[System]:
-    """The one class in the file that describes a system."""
     own = {
         name: value
         for name, value in vars(module).items()

@@ -50,7 +50,6 @@ class Logs(Workload):
             self._offset[client, request.key] = answer[-1][0] + 1
 
     def last(self, client: int) -> list[Request]:
-        """Poll each log from its beginning."""
         return [Request("poll", topic, (0,)) for topic in self._count_of]
 
     def is_behind(self, request: Request, answer: Any) -> bool:

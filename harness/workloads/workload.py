@@ -50,8 +50,6 @@ METHODS = {
 
 
 class Request(msgspec.Struct, frozen=True):
-    """An operation for a client to invoke."""
-
     f: str
     """The method of the client."""
     key: Any = None

@@ -78,7 +78,6 @@ def _asked_for(part: msgspec.Raw) -> tuple[int, int] | None:
 
 
 def is_order(frame: bytes) -> bool:
-    """Whether the frame comes from the supervisor."""
     return frame.startswith(_FROM_CONTROL)
 
 

@@ -75,7 +75,6 @@ class Word:
     """The number of the last report after which the agent may continue."""
 
     REPORTS = 16
-    """Number of the last report."""
     LED_NS = 17
     """When it became leader last (real time); 0: never in this incarnation."""
     APPLIED = 18

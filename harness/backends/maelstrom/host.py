@@ -88,7 +88,6 @@ class Setup(msgspec.Struct, frozen=True):
     plan: bytes
     directory: str
     clients: str
-    """The socket path for clients."""
     cluster: Cluster
     started_ns: int
 

@@ -267,7 +267,6 @@ class VirtualBackend(WithLoad):
         self._asker = self.run_in_clients_box(ask_nodes, self._plan_for_clients(), self.cluster)
 
     def poll_leader(self, lazily: bool) -> None:
-        """See ``LeaderHost``."""
         if self._asker is not None and asks_leader(self.system):
             with suppress(queue.Full, EOFError):  # leader() may hang; the death of its process is noticed elsewhere
                 self._asker.queue.put(msgspec.msgpack.encode(lazily), block=False)

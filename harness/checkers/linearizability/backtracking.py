@@ -12,8 +12,6 @@ from harness.checkers.linearizability.frontier import Exhausted, Frontier, Struc
 
 
 class Waiting(msgspec.Struct, gc=False):
-    """Postponed configurations."""
-
     at: int
     """The event at which they resume."""
     structure: Structure

@@ -22,7 +22,6 @@ from nemesis.suggest import did_you_mean
 ANY = "any"
 """The ``init`` for an unknown initial value."""
 COUNTS = Counter.functions - {"read", "add"}
-"""Functions that only counters have."""
 _STEPS = STEPS_THAT_READ | STEPS_THAT_WRITE | {"append"}
 _TELLING = {"transfer": "bank", "generate": "unique-ids", "leader": "leader", "watch": "watch", "echo": "echo"}
 """Functions that only one model has."""

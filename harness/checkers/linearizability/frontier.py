@@ -40,8 +40,6 @@ class InFlight(msgspec.Struct):
 
 
 class Structure(msgspec.Struct, frozen=True):
-    """What is in flight and pending at one time."""
-
     queries: tuple[InFlight, ...]
     overwrites: tuple[InFlight, ...]
     changes: tuple[InFlight, ...]

@@ -77,7 +77,6 @@ class History(msgspec.Struct):
     """Clients may reconnect after a failure, which ends their session."""
 
     def only(self, key: Any) -> History:
-        """The part that concerns one key."""
         ops, failed = ([op for op in some if op.key == key] for some in (self.ops, self.failed))
         return History(ops, failed, self.times_are_ns, final_from=self.final_from, reconnects=self.reconnects)
 

@@ -109,7 +109,6 @@ def _precedes(early: Op | None, late: Op | None) -> bool:
 
 
 def _later(one: Op | None, other: Op | None) -> Op | None:
-    """The one that was called later."""
     if one is None or other is None:
         return one or other
     return other if other.call > one.call else one

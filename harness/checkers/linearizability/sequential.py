@@ -59,7 +59,6 @@ class Model:
         return op.f in self.queries
 
     def describe(self, state: Any) -> str:
-        """Format a state for messages."""
         return show_value(state)
 
     def dead_ends(self, ops: Sequence[Op]) -> Callable[[Any], bool] | None:

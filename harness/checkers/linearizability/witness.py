@@ -186,7 +186,6 @@ def _spans(columns: Columns, place: Ints, order: Ints, before: Ints) -> dict[int
 
 
 def _lowest_in(spans: list[tuple[int, int]], low: int, high: int) -> int | None:
-    """The lowest position p in a span with low <= p < high."""
     for since, until in spans:
         at = max(since, low)
         if at <= until and at < high:

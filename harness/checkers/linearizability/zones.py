@@ -291,7 +291,6 @@ def _lined_up(source: Ints, target: Ints, chain: Ints, depth: Ints) -> tuple[Int
 
 
 def _missing(source: Ints, target: Ints, clusters: int) -> Flags:
-    """Which sources are not targets."""
     made = np.zeros(clusters, np.bool_)
     made[target] = True
     return ~made[source]

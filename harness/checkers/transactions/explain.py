@@ -157,7 +157,6 @@ def _longest(key: Key) -> tuple[Any, ...]:
 
 
 def _value(value: Any) -> str:
-    """A value inside a template."""
     return show_value(value).replace("{", "{{").replace("}", "}}")
 
 

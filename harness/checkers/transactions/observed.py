@@ -112,8 +112,6 @@ def initial_values(ops: Sequence[Op], failed: Sequence[Op]) -> dict[Any, Any]:
 
 
 class _View(msgspec.Struct, gc=False):
-    """What one transaction has done with one key so far."""
-
     own: tuple[Any, ...] = ()
     """The values that it wrote or appended."""
     expected: Any = UNKNOWN

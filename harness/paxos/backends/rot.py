@@ -70,7 +70,6 @@ def changed(value: Any) -> Any:
 
 
 def look(node: Node, found: Evidence, trace: Trace) -> None:
-    """Trace whether the damage is still there."""
     if is_there(node, found):
         trace("state_rotten", None, node.agent.applied_slot(), None, None)
 

@@ -17,6 +17,7 @@ from typing import Any
 from harness.checkers.case import Case, Chosen, Learner, rule_of_problem
 from harness.checkers.recorded import linearizable
 from harness.paxos.checkers.registry import SIMULATED
+from harness.paxos.oracles.oracle import handlers_of
 from harness.record.results import Violation
 from harness.record.rows import AgentEvent, FaultEvent, Operation, RecordedRun
 from nemesis.plan import Plan
@@ -48,17 +49,8 @@ class Ledger:
         self.forgetful: set[int] = set()
         """Agents that abstain because they lost their memory."""
         self.first = {"chosen": self.on_chosen, "applied": self.on_applied}
-        self.handlers = {
-            "installed": self.on_installed,
-            "started": self.on_started,
-            "leader": self.on_leader,
-            "cut": self.on_cut,
-            "recovered": self.on_recovered,
-            "memory_lost": self.on_memory_lost,
-            "rejoined": self.on_rejoined,
-            "state_damaged": self.on_state_damaged,
-            "state_doubted": self.on_state_damaged,
-        }
+        handlers = handlers_of(self, state_doubted=self.on_state_damaged)
+        self.handlers = {kind: handler for kind, handler in handlers.items() if kind not in self.first}
 
     def mark_cut(self) -> None:
         """The final power cut is about to begin."""
@@ -110,8 +102,6 @@ class Ledger:
 
 
 class _Memory(RecordedRun):
-    """A record that exists only in memory."""
-
     in_memory = True
 
     def __init__(self, history: list[Operation], faults: list[FaultEvent]) -> None:

@@ -40,5 +40,4 @@ REQUESTS: tuple[tuple[str, str, Any, Any], ...] = (
 
 
 def malformed_request(address: int, seq: int, draw: Draw) -> Request:
-    """A random one of ``REQUESTS``, from the client process with this address."""
     return Request(Command(address << CLIENT_SERIAL_BITS | MALFORMED_SERIAL, seq, 1, *choice(draw, REQUESTS)))

@@ -93,7 +93,6 @@ class OpenLoop:
             self._begin(self._idle.popleft(), now_ns, now_ns)
 
     def slow_down(self, share: float) -> None:
-        """Continue at this share of the rate."""
         self._interval_ns /= share
 
     def stop(self) -> None:

@@ -56,7 +56,6 @@ Runner = Callable[[Plan], Try]
 
 
 def killing_plan(trial: Trial) -> Plan:
-    """The plan of the schedule that killed, with the bug planted in it."""
     mutants = find(trial.mutant)
     plan = plan_for(trial.strategy, trial.seed, mutants)
     return msgspec.structs.replace(plan, mutant=Plant(trial.mutant, trial.source_hash))

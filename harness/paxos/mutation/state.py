@@ -73,7 +73,6 @@ class Search:
             self._progress(trial, len(self.ended), len(self.tasks))
 
     def in_order(self, trials: dict[Task, Trial]) -> list[Trial]:
-        """The trials in the order of the tasks."""
         return [trials[task] for task in self.tasks if task in trials]
 
 

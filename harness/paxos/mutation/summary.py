@@ -16,8 +16,6 @@ from paxos_impl.mutants.registry import find
 
 
 class MatrixRow(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The summary of the trials of one mutant and strategy."""
-
     mutant: str
     strategy: str
     trials: int

@@ -251,7 +251,6 @@ def _run_unmodified(plan: Plan) -> None:
 
 
 def joined(parts: Sequence[Trial], budget: int) -> Trial:
-    """Join the consecutive parts of one trial."""
     return replace(
         parts[-1],
         budget=budget,

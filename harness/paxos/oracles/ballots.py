@@ -30,7 +30,6 @@ class Ballots:
     def __init__(self, sink: Sink) -> None:
         self.sink = sink
         self.shown: set[Ballot] = set()
-        """Ballots that others have seen."""
         self.highest_shown: dict[int, int] = {}
         """Node -> the highest round of its ballots that others have seen."""
         self.user: dict[Ballot, tuple[int, int]] = {}

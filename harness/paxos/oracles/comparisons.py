@@ -25,8 +25,6 @@ from harness.paxos.oracles.oracle import Sink, handlers_of
 
 
 class _Known(msgspec.Struct):
-    """What one incarnation of a learner knows."""
-
     own: dict[int, int] = {}
     """Slot -> its checksum."""
     heard: dict[tuple[int, int | None], int] = {}

@@ -21,8 +21,6 @@ from paxos_impl.decrees import CHANGE, MEMBER
 
 
 class Term(msgspec.Struct, frozen=True):
-    """The members from slot ``first`` on."""
-
     first: int
     bits: int
     """The members, one bit each."""
@@ -72,7 +70,6 @@ class Electorate:
         return []
 
     def is_quorum(self, slot: int, agents: int) -> bool:
-        """Whether these agents (bits) are a quorum in that slot."""
         term = self.terms[0] if len(self.terms) == 1 else self.at(slot)
         return (agents & term.bits).bit_count() >= term.quorum
 

@@ -31,8 +31,6 @@ from harness.record.rows import Ballot
 
 
 class Tally:
-    """The votes for one (ballot, slot)."""
-
     __slots__ = ("durable", "ever", "held", "value")
 
     def __init__(self, value: Any) -> None:

@@ -45,7 +45,6 @@ def _few_in_flight(plan: Plan, draw: Draw, frame: Frame) -> Plan:
 
 
 def _bare_quorum_period(plan: Plan, draw: Draw, at_ns: int, lasts_ns: int) -> list[Fault]:
-    """A period with a bare quorum, and the crashes in it."""
     slow: dict[str, Parameter] = {"delay_ns": spread(draw, unit(plan), 0.05, 1.2)}
     copies: dict[str, Parameter] = {
         "probability": round(0.2 + 0.7 * draw(), 2),

@@ -117,7 +117,6 @@ def _leaderless(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _client_link_faults(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
-    """Faults on client links only."""
     who = choice(draw, ("all", "leader", "one", "others"))
     length_ns = spread(draw, unit(plan), 0.5, 3.0)
     kind = choice(draw, ("drop", "drop", "duplicate", "duplicate", "delay", "reorder"))

@@ -25,7 +25,6 @@ _SAME_ROUND = 0.3
 
 
 def draws_second_try(plan: Plan) -> bool:
-    """Whether the portfolio replaces this plan with a second try."""
     return plan.cluster.deployment == "classic" and stream(f"{plan.seed}/tries again")() < SHARE
 
 

@@ -123,7 +123,6 @@ class DiskControl:
         return self._treat("power_cut", unsynced, seed)
 
     def wipe(self) -> Evidence:
-        """The disk comes back empty."""
         return self._treat("wipe")
 
     def corrupt(self, seed: str, newest: bool = False) -> Evidence:

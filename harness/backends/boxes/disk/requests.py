@@ -32,12 +32,10 @@ class Requests:
     def __init__(self, volume: Volume) -> None:
         self.volume = volume
         self.uid = self.gid = 0
-        """The uid of the caller."""
         self.nodes: dict[int, Inode] = {ROOT_NODE: volume.top}
         """What the kernel knows, by its numbers, which are never used again."""
         self.last_node = ROOT_NODE
         self.listings: dict[int, list[tuple[bytes, Inode | None]]] = {}
-        """Directory listings by handle."""
         self.last_listing = 0
         self.handles = Handles()
         self.answers: dict[int, Callable[[Inode, memoryview], Reply]] = {

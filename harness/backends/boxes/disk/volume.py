@@ -98,9 +98,7 @@ class Inode:
         self.size = 0
         self.atime_ns = self.mtime_ns = self.ctime_ns = now_ns
         self.entries: dict[bytes, Inode] = {}
-        """The entries of a directory."""
         self.target = b""
-        """The target of a symbolic link."""
         self.name = b""
         self.folder: Inode | None = None
         """Its latest name and the folder of that name, for reports."""

@@ -179,7 +179,6 @@ def _sends(op: Op) -> Iterator[tuple[Any, Any, Any]]:
 
 
 def _polls(op: Op) -> Iterator[tuple[Any, Polled]]:
-    """(log, what was polled of it)."""
     if op.pending or op.result in (None, UNKNOWN):
         return
     steps = list(_steps(op, op.result))

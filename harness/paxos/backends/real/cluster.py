@@ -269,7 +269,6 @@ class RealWorld(RealTimeBackend[_Member]):
         return member.id in self._damaged and not member.alive and member.exit_code == EXIT_STORAGE
 
     def stop_agents(self) -> None:
-        """Stop all agents cleanly, and wait."""
         for member in self._members:
             if member.up:
                 member.expected_to_die = True

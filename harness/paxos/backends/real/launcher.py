@@ -34,8 +34,6 @@ DEATH_S = 30.0
 
 
 class _Server:
-    """The launcher process."""
-
     def __init__(self, control: socket.socket, memory: memoryview, setup: Setup) -> None:
         self.control = control
         self.memory = memory

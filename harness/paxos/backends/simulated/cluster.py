@@ -100,7 +100,6 @@ class Options(TypedDict, total=False):
     parts: Parts | None
     """Classes of agents and clients; None: those that the plan names."""
     stop_at_first: bool
-    """End at the first violation."""
     keep_notes: bool
     """Keep what goes into the digest, to find where two runs differ."""
 
