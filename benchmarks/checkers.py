@@ -299,14 +299,14 @@ def compared_rows(table: Table, size: int) -> None:
     """The whole command, on the histories that Porcupine was given."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "h.jsonl"
-        for what, generate, code, porcupine in (
-            ("1 key, 50 clients", lambda: operations(columns(300, 1, 50)), 0, "over 60 s, 3.5 GB"),
-            ("22 parallel writes, then two reads", lambda: parallel_writes(22), 1, "over 60 s, 1.4 GB"),
-            ("24 pending compare-and-sets, then a stale read", lambda: pending_sets(24), 1, "over 60 s"),
-            ("1 key, 10 clients", lambda: operations(columns(size, 1, 10)), 0, "out of memory at 21 GB"),
-            ("100 keys, 10 clients", lambda: operations(columns(size, 100, 10)), 0, "1.5 s"),
+        for what, ops, code, porcupine in (
+            ("1 key, 50 clients", operations(columns(300, 1, 50)), 0, "over 60 s, 3.5 GB"),
+            ("22 parallel writes, then two reads", parallel_writes(22), 1, "over 60 s, 1.4 GB"),
+            ("24 pending compare-and-sets, then a stale read", pending_sets(24), 1, "over 60 s"),
+            ("1 key, 10 clients", operations(columns(size, 1, 10)), 0, "out of memory at 21 GB"),
+            ("100 keys, 10 clients", operations(columns(size, 100, 10)), 0, "1.5 s"),
         ):
-            write_native(path, as_events(ops := generate()))
+            write_native(path, as_events(ops))
             comparable = len(ops) != size or size == 1_000_000
             row(
                 table,

@@ -6,12 +6,12 @@ LINEARIZABLE, SEQUENTIAL, READ_AFTER_WRITE = "linearizable", "sequential", "read
 SESSION, EVENTUAL = "session", "eventual"
 WEAKER = {
     LINEARIZABLE: (SEQUENTIAL, READ_AFTER_WRITE, SESSION, EVENTUAL),
-    SEQUENTIAL: (SESSION, EVENTUAL),
-    READ_AFTER_WRITE: (SESSION, EVENTUAL),
-    SESSION: (EVENTUAL,),
+    SEQUENTIAL: (READ_AFTER_WRITE, SESSION, EVENTUAL),
+    READ_AFTER_WRITE: (SEQUENTIAL, SESSION, EVENTUAL),
+    SESSION: (READ_AFTER_WRITE, EVENTUAL),
     EVENTUAL: (),
 }
-"""Level -> the levels that are tried when it is violated."""
+"""Level -> the levels that may still hold when it is violated."""
 LEVELS = {level: level for level in WEAKER} | {"regular": READ_AFTER_WRITE}
 """Every accepted name -> its level."""
 WEAK = WEAKER[LINEARIZABLE]

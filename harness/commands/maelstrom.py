@@ -340,6 +340,7 @@ class _Watch:
         from harness.record.rows import RecordedRun
 
         found = check(Case(RecordedRun(directory), self._plan))
+        assert found is not None, "every Maelstrom workload has a model"
         after_s = time.time() - psutil.Process().create_time()
         mark = {"PASS": "✔", "FAIL": "✘"}.get(found.verdict, "?")
         click.echo(f"{mark} so far, after {after_s:.1f} s: {found.summary}", err=True)

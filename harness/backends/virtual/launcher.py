@@ -38,7 +38,8 @@ _lock = threading.Lock()
 
 def _launcher(packages: tuple[str, ...]) -> socket.socket:
     places = [os.path.abspath(place) for place in sys.path if place]  # noqa: PTH100
-    code = _LAUNCH.format(places=places if str(ROOT) in places else [*places, str(ROOT)], packages=list(packages))
+    preloaded = [name for name in packages if name != "antithesis"]  # it chooses its output file when it is imported
+    code = _LAUNCH.format(places=places if str(ROOT) in places else [*places, str(ROOT)], packages=preloaded)
     key = (os.getpid(), code)
     with _lock:
         if key in _launchers and _launchers[key][0].poll() is not None:

@@ -45,7 +45,14 @@ def check_consistency(history: History, model: Model, level: str, steps: int) ->
         try:
             _check_key(ops, session_of, final, model, level, steps)
         except Broken as broken:
-            return Result(False, f"not {_title(level)}: {broken.why}", NAME, broken.rule, key, broken.ops)
+            return Result(
+                False,
+                f"{anomaly(broken.rule)}: {broken.why}, so the history is not {_title(level)}",
+                NAME,
+                broken.rule,
+                key,
+                broken.ops,
+            )
         except OutOfSteps:
             why = "the search used up its budget; write each value only once, or raise --steps"
             undecided = Result(None, f"cannot decide whether key {key} is {_title(level)}: {why}", NAME, "budget", key)
@@ -53,6 +60,17 @@ def check_consistency(history: History, model: Model, level: str, steps: int) ->
         return Result(None, "no read began after the last write, so convergence was not checked", NAME)
     agree = f", and {final_reads:,} final reads have converged" if final_reads else ""
     return undecided or Result(True, f"{len(history.ops):,} operations are {_title(level)}{agree}", NAME)
+
+
+def anomaly(rule: str) -> str:
+    special = {
+        "read-your-writes": "Missed own write",
+        "monotonic-reads": "Non-monotonic read",
+        "causality": "Causality violation",
+    }
+    return (special | {"no-order": "Divergence", "not-converged": "Divergence"}).get(
+        rule, rule.replace("-", " ").capitalize()
+    )
 
 
 def _title(level: str) -> str:

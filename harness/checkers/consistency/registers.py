@@ -13,7 +13,7 @@ from graphlib import CycleError, TopologicalSorter
 from itertools import accumulate, chain, islice, pairwise
 from typing import Any
 
-from harness.checkers.linearizability.history import UNKNOWN, Op, show, show_value
+from harness.checkers.linearizability.history import UNKNOWN, Op, show
 from harness.checkers.linearizability.models.own_check import Broken
 from harness.checkers.linearizability.registers import Not, tombstone
 
@@ -78,12 +78,13 @@ class RegisterHistory:
         the read began."""
         ops = self.ops
         done = sorted((ops[one] for one in self._writes[1:] if not ops[one].pending), key=lambda op: op.ret)
-        returns, newest = [op.ret for op in done], [None, *accumulate(done, lambda a, b: a if a.call > b.call else b)]
+        returns, newest = [op.ret for op in done], list(accumulate(done, lambda a, b: a if a.call > b.call else b))
         impossible: set[int] = set()
         """Compare-and-sets with an unknown outcome that cannot have found the expected value."""
 
         def missed(read: int) -> Op | None:
-            return newest[bisect_left(returns, ops[read].call)] if fresh else None
+            ended = bisect_left(returns, ops[read].call)
+            return newest[ended - 1] if fresh and ended else None
 
         def fits(read: int, write: int) -> bool:
             newer = missed(read)
@@ -102,7 +103,7 @@ class RegisterHistory:
                 raise self._garbage(read)
             if (newer := missed(read)) is None or (write != INITIAL and ops[write].call > op.ret):
                 raise Broken("future-read", f"{show(op)} ended before {show(ops[write])} began", op, ops[write])
-            why = f"{show(op)} began after {show(newer)} had replaced {show_value(self.wrote[write])}"
+            why = f"{show(op)} began after {show(newer)} had ended, but returned an older value"
             raise Broken("stale-read", why, *([] if write == INITIAL else [ops[write]]), newer, op)
 
     def search(self, test: Callable[[Sources], None]) -> None:

@@ -50,6 +50,7 @@ def to_check_result(
         operations=tuple(op_dict(op) for op in result.ops),
         because=result.because + ((result.mistake,) if result.mistake else ()),
         details=more,
+        anomaly=consistency.anomaly(result.rule) if name == consistency.NAME else "",
     )
     return CheckResult(name, Verdict.FAIL, result.sentence, (violation,), stats, about)
 
