@@ -114,7 +114,7 @@ def timeline_data(model: RunModel, chosen: Sample) -> dict[str, Any]:
         "availability": [
             {
                 "kind": kind,
-                "window_ms": one.width_ns / 1e6,
+                "window_s": one.width_ns / 1e9,
                 "windows": [
                     1 if ok else 0 if tried else None for tried, ok in zip(one.tried, one.succeeded, strict=True)
                 ],

@@ -305,7 +305,7 @@
         series: [{}, { paths: () => null, points: { show: false } }],
         plain: true,
         hooks: { draw: [(chart) => {
-          data.availability.forEach(({ windows: states, window_ms: step }, row, rows) => {
+          data.availability.forEach(({ windows: states, window_s: step }, row, rows) => {
             for (let at = 0; at < states.length;) {
               let end = at + 1;
               while (end < states.length && states[end] === states[at]) end += 1;
@@ -408,7 +408,7 @@
       parts.push(["p50 · p95 · p99", `${["p50", "p95", "p99"].map((name) => number(data.quantiles[name][at])).join(" · ")} ms`]);
       parts.push(["per second", ["ok", "fail", "info"].map((name) => `${number(data.throughput[name][at])} ${words[name]}`).join(" · ")]);
       for (const one of data.availability) {
-        parts.push([one.kind, ["outage", "available"][one.windows[Math.floor(time / one.window_ms)]] || "no requests"]);
+        parts.push([one.kind, ["outage", "available"][one.windows[Math.floor(time / one.window_s)]] || "no requests"]);
       }
       if (near >= 0) {
         parts.push(["operation", `${points.functions[pointFunction[near]]} ${points.keys[pointKey[near]]}, ${number(pointLatency[near])} ms, `

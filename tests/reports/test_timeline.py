@@ -55,6 +55,9 @@ def test_columns_unpack_to_the_table(make_run: MakeRun) -> None:
     assert [points["keys"][key] for key in keys] == model.operations["key"].tolist()
     clients = np.frombuffer(base64.b64decode(points["client"]), dtype="<u2")
     assert [points["clients"][client] for client in clients[:10]] == [*"12345678", "1", "2"]
+    assert [one["kind"] for one in data["availability"]] == ["reads", "writes"]
+    for one in data["availability"]:
+        assert 0 <= len(one["windows"]) * one["window_s"] - data["duration_us"] / 1e6 < one["window_s"]
     windows = data["windows"]
     assert (
         {len(row) for row in data["quantiles"].values()}
