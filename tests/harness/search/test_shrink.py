@@ -11,7 +11,7 @@ import pytest
 
 from harness.errors import UserError
 from harness.paxos.backends.simulated.world import SimulatedRun, simulate
-from harness.paxos.shrinking import SimulatorTactics, _Observed, _telling
+from harness.paxos.shrinking import SimulatorTactics, _Observed, _trigger_candidates
 from harness.search.runner import Attempt
 from harness.search.shrink import ShrinkResult, shrink
 from harness.search.shrunk import regression_test, write_shrunk
@@ -170,8 +170,8 @@ def test_shrinking_is_deterministic() -> None:
 
 def test_a_trigger_names_a_telling_event_before_the_fault_and_counts_it() -> None:
     before = [(1, "leader", "r0"), *((2 + number, "applied", "r1") for number in range(30)), (40, "prepare", "r1")]
-    assert _telling(before) == ["first agent r1 prepare"]
-    assert _telling([*before, (41, "leader", "r0")]) == ["first agent r1 prepare", "2nd agent r0 leader"]
+    assert _trigger_candidates(before) == ["first agent r1 prepare"]
+    assert _trigger_candidates([*before, (41, "leader", "r0")]) == ["first agent r1 prepare", "2nd agent r0 leader"]
 
 
 @pytest.mark.slow
