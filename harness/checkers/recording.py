@@ -166,6 +166,8 @@ class Recording:
         """The names of the nodes."""
         self.directory: Path = case.run.directory
         """The run directory."""
+        self.splits_messages: bool = case.plan.virtual.split_share > 0
+        """Whether the plan makes TCP messages arrive in pieces."""
 
     @cached_property
     def history(self) -> list[Op]:

@@ -452,7 +452,6 @@ class TcpSocket(InetSocket):
         peer.peer, peer.target, peer._listener, peer.state = self, self.machine, listener, ACCEPTING
         peer.local, peer.remote, peer._connect_returned = self.remote, self.local, True
         peer.options.values.update(listener.options.values)
-        peer.occupy_port()
         peer._send(SYN_ACK)
 
     def _repeat_syn(self) -> None:
@@ -476,6 +475,7 @@ class TcpSocket(InetSocket):
             if self._listener.is_listening():
                 self.state = OPEN
                 self.option_changed()
+                self.occupy_port()
                 self._listener.put(self)
             else:
                 self.abort()

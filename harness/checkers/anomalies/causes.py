@@ -25,7 +25,8 @@ def describe(
     when the system was last verified to work."""
     begun = [one for one in run.faults if one.start_ns <= until_ns]
     if not begun:
-        return [], [], "No fault had been injected yet."
+        pieces = " Some TCP messages arrived in pieces (`virtual.split_share`)." if run.splits_messages else ""
+        return [], [], f"No fault had been injected yet.{pieces}"
     needed = [one for one in begun if reruns and one.index in reruns.needed]
     harmless = [one for one in begun if reruns and one.index in reruns.not_needed]
     others = [one for one in begun if one not in needed and one not in harmless]

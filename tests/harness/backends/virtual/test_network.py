@@ -153,7 +153,8 @@ def test_generated_plans_vary_the_network_and_store_it(tmp_path):
 @pytest.mark.parametrize(("habit", "expected"), [("one-recv", "FAIL"), ("lines", "PASS")])
 def test_a_server_that_expects_one_recv_for_each_message_fails(virtual_time, tmp_path, habit, expected):
     plan = max(plans(tmp_path, habit, seeds=range(10)), key=lambda one: one.virtual.split_share)
-    assert verdict(plan, tmp_path) == expected
+    results = execute(plan, tmp_path / "runs", backend="virtual", report=False).results
+    assert results.verdict == expected and ("virtual.split_share" in str(results.checks)) == (expected == "FAIL")
 
 
 def test_the_start_date_sets_the_clock_and_the_times_of_files(new_cluster):
