@@ -22,7 +22,6 @@ from collections import deque
 from contextlib import suppress
 
 from harness.backends.virtual.descriptors import DONT_WAIT, PEEK, Result, Stream, kernel_option, queued_bytes
-from harness.backends.virtual.keepalive import Keepalive
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.network import (
     CLOSE,
@@ -50,6 +49,7 @@ WINDOW_BYTES = 1 << 20
 RECEIVE_BUFFER_BYTES, PLUG_BYTES = 100_000, 4096
 FIRST_RETRY_NS, FIRST_SYN_RETRY_NS, LONGEST_RETRY_NS = 200_000_000, 10**9, 120 * 10**9
 GIVE_UP_NS, GIVE_UP_CONNECTING_NS = 925 * 10**9, 127 * 10**9
+KEEPALIVE_IDLE_S, KEEPALIVE_INTERVAL_S, KEEPALIVE_PROBES = 7200, 75, 9
 LONGEST_BACKLOG = 4096
 _INLINE = (socket.SOL_SOCKET, socket.SO_OOBINLINE)
 _QUIETLY, _URGENT = DONT_WAIT | int(socket.MSG_NOSIGNAL), int(socket.MSG_OOB)
@@ -78,13 +78,13 @@ class TcpSocket(InetSocket):
         """Arrived, and waiting for room in the receive buffer or for accept."""
         self._in_flight_bytes = self._delivered_bytes = self._backlog = 0
         self._window_bytes, self._capacity_bytes, self._low_water_bytes = WINDOW_BYTES, RECEIVE_BUFFER_BYTES, 0
-        self.last_arrival_ns = 0
+        self._last_arrival_ns = 0
         """When the latest of its segments reaches the other machine."""
         self._stalled = self._plugged = self._congested = False
         self._sent_fin = self._received_fin = self._connect_returned = self._connect_failed = False
         self._retry_ns = FIRST_RETRY_NS
-        self._keepalive: Keepalive | None = None
-        self.lost = False
+        self._keepalive_due_ns = self._probe_answered_ns = 0
+        self._lost = False
         """The connection has failed, or its machine has lost power."""
         self._dead = False
         """Its machine lost power."""
@@ -109,8 +109,9 @@ class TcpSocket(InetSocket):
             self._low_water_bytes = low_water_bytes
             self._fill_buffer()
         if self.state == OPEN and self.option(socket.SOL_SOCKET, socket.SO_KEEPALIVE):
-            self._keepalive = self._keepalive or Keepalive(self)
-            self._keepalive.schedule()
+            due_ns = max(self._idle_until_ns(), self.machine.scheduler.now)
+            if not 0 < self._keepalive_due_ns <= due_ns:
+                self._check_alive_at(due_ns, 0)
 
     def is_listening(self) -> bool:
         return self.state == LISTENING
@@ -120,7 +121,7 @@ class TcpSocket(InetSocket):
 
     def linux_state(self) -> int:
         if self.state == CLOSED:  # also after the program has shut down both directions
-            return FIN_WAIT_2 if self._sent_fin and not (self._received_fin or self.lost) else CLOSE
+            return FIN_WAIT_2 if self._sent_fin and not (self._received_fin or self._lost) else CLOSE
         if self.state == OPEN:
             return FIN_WAIT_2 if self._sent_fin else CLOSE_WAIT if self._received_fin else ESTABLISHED
         return {NEW: CLOSE, LISTENING: LISTEN, CONNECTING: SYN_SENT, ACCEPTING: SYN_RECEIVED}[self.state]
@@ -340,14 +341,14 @@ class TcpSocket(InetSocket):
 
     def fail(self, error: int) -> None:
         self.error = errno.EPIPE if error == errno.ECONNRESET and self._received_fin else error
-        self.state, self.lost = CLOSED, True
+        self.state, self._lost = CLOSED, True
         self._unsent.clear()
         self.close_end()
         self.unbind()
 
     def lose_power(self) -> None:
         for one in (self, *self.items):
-            one._dead, one.lost, one.state = True, True, CLOSED
+            one._dead, one._lost, one.state = True, True, CLOSED
             one._unsent.clear()
             one.unbind()
 
@@ -356,11 +357,46 @@ class TcpSocket(InetSocket):
         if not self._stalled:
             self._transmit()
 
-    # -- segments
+    # -- keepalive
 
-    def is_sending(self) -> bool:
-        """Whether segments wait for a retransmission, or for the end of the fault ``hold``."""
-        return bool(self._unsent or self.held)
+    def _active_ns(self) -> int:
+        """When the peer last sent or acknowledged something."""
+        return max(self._last_arrival_ns, self.peer._last_arrival_ns if self.peer else 0, self._probe_answered_ns)
+
+    def _idle_until_ns(self) -> int:
+        return self._active_ns() + self.option(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_IDLE_S) * 10**9
+
+    def _check_alive_at(self, due_ns: int, unanswered: int) -> None:
+        self._keepalive_due_ns = due_ns
+        self.machine.scheduler.at(due_ns, self._check_alive, due_ns, unanswered, self._active_ns())
+
+    def _check_alive(self, due_ns: int, unanswered: int, active_before_ns: int) -> None:
+        """Probe an idle peer, or give up on it. A probe and its answer can be lost, but take no time."""
+        if due_ns != self._keepalive_due_ns:
+            return
+        self._keepalive_due_ns, now_ns = 0, self.machine.scheduler.now
+        if self.state != OPEN or self.peer is None or not self.option(socket.SOL_SOCKET, socket.SO_KEEPALIVE):
+            return
+        unanswered *= self._active_ns() == active_before_ns
+        if limit_ms := self.option(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT):
+            gives_up = unanswered > 0 and now_ns - self._active_ns() >= limit_ms * 10**6
+        else:
+            gives_up = unanswered >= self.option(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, KEEPALIVE_PROBES)
+        if gives_up:
+            self.fail(errno.ETIMEDOUT)
+            return
+        if now_ns >= self._idle_until_ns() and not (self._unsent or self.held):
+            unanswered += 1
+            if (arrives := self.network.delays(self.machine, self.target)) and self.peer._lost:
+                self._answer_with_reset()
+            elif arrives and self.network.delays(self.target, self.machine):
+                self._probe_answered_ns, unanswered = now_ns, 0
+        interval_ns = self.option(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, KEEPALIVE_INTERVAL_S) * 10**9
+        self._check_alive_at(
+            idle_ns if (idle_ns := self._idle_until_ns()) > now_ns else now_ns + interval_ns, unanswered
+        )
+
+    # -- segments
 
     def _send(self, segment: Segment) -> None:
         if self._dead:
@@ -386,14 +422,14 @@ class TcpSocket(InetSocket):
                 return
             unsent.popleft()
             self._retry_ns = FIRST_RETRY_NS
-            arrives_ns, rest = max(self.last_arrival_ns, scheduler.now + min(delays)), segment
+            arrives_ns, rest = max(self._last_arrival_ns, scheduler.now + min(delays)), segment
             if type(segment) is bytes:
                 # Only nodes receive pieces: a careless client would get the system blamed.
                 if network.split_share and self.target.number != CLIENTS and (split := network.split(len(segment))):
                     scheduler.at(arrives_ns, self._arrive, segment[: split[0]])
                     arrives_ns, rest = arrives_ns + split[1], segment[split[0] :]
                 network.record_message(sent_ns, arrives_ns, self.machine, self.target, segment)
-            self.last_arrival_ns = arrives_ns
+            self._last_arrival_ns = arrives_ns
             scheduler.at(arrives_ns, self._arrive, rest)
 
     def _retry(self, sent_ns: int, segment: Segment) -> None:
@@ -423,13 +459,13 @@ class TcpSocket(InetSocket):
         elif peer is not None and peer.state != CLOSED:
             peer._receive(segment)
         elif segment not in (FIN, RESET):
-            self.answer_with_reset()
+            self._answer_with_reset()
 
-    def answer_with_reset(self) -> None:
+    def _answer_with_reset(self) -> None:
         """The other machine's kernel does not know this connection."""
         if self.peer is None or self.peer._dead:
             self.peer = TcpSocket(self.target, self.family)
-            self.peer.peer, self.peer.target, self.peer.state, self.peer.lost = self, self.machine, CLOSED, True
+            self.peer.peer, self.peer.target, self.peer.state, self.peer._lost = self, self.machine, CLOSED, True
             self.peer.unbind()
         self.peer._send(RESET)
 
@@ -438,7 +474,7 @@ class TcpSocket(InetSocket):
             return
         listeners = [one for one in self.network.find(self.target, self.kind, self.remote) if one.is_listening()]
         if not listeners:
-            self.answer_with_reset()
+            self._answer_with_reset()
             return
         listeners = [one for one in listeners if one.local == listeners[0].local]
         listener = listeners[self.local[1] % len(listeners)]

@@ -60,11 +60,6 @@ def splice(thread: Thread, source: int, offset_at: int, fd: int, target_at: int,
         return (yield from _write(thread, fd, target_at, os.read(ours, min(size, room))))
 
 
-@handles("tee")
-def tee(thread: Thread, source: int, fd: int, *_: int) -> Result:
-    return -errno.EINVAL if isinstance(describe(thread, signed(fd)), Output) else retry_in_kernel(thread)
-
-
 def _in_kernel(thread: Thread, target: Description, fd: int) -> Waiting:
     if isinstance(target, PlainFile):
         target.write(thread, fd, [], 0)  # records the time of the change
