@@ -33,7 +33,6 @@ LEAST_SCENARIOS, VIRTUAL_EPISODES = 6, 12
 """Unless the user gives a duration, a slow system gets the time for this many episodes."""
 SET_UP_NS = 5 * SECOND
 """The load of a run without faults, which checks the system file."""
-PROCESSORS = (1, 2, 4)
 FIRST_BOOT_SHARE = 1 / 3
 SPLIT_SHARES = (0.0, 0.01, 0.05, 0.2)
 SOCKET_BUFFERS = (0, 0, 0, 0, 32_768, 4096)
@@ -117,7 +116,14 @@ def _start_date(system: System, used: SystemUsed) -> str:
 
 def _virtual(plan: Plan, system: System) -> Virtual:
     """The simulated machines and network, which vary with the seed."""
-    virtual = replace(plan.virtual, processors=choice(stream(f"{plan.seed}/virtual/processors"), PROCESSORS))
+    counts: object = (system.processors,) if type(system.processors) is int else system.processors
+    if (
+        not isinstance(counts, tuple | list)
+        or not counts
+        or not all(type(one) is int and 0 < one <= 64 for one in counts)
+    ):
+        raise UserError(f"{system.name}: processors must be numbers from 1 to 64, such as (1, 4), not {counts!r}")
+    virtual = replace(plan.virtual, processors=choice(stream(f"{plan.seed}/virtual/processors"), counts))
     if not system.whole_messages:
         draw = stream(f"{plan.seed}/virtual/network")
         virtual = replace(

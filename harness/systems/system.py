@@ -132,6 +132,8 @@ class System:
     """The memory of each node in virtual time. A node that uses more ends the run with exit code 2."""
     disk_mb: int = 4096
     """The size of each node's disk in virtual time. Writes beyond it fail with ``ENOSPC``."""
+    processors: tuple[int, ...] = (1, 2, 4)
+    """In virtual time, each run shows the nodes one of these numbers of processors."""
     whole_messages: bool = False
     """In virtual time, never split a TCP message or shrink a socket buffer. Set it to look past a known framing bug."""
     read_only_after: tuple[str, ...] = ()

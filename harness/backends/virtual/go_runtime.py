@@ -18,7 +18,7 @@ import mmap
 import os
 import re
 import struct
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from itertools import islice
 
@@ -33,29 +33,23 @@ from harness.backends.virtual.waiting import takes_signal
 SHORT_REST_NS, REST_NS = 25_000_000, 100_000_000
 _MONITORS_FIRST_SLEEP_NS, _MILLISECOND, _RUNTIME_EVENTS = 20_000, 1_000_000, 128
 _READ, _NANOSLEEP, _EPOLL_PWAIT = (x86_64.NUMBERS[name] for name in ("read", "nanosleep", "epoll_pwait"))
-_SYSCALL_FUNCTIONS = (
-    "internal/runtime/syscall/linux.Syscall6",
-    "internal/runtime/syscall.Syscall6",
-    "runtime/internal/syscall.Syscall6",
-    "syscall.Syscall",
-)
-"""In each version of Go, the first of these that exists makes the calls."""
+_SYSCALL_FUNCTION = re.compile(rb"(syscall\.Syscall|(runtime/internal|internal/runtime)/syscall(/linux)?\.Syscall6)\0")
+_TABLE = re.compile(rb"[\xfb\xfa\xf0\xf1]\xff\xff\xff\0\0\x01\x08")
 _STACK_CHECK = re.compile(rb"\x3b[\x61\x66]\x10(\x0f\x86)(....)", re.DOTALL)
 """cmp rsp, [g + 16]; jbe morestack"""
-_PADDING = b"\xcc" * x86_64.STUB_BYTES
-_PROLOGUE_BYTES, _SYSCALL_WITHIN = 32, 96
-_GO_1_16, _AT_ENTRY = 0xFA, 9
+_PADDING = re.compile(rb"(?<!\xeb)\xcc{%d}" % x86_64.STUB_BYTES)
+"""After 0xeb, the byte would be the distance of a short jump."""
+_GO_1_2, _GO_1_16, _AT_ENTRY, _PROLOGUE_BYTES = 0xFB, 0xFA, 9, 32
 _patches: dict[tuple[int, int, int], list[tuple[int, bytes]]] = {}
 
 
 def prepare(thread: Thread, wait: Callable[[Thread], int]) -> None:
-    """Call it right after exec. Only programs of Go 1.16 or newer are changed."""
+    """Call it right after exec. Only Go programs are changed."""
     thread.process.handlers, thread.process.monitor = HANDLERS, None
     if patches := _patches_for(f"/proc/{thread.tid}/exe"):
         flags = mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS | FIXED_ADDRESS
-        thread.inject(
-            wait, [("mmap", x86_64.DIRECT_READS, x86_64.PAGE, mmap.PROT_READ | mmap.PROT_WRITE, flags, -1, 0)]
-        )
+        access = mmap.PROT_READ | mmap.PROT_WRITE
+        thread.inject(wait, [("mmap", x86_64.DIRECT_READS, x86_64.PAGE, access, flags, -1, 0)])
         entry = dict(struct.iter_unpack("QQ", thread.proc_file("auxv")))[_AT_ENTRY]
         for offset, code in patches:
             thread.write(entry + offset, code)
@@ -127,29 +121,34 @@ def _patches_for(program: str) -> list[tuple[int, bytes]]:
 
 
 def _find_patches(image: mmap.mmap) -> list[tuple[int, bytes]]:
-    """Each patch has a stub in the padding between two functions. Code that does not look as expected stays as it is."""
+    """The stubs go into the padding between functions. Code that does not look as expected stays as it is."""
     sections = _sections(image)
-    table = sections.get(b".gopclntab") or sections.get(b".data.rel.ro.gopclntab")
-    if table is None or b".text" not in sections:
+    home = sections.get(b".gopclntab") or sections.get(b".data.rel.ro.gopclntab")
+    home = home or (b".go.buildinfo" in sections and sections.get(b".data.rel.ro")) or None
+    if home is None or b".text" not in sections or (table := _TABLE.search(image, home[1])) is None:
         return []
-    text_address, text_offset = sections[b".text"]
-    to_offset = text_offset - text_address
-    lock = _address_of(image, table[1], text_address, "runtime.lock2")
-    check = _STACK_CHECK.search(image, lock + to_offset, lock + to_offset + _PROLOGUE_BYTES) if lock else None
+    text, to_offset = sections[b".text"][0], sections[b".text"][1] - sections[b".text"][0]
+    lock = b"runtime.lock2\0" if image.find(b"runtime.lock2\0", table.start()) > 0 else b"runtime.lock\0"
+    check, call = None, -1
+    for name, start, end in _functions(image, table.start(), text):
+        if check is None and image[name : name + len(lock)] == lock:
+            check = _STACK_CHECK.search(image, start + to_offset, start + to_offset + _PROLOGUE_BYTES)
+        elif call < 0 and _SYSCALL_FUNCTION.match(image, name):
+            call = image.find(x86_64.CHECKED_SYSCALL, start + to_offset, end + to_offset)
+        if check and call >= 0:
+            break
     if check is None:
         return []
-    stubs = (one.start() for one in re.compile(_PADDING).finditer(image, check.end(), check.end() + (1 << 16)))
-    lock_stub, call_stub = islice(stubs, 2)
-    branch, grow_stack = check.start(1), check.end() + struct.unpack("i", check[2])[0]
-    patches = [*zip((branch, lock_stub), x86_64.tick_at_branch(lock_stub - branch, grow_stack - branch), strict=True)]
-    start = next(filter(None, (_address_of(image, table[1], text_address, name) for name in _SYSCALL_FUNCTIONS)), 0)
-    if (
-        start
-        and (call := image.find(x86_64.CHECKED_SYSCALL, start + to_offset, start + to_offset + _SYSCALL_WITHIN)) > 0
-    ):
-        patches += zip((call, call_stub), x86_64.redirect_syscall(call_stub - call), strict=True)
+    stub, to_tick, to_syscall = (one.start() for one in islice(_PADDING.finditer(image, check.end()), 3))
+    patches = {
+        check.start(1): x86_64.near_call(check.start(1), stub, 6),
+        stub: x86_64.branch_stub(stub, to_tick, check.end() + struct.unpack("i", check[2])[0]),
+        to_tick: x86_64.far_jump(x86_64.TICK_AT),
+        to_syscall: x86_64.far_jump(x86_64.SYSCALL_AT),
+        call: x86_64.near_call(call, to_syscall, len(x86_64.CHECKED_SYSCALL)),
+    }
     entry = struct.unpack_from("Q", image, 24)[0] + to_offset
-    return [(offset - entry, code) for offset, code in patches]
+    return [(offset - entry, code) for offset, code in patches.items() if offset >= 0]
 
 
 def _sections(image: mmap.mmap) -> dict[bytes, tuple[int, int]]:
@@ -160,18 +159,18 @@ def _sections(image: mmap.mmap) -> dict[bytes, tuple[int, int]]:
     return {image[strings + row[0] : image.find(b"\0", strings + row[0])]: row[1:] for row in rows}
 
 
-def _address_of(image: mmap.mmap, table: int, text_address: int, function: str) -> int:
-    """From the function table that even stripped programs have; 0 if it is not there."""
+def _functions(image: mmap.mmap, table: int, text: int) -> Iterator[tuple[int, int, int]]:
+    """Where each function's name is, and its first and last address, from the table that even stripped programs have."""
     header = struct.unpack_from("<8Q", image, table + 8)
-    if image[table] == _GO_1_16:
-        word, start, (names, names_end), functions = "Q", 0, header[2:4], header[6]
-    else:
-        word, start, (names, names_end), functions = "I", header[2] or text_address, header[3:5], header[7]
-    wanted = image.find(b"\0%s\0" % function.encode(), table + names, table + names_end) + 1 - table - names
-    row, record = struct.Struct(f"<2{word}"), struct.Struct(f"<{word}i")
-    for number in range(header[0] if wanted > 0 else 0):
-        place = row.unpack_from(image, table + functions + row.size * number)[1]
-        address, name = record.unpack_from(image, table + functions + place)
-        if name == wanted:
-            return int(start + address)
-    return 0
+    word, base, names, rows, records = {
+        _GO_1_2: ("Q", 0, 0, 16, 0),
+        _GO_1_16: ("Q", 0, header[2], header[6], header[6]),
+    }.get(image[table], ("I", header[2] or text, header[3], header[7], header[7]))
+    size = struct.calcsize(word)
+    for number in range(header[0]):
+        start, record, end = struct.unpack_from(f"<3{word}", image, table + rows + 2 * size * number)
+        yield (
+            table + names + struct.unpack_from("<i", image, table + records + record + size)[0],
+            base + start,
+            base + end,
+        )

@@ -76,7 +76,9 @@ class Watchdog:
         if int(fields[21]) > self._resident_pages + GROWTH_PAGES:  # it is filling memory, which has its own limit
             self._resident_pages, self._grew_at_s = int(fields[21]), used_s
         if used_s - self._grew_at_s > SPIN_S:
-            self.give_up(thread, f"computed for {SPIN_S:g} s without a system call, and only one thread runs at a time")
+            what = f"computed for {SPIN_S:g} s without a system call, and only one thread runs at a time"
+            hint = ". If it busy-waits for another thread, try processors = (1,) in your system"
+            self.give_up(thread, what + (hint if thread.machine.virtual.processors > 1 else ""))
         if self._asleep_ticks * TICK_S > STUCK_S:
             number = thread.proc_file("syscall").split()[0]
             name = NAMES.get(int(number), number.decode()) if number.isdigit() else "a page fault"

@@ -154,26 +154,23 @@ _READ = (
 _IF_READ = b"\x48\x85\xc0\x75" + bytes([len(_READ)])  # test rax, rax; jnz traced
 GO_CODE = _TICK + b"\xc3" + _IF_READ + _READ + CHECKED_SYSCALL + b"\xc3"
 """It starts the clock's page. Two functions: one lets time pass, and one stands in for ``CHECKED_SYSCALL``."""
-_CALL_AT = CLOCK_CODE + len(_TICK) + 1
-AFTER_DIRECT_READ = _CALL_AT + len(_IF_READ + _UNTIL_READ)
-STUB_BYTES = 25
+TICK_AT, SYSCALL_AT = CLOCK_CODE, CLOCK_CODE + len(_TICK) + 1
+AFTER_DIRECT_READ = SYSCALL_AT + len(_IF_READ + _UNTIL_READ)
+STUB_BYTES = 15
 
 
-def tick_at_branch(stub: int, target: int) -> tuple[bytes, bytes]:
-    """Code to replace a ``jbe target`` of six bytes, and the stub that it needs. Time passes if the branch is not taken.
-    Both addresses are relative to the ``jbe``."""
-    return b"\xe9" + struct.pack("i", stub - 5) + b"\x90", (
-        b"\x0f\x86" + struct.pack("i", target - stub - 6)  # jbe target
-        + b"\xff\x15\x05\0\0\0"  # call [rip + 5]
-        + b"\xe9" + struct.pack("i", 6 - stub - 17)  # jmp back
-        + struct.pack("Q", CLOCK_CODE)
-    )  # fmt: skip
+def far_jump(address: int) -> bytes:
+    return b"\xff\x25\0\0\0\0" + struct.pack("Q", address)  # jmp [rip]
 
 
-def redirect_syscall(stub: int) -> tuple[bytes, bytes]:
-    """Code to replace ``CHECKED_SYSCALL``, and the stub that it needs at that distance."""
-    call = b"\xe8" + struct.pack("i", stub - 5) + b"\x0f\x1f\x00"  # call stub; nop
-    return call, b"\xff\x25\0\0\0\0" + struct.pack("Q", _CALL_AT)  # jmp [rip]
+def near_call(place: int, target: int, size: int) -> bytes:
+    return (b"\xe8" + struct.pack("i", target - place - 5)).ljust(size, b"\x90")
+
+
+def branch_stub(place: int, above: int, otherwise: int) -> bytes:
+    """Called in place of ``jbe otherwise``. If that branch is not taken, it runs the function ``above``."""
+    first, second = struct.pack("i", above - place - 6), struct.pack("i", otherwise - place - STUB_BYTES)
+    return b"\x0f\x87" + first + b"\x48\x83\xc4\x08\xe9" + second  # ja above; add rsp, 8; jmp otherwise
 
 
 # -- instructions that would leak the state of the host ---------------------------------------------------------------------

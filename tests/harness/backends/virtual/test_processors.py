@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from harness.backends.contract import CannotRun
-from harness.backends.virtual.messages import Program
+from harness.errors import UserError
 from harness.runs.system_plan import Asked, plan_for
 from nemesis.plan import decode_plan, encode_plan
 
@@ -29,6 +29,55 @@ func main() {
     println(runtime.GOMAXPROCS(0), rounds)
 }
 """
+# Its reads bypass the tracer. They must still see a reset, a descriptor that is reused, and one that becomes blocking.
+GO_READER = """package main
+
+import ("fmt"; "net"; "syscall"; "time")
+
+func connect(listener net.Listener) (int, *net.TCPConn) {
+    fd, _ := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+    syscall.Connect(fd, &syscall.SockaddrInet4{Port: 7000, Addr: [4]byte{127, 0, 0, 1}})
+    peer, _ := listener.Accept()
+    syscall.SetNonblock(fd, true)
+    for round := 0; round < 5000; round++ { syscall.Read(fd, make([]byte, 1)) }
+    return fd, peer.(*net.TCPConn)
+}
+
+func read(fd int) {
+    data := make([]byte, 8)
+    count, err := syscall.Read(fd, data)
+    fmt.Printf("%d %v %x\\n", count, err, data)
+}
+
+func main() {
+    listener, _ := net.Listen("tcp4", ":7000")
+    fd, peer := connect(listener)
+    syscall.SetNonblock(fd, false)
+    go func() { time.Sleep(time.Second); peer.Write([]byte("ab")) }()
+    read(fd)
+    fd, peer = connect(listener)
+    peer.SetLinger(0)
+    peer.Close()
+    time.Sleep(time.Second)
+    read(fd)
+    fd, _ = connect(listener)
+    syscall.Close(fd)
+    fd, _ = syscall.Open("/dev/urandom", 0, 0)
+    read(fd)
+}
+"""
+needs_go = pytest.mark.skipif(not shutil.which("go"), reason="needs Go")
+
+
+def run_twice(new_cluster, folder, source, *options, processors):
+    """What the Go program prints, which must be the same both times, and the number of intercepted calls."""
+    (folder / "main.go").write_text(source)
+    subprocess.run(["go", "build", "-ldflags=-s", *options, "main.go"], cwd=folder, check=True)
+    clusters = [new_cluster(processors=processors) for _ in range(2)]
+    for cluster in clusters:
+        cluster.start_command(0, (str(folder / "main"),))
+    assert clusters[0].finish(0) == clusters[1].finish(0)
+    return clusters[0].lines(0), clusters[0].call("finish", str(folder / "data"))["calls"]
 
 
 @pytest.mark.parametrize("count", [1, 4])
@@ -52,20 +101,32 @@ def test_generated_plans_vary_the_processors_and_old_plans_keep_one():
     assert decode_plan(b"{}").virtual.processors == 1
 
 
+def test_a_system_chooses_its_processors(tmp_path):
+    def plan_with(value):
+        file = tmp_path / "chosen.py"
+        file.write_text(f"from harness.systems import raft_kv\nclass Chosen(raft_kv.RaftKv): processors = {value}")
+        return plan_for(Asked(f"{file}:Chosen", seed=1, virtual=True))
+
+    assert plan_with("(8,)").virtual.processors == plan_with("8").virtual.processors == 8
+    with pytest.raises(UserError, match="processors"):
+        plan_with("(0, 2)")
+
+
 @pytest.mark.slow
-@pytest.mark.skipif(not shutil.which("go"), reason="needs Go")
+@needs_go
 @pytest.mark.parametrize("mode", ["exe", pytest.param("pie", marks=pytest.mark.nightly)])
 def test_a_go_busy_loop_yields_after_the_same_number_of_rounds(new_cluster, tmp_path, mode):
-    (tmp_path / "main.go").write_text(GO_PROGRAM)
-    subprocess.run(["go", "build", f"-buildmode={mode}", "-ldflags=-s", "main.go"], cwd=tmp_path, check=True)
-    printed = []
-    for _ in range(2):
-        cluster = new_cluster(processors=4)
-        cluster.starts[0] += 1
-        cluster.call("start", 0, Program("", (str(tmp_path / "main"),), {}, "n1.1.log", 0, 0))
-        printed.append(cluster.finish(0)[0].split())
-    assert printed[0] == printed[1]
-    assert printed[0][0] == "4" and int(printed[0][1]) > 1000
+    lines, _ = run_twice(new_cluster, tmp_path, GO_PROGRAM, f"-buildmode={mode}", processors=4)
+    workers, rounds = map(int, lines[0].split())
+    assert workers == 4 and rounds > 1000
+
+
+@pytest.mark.slow
+@needs_go
+def test_go_reads_sockets_without_the_tracer_until_the_descriptor_changes(new_cluster, tmp_path):
+    lines, calls = run_twice(new_cluster, tmp_path, GO_READER, processors=1)
+    assert lines[0].startswith("2 <nil> 6162") and lines[1].startswith("-1 connection reset")
+    assert lines[2].startswith("8 <nil>") and calls < 5000
 
 
 @pytest.mark.slow
