@@ -38,8 +38,9 @@ from harness.ipc.seq_queue import SeqQueue
 from harness.lines.own_code import OwnCode
 from harness.record import assertions
 from harness.systems.container import containers, hostnames
+from harness.systems.find import located
 from harness.systems.incarnation import make_cluster
-from harness.systems.resolve import system_of
+from harness.systems.resolve import system_of, system_used
 from harness.systems.system import asks_leader, replaces_nodes
 from nemesis.faults import DISK_COUNTERS, KINDS, Parameter, beyond_disks, steps_as
 from nemesis.faults.disks import DiskCondition, DiskSteps
@@ -111,7 +112,12 @@ class VirtualBackend(WithLoad):
         self._tracer.answer = self._code.answer
         nodes = tuple((node.name, node.address) for node in self.cluster.nodes)
         events, trace = dict(self.system.log_events), self._inspection.trace
-        setup = Setup(self.plan.seed, str(self.directory), str(Path.cwd()), nodes, events, dict(os.environ), trace)
+        used = system_used(self.plan)  # a replay from elsewhere gives the clients their original directory
+        file = Path(used.name.partition(".py")[0] + ".py")
+        working_directory = Path.cwd() if located(file, used) == file.absolute() else used.directory
+        setup = Setup(
+            self.plan.seed, str(self.directory), str(working_directory), nodes, events, dict(os.environ), trace
+        )
         until_load = msgspec.structs.replace(self.plan.virtual, split_share=0.0, socket_buffer_bytes=0)
         roots = {name: container.root for name, container in in_images.items()}
         names = {node.name: hostnames(self.system, node) for node in self.cluster.nodes}

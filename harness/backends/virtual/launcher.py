@@ -29,15 +29,16 @@ _WITHOUT_RANDOM_ADDRESSES = (
     "import ctypes, os, sys; ctypes.CDLL(None).personality(0x40000); os.execv(sys.argv[1], sys.argv[1:])"
 )
 _LAUNCH = (
-    "import socket, sys; sys.path[:] = {places!r}; from harness.backends.virtual.tracer import launch_tracers; "
-    "launch_tracers(socket.socket(fileno=__import__('os').dup(0)), {packages!r})"
+    "import os, socket, sys, time; began_s = time.time(); sys.path[:] = {places!r}; "
+    "from harness.backends.virtual.tracer import launch_tracers; "
+    "launch_tracers(socket.socket(fileno=os.dup(0)), {packages!r}, began_s)"
 )
 _launchers: dict[tuple[int, str], tuple[subprocess.Popen[bytes], socket.socket]] = {}
 _lock = threading.Lock()
 
 
 def _launcher(packages: tuple[str, ...]) -> socket.socket:
-    places = [os.path.abspath(place) for place in sys.path if place]  # noqa: PTH100
+    places = [os.path.abspath(place) for place in sys.path if place and Path(place).exists()]  # noqa: PTH100
     preloaded = [name for name in packages if name != "antithesis"]  # it chooses its output file when it is imported
     code = _LAUNCH.format(places=places if str(ROOT) in places else [*places, str(ROOT)], packages=preloaded)
     key = (os.getpid(), code)

@@ -14,11 +14,14 @@ import resource
 import signal
 import socket
 import sys
+import time
 import traceback
 from contextlib import suppress
 from functools import partial
 from multiprocessing.connection import Connection
 from operator import attrgetter
+from pathlib import Path
+from types import ModuleType
 from typing import NoReturn
 
 from harness.backends.boxes.namespaces import die_with_parent, leave_the_machine, name_this_process
@@ -33,12 +36,17 @@ SHARERS_MAX = 64
 STACK_BYTES = 8 << 20
 
 
-def launch_tracers(requests: socket.socket, packages: list[str]) -> None:
+def launch_tracers(requests: socket.socket, packages: list[str], began_s: float) -> None:
     """Until the harness is gone. A request is three descriptors: for calls, for heartbeats, and for traced calls."""
     name_this_process("torture-launch")
     for name in (*PRELOADED, *packages):
         with suppress(Exception):  # the clients' process reports it
             importlib.import_module(name)
+    caches = [
+        Path(str(vars(module).get("__cached__"))) for module in sys.modules.values() if type(module) is ModuleType
+    ]
+    if any(cache.exists() and began_s - 0.05 <= cache.stat().st_mtime <= time.time() for cache in caches):
+        os.execv(sys.executable, sys.orig_argv)  # compiling a module leaves another heap than loading its bytecode
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     gc.collect()
     gc.freeze()

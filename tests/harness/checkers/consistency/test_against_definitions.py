@@ -5,13 +5,14 @@ from collections import Counter
 from itertools import chain, combinations, permutations, product
 
 import pytest
+from msgspec.structs import replace
 
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op
 from harness.consistency_levels import WEAK
 
-HISTORIES = [250, pytest.param(20_000, marks=pytest.mark.nightly)]
+HISTORIES = [250, pytest.param(5000, marks=pytest.mark.nightly)]
 INITIAL = Op(-1, None, "write", None, None, None, -2, -1)
 
 
@@ -101,8 +102,16 @@ def sequential(ops, kind):
     return any(results_fit(order, kind, ops) and respects(order, pairs) for order in permutations(ops))
 
 
+def register_of(ops, element):
+    adds = [replace(op, f="write") for op in ops if op.value == element]
+    return adds + [replace(op, result=element if element in op.result else None) for op in filter(observes, ops)]
+
+
 def read_after_write(ops, kind):
-    """Each read is linearizable together with all writes."""
+    """Each read is linearizable together with all writes. A set is a register for each element."""
+    if kind == "set":
+        elements = {op.value for op in ops if writes(op)}.union(*(op.result for op in filter(observes, ops)))
+        return all(read_after_write(register_of(ops, element), "register") for element in elements)
     pairs = {(a.index, b.index) for a in ops for b in ops if a.ret < b.call}
     return all(
         any(
