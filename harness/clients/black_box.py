@@ -39,7 +39,7 @@ AFTER_FAILURE_S = 0.02
 """Pause after an operation that did not succeed."""
 RECONNECT_S = 0.06
 """The same for a pinned client that has lost its connection."""
-ROAMING_BACKOFF_S = 0.3
+ROAMING_BACKOFF_S, SLOWEST_RETRY_S = 0.3, 0.1
 REFUSALS_PER_CONNECTION = 8
 """A pinned client reconnects after this many failures, in case its connection is to blame."""
 LONGEST_BACKOFF_S = 1.0
@@ -127,6 +127,8 @@ class BlackBoxClients:
         rate, read_share = plan.workload.rate, workload.delegate_reads() if self._pinned else 0.0
         self._interval_ns = 1e9 / (rate * (1 - read_share)) if rate > 0 else 0.0
         self._reader_rate = read_share and (rate * read_share / len(self.nodes) or READS_WITHOUT_RATE)
+        self._retry_s = min(SLOWEST_RETRY_S, 1.5 / rate) if rate > 0 else 0.0
+        """The retries of pinned clients must not turn a light load into a heavy one."""
         self._next_ns = 0
         """Due time of the next operation that no client has taken."""
         self.running = False
@@ -304,9 +306,13 @@ class BlackBoxClients:
         can retry slowly.
         """
         if client.role in ("pinned", "reader"):
-            usual_s = AFTER_FAILURE_S if client.connection is not None else RECONNECT_S
+            usual_s = max(AFTER_FAILURE_S if client.connection is not None else RECONNECT_S, self._retry_s)
             return usual_s + min(BACKOFF * failing_s, LONGEST_BACKOFF_S)
-        return min(AFTER_FAILURE_S + 2 * failing_s, ROAMING_BACKOFF_S) if self._asks_every_node else AFTER_FAILURE_S
+        return (
+            min(max(AFTER_FAILURE_S, self._retry_s) + 2 * failing_s, ROAMING_BACKOFF_S)
+            if self._asks_every_node
+            else AFTER_FAILURE_S
+        )
 
     def _wait_until_due(self, client: Client, draw: Draw, *, retry: bool) -> int:
         """Sleeps until the client's next operation is due, and returns that time."""

@@ -139,5 +139,6 @@ def _offer(plan: Plan, backend: Backend) -> Offer:
         names_leader=asks_leader(system),
         failover_ns=int(system.failover_s * SECOND),
         excluded=excluded_kinds(system),
+        processors=plan.virtual.processors,
         undoes=undoing_actions(system),
     )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Any
 
 import msgspec
 
@@ -21,9 +22,9 @@ DEGRADING = ("drop", "duplicate", "reorder", "throttle", "stutter", "hog", "star
 def lagging_minority(episode: Episode) -> None:
     """A minority misses what the stimulus causes, and perhaps earlier writes. It returns at the strike."""
     lead_ns = episode.beats(0.3, 1)
-    if episode.stimulus != STEADY and episode.chance(0.6):
+    if episode.stimulus != STEADY and episode.chance(0.7):
         lead_ns = 0
-    until = {"until": STRUCK} if episode.strike else {}
+    until: dict[str, Any] = {"until": STRUCK} if episode.strike else {}
     at_ns = max(0, episode.open_ns - episode.unit_ns) - lead_ns
     episode.take_away(group(episode.minority), UNTIL_CLOSED, at_ns=at_ns, **until)
     if lead_ns:
@@ -33,10 +34,14 @@ def lagging_minority(episode: Episode) -> None:
 def isolated_leader(episode: Episode) -> None:
     """The leader is on the small side of a partition. Usually it does not know yet when the stimulus begins."""
     side = [LEADER, *episode.minority[1:]] if episode.chance(0.5) else [LEADER]
-    lead_ns = episode.beats(0.005, 0.3) if episode.chance(0.75) else episode.span(1, 1.5)
-    shape = episode.choose("shape around the leader", {"isolate": 3.0, "deaf": 2.0, "mute": 1.0})
-    one_way: Parameters = {"shape": shape} if shape == "isolate" else {"shape": "one_way", "direction": shape}
-    episode.replace(group(side), episode.beats(0.3, 1), "partition", at_ns=-lead_ns, shape=one_way)
+    way = episode.choose("shape around the leader", {"isolate": 3.0, "deaf": 2.5, "mute": 1.0})
+    shape: Parameters = {"shape": way} if way == "isolate" else {"shape": "one_way", "direction": way}
+    if way != "deaf" and episode.chance(0.25):  # it has been replaced already
+        episode.take_away(group(side), UNTIL_CLOSED, "partition", shape, at_ns=-episode.span(1, 1.3))
+    elif way == "deaf":  # it may never be replaced, since the others still hear it
+        episode.take_away(group(side), episode.span(0.3, 1), "partition", shape, at_ns=-episode.instant())
+    else:
+        episode.replace(group(side), episode.beats(0.3, 1), "partition", at_ns=-episode.instant(), shape=shape)
 
 
 def cut_links(episode: Episode) -> None:
@@ -59,7 +64,7 @@ def slow_links(episode: Episode) -> None:
 
 def late_links(episode: Episode) -> None:
     """The messages to or from one node take about as long as a timeout, so they arrive in a later round."""
-    node, lead_ns = episode.node(), episode.beats(0.005, 0.5)
+    node, lead_ns = episode.node(), episode.instant() if episode.chance(0.5) else episode.beats(0.1, 1)
     way = episode.pick(("in", "in", "out"))
     for peer in [one for one in episode.nodes if one != node] if episode.chance(0.5) else [""]:
         late: Parameters = {"delay_ns": min(episode.span(0.15, 1.5), LONGEST_NS), "way": way, "peer": peer}

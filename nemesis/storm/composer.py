@@ -21,7 +21,7 @@ NEVER_STRUCK = 4.0
 UNDOING_NOTHING = 0.1
 """Factor for an action that undoes another, when there is nothing to undo."""
 SECOND_BACKGROUND = 0.3
-WITH_LINES = 6.0
+WITH_LINES = 5.0
 """Factor for stalls if the program's source lines are known."""
 
 
@@ -92,7 +92,8 @@ def _cheapness(episode: Episode, stimulus: str) -> float:
 
 
 def _knows_lines(episode: Episode) -> bool:
-    return episode.knowledge.count(LINES_KNOWN) > 0
+    """With one processor, runtimes such as Go's run nothing else while a thread is stalled."""
+    return episode.knowledge.count(LINES_KNOWN) > 0 and episode.offer.processors > 1
 
 
 def _choose_strike(episode: Episode) -> str:
@@ -101,10 +102,10 @@ def _choose_strike(episode: Episode) -> str:
         for kind, weight in episode.kinds.items()
     }
     if STALL in weights and _knows_lines(episode):
-        weights[STALL] *= WITH_LINES * (3 if episode.stimulus == STEADY else 1)
+        weights[STALL] *= WITH_LINES * (5 if episode.stimulus == STEADY else 1)
     if "power" in weights:
         weights["power"] *= _urgency(episode, episode.stimulus)
-    kind = episode.choose(f"kind in {episode.stimulus}", weights)
+    kind = episode.choose(f"kind in {episode.stimulus}{', with lines' * _knows_lines(episode)}", weights)
     episode.knowledge.note(f"strike: {kind}")
     return kind
 

@@ -53,6 +53,7 @@ class Offer(msgspec.Struct, frozen=True):
     """(node, name) of each process of the nodes that have several."""
     undoes: dict[str, str] = {}
     """Action -> the action that it undoes."""
+    processors: int = 1
 
 
 class Episode:
@@ -93,6 +94,8 @@ class Episode:
         """How long triggers are still awaited after the last fault has ended."""
         self.strike = ""
         """The kind of the strike; empty if there is none."""
+        self.strike_label = ""
+        """How the memory counts it, if not by its kind."""
         self.struck: list[str] = []
         """The nodes that are struck, where that is known in advance."""
 
@@ -211,8 +214,9 @@ class Episode:
         self.add("surge", target, 100 * MILLISECOND, params={"clients": clients, "per_second": 25 * clients})
 
     def burst(self, length_ns: int, **when: Any) -> None:
-        """Every node gets reads and writes, so that a short window holds some although the usual load is light."""
-        self.add("surge", "all", length_ns, params={"clients": 2, "per_second": 30, "reads": 0.5}, **when)
+        """Every node gets reads and writes, so that a short window holds some although the usual load is light. Most requests
+        come from a fresh client, because the earlier ones may be blocked."""
+        self.add("surge", "all", length_ns, params={"clients": 8, "per_second": 30, "reads": 0.5}, **when)
 
     def link(self, kind: str, source: str, target: str, length_ns: int, at_ns: int = 0, **params: Parameter) -> None:
         """A fault on the messages from one node to another, or with ``way="both"`` between them."""

@@ -40,8 +40,8 @@ def go_on_without_it(episode: Episode) -> None:
     """The struck node stays away until the others serve again. They may restart first, and keep only what is on their disks."""
     kind = episode.strike if episode.strike in OUTAGES else episode.kind("partition") or episode.kind(*OUTAGES)
     episode.do_without("it", episode.beats(0.1, 1), kind, on=STRUCK)
-    if episode.chance(0.8 if episode.lagging else 0.4):
-        episode.crash(_others(episode), episode.beats(0.005, 0.05), on=STRUCK)
+    if episode.chance(0.9 if episode.lagging else 0.4):
+        episode.crash(_others(episode), episode.beats(0.05, 0.8), on=STRUCK)
 
 
 def strike_again(episode: Episode, node: str) -> None:
@@ -78,7 +78,7 @@ FOLLOW_UPS = {
     NOTHING: FollowUp(None, {CRASH: 2.0, OUTAGE: 3.0, ERROR: 1.0, STALL: 2.0, DISTURBANCE: 3.0}),
     RESTART: FollowUp(restart_it, {OUTAGE: 0.5, ERROR: 4.0, STALL: 5.0, DISTURBANCE: 1.0}, CRASHES),
     RELY: FollowUp(rely_on_it, {CRASH: 4.0, OUTAGE: 0.5, ERROR: 1.5, STALL: 0.2, DISTURBANCE: 0.5}, OUTAGES, 3, 30.0),
-    ABANDON: FollowUp(go_on_without_it, {CRASH: 2.0, OUTAGE: 4.0, STALL: 0.5, DISTURBANCE: 2.0}, OUTAGES, 2, 6.0),
+    ABANDON: FollowUp(go_on_without_it, {CRASH: 2.0, OUTAGE: 4.0, STALL: 0.5, DISTURBANCE: 2.0}, OUTAGES, 2, 10.0),
     AGAIN: FollowUp(None, {CRASH: 1.5, OUTAGE: 0.3, ERROR: 0.7}, CRASHES),
     RELY_LATER: FollowUp(None, {CRASH: 1.5, OUTAGE: 0.7, ERROR: 1.0, DISTURBANCE: 0.5}, CRASHES, 3),
 }

@@ -26,12 +26,13 @@ from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.port import World
 from nemesis.scheduler import Record
+from nemesis.sites import CODE
 from nemesis.storm import follow_ups
 from nemesis.storm.composer import compose, single
 from nemesis.storm.episode import CRASHES, FOLLOW_UP, OUTAGES, STRIKE, Episode, Offer
 from nemesis.storm.live_plan import SOON_NS, LivePlan
 from nemesis.storm.memory import LEADING, STEADY, SUBJECT, SUCCESSOR, Knowledge, Memory
-from nemesis.storm.stimuli import ACTION, ELECTION
+from nemesis.storm.stimuli import ACTION, CHURN, ELECTION
 from nemesis.storm.strikes import aftermath
 from nemesis.storm.survey import Survey
 from nemesis.triggers import FAILOVER, FAULT, SERVED, event_of
@@ -61,6 +62,8 @@ WEIGHTS = {
 OTHER_WEIGHT = 0.12
 IDLE_NS = 30 * MILLISECOND
 """Simulating this much idle time costs about as much as one operation."""
+RESTART_COST = 40
+"""In operations."""
 EXTRA_EPISODES = 8
 TRIES = 3
 """Attempts to make a requested kind take effect, or to undo an action."""
@@ -78,6 +81,7 @@ class _Running:
     indexes: list[int] = field(default_factory=list)
     struck: int | None = None
     """The node that was struck first."""
+    restarts: int = 0
     active_ns: int = 0
     """When a fault other than a background was last seen active or due."""
 
@@ -146,16 +150,24 @@ class StormScheduler(LivePlan):
         super().heal_all(broken)
 
     def _begin(self, index: int, now_ns: int, it: int | None) -> None:
-        fault, running = self.plan.faults[index], self._running
-        if fault.name == STRIKE and running is not None and running.struck is None:
-            running.struck = next(iter(self._targets(index, it)[0]), it) if fault.target != "all" or it is None else it
-        if (
-            fault.name in (STRIKE, FOLLOW_UP)
-            and fault.trigger
-            and not (site := event_of(fault.trigger)).startswith(FAULT)
-        ):
-            self._knowledge.add(Memory(strikes={site: {fault.kind: 1}}))
+        if (running := self._running) is not None:
+            self._note_begin(running, index, it)
         super()._begin(index, now_ns, it)
+
+    def _note_begin(self, running: _Running, index: int, it: int | None) -> None:
+        fault, site = self.plan.faults[index], event_of(self.plan.faults[index].trigger)
+        targets = self._targets(index, it)[0]
+        running.restarts += len(targets) * (fault.kind in CRASHES)
+        if fault.name == STRIKE and running.struck is None:
+            running.struck = it if it in targets or not targets else targets[0]
+        if fault.name in (STRIKE, FOLLOW_UP) and site and not site.startswith(FAULT):
+            label = running.episode.strike_label if site.startswith(CODE) else fault.kind
+            self._knowledge.add(Memory(strikes={site: {label: 1}}))
+        elif (
+            fault.name == FOLLOW_UP and fault.kind in CRASHES and it is not None
+        ):  # further stalls would only delay its recovery
+            stalls = (one for one in self.waiting() if self.plan.faults[one].name == STRIKE)
+            self.cut_off(one for one in sorted(stalls) if f"agent {self._names[it]} " in str(self._fault(one).trigger))
 
     def _end(self, index: int) -> None:
         active = self._active.get(index)
@@ -287,9 +299,10 @@ class StormScheduler(LivePlan):
         self._survey.begin(episode.context, lines=episode.context == episode.stimulus)
         yield lambda: running.struck is not None or self._settled(running)
         names, first = self.names_at(running.from_ns), running.indexes[:1]
-        plain = episode.label == ELECTION and first[0] in self.waited_ns
+        replaced = episode.context in (ELECTION, CHURN) and first[0] in self.waited_ns
+        plain = replaced and episode.label == ELECTION
         self._survey.end(self._roles(names, episode.subject), election=plain)
-        self._knowledge.add(Memory(failovers_ns=[self.waited_ns[first[0]]] if plain else []))
+        self._knowledge.add(Memory(failovers_ns=[self.waited_ns[first[0]]] if replaced else []))
         episode.part = FOLLOW_UP
         if running.struck is not None:
             node = _alias(names, self._names[running.struck])
@@ -306,7 +319,12 @@ class StormScheduler(LivePlan):
                 self._extend(running)
                 yield lambda: self._settled(running)
                 yield from self._finish(running)
-        cost = self._client_totals().get("invoke", invoked) - invoked + (self._now_ns - running.from_ns) // IDLE_NS
+        cost = (
+            self._client_totals().get("invoke", invoked)
+            - invoked
+            + (self._now_ns - running.from_ns) // IDLE_NS
+            + running.restarts * RESTART_COST
+        )
         self._knowledge.add(Memory(episodes=1, tried={f"cost: {episode.stimulus}": cost}))
 
     def _wake_at(self, time_ns: int) -> bool:

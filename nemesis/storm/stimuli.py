@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Any
 
 import msgspec
 
@@ -14,7 +15,7 @@ from nemesis.storm.episode import CRASHES, LONGEST_SURGE_NS, OUTAGES, STRUCK, UN
 from nemesis.storm.memory import STEADY, SURGE
 from nemesis.triggers import ordinal
 
-ELECTION, ACTION, LONG_OUTAGE = "election", "action", "long outage"
+ELECTION, CHURN, ACTION, LONG_OUTAGE = "election", "leader churn", "action", "long outage"
 
 
 def steady_load(episode: Episode) -> None:
@@ -46,7 +47,8 @@ def election(episode: Episode) -> None:
 
 def leader_churn(episode: Episode) -> None:
     """Each new leader is cut off within its first few round trips, and its predecessor returns. Logs diverge over several
-    terms. A known latency lets the cuts fall between the steps of the protocol."""
+    terms, and the voters may restart after each. A known latency lets the cuts fall between the steps of the
+    protocol."""
     event, unit_ns = episode.election(), episode.unit_ns
     episode.subject, episode.window_ns = LEADER, 3 * unit_ns
     if event is None:
@@ -60,10 +62,13 @@ def leader_churn(episode: Episode) -> None:
     episode.take_away(LEADER, 3 * unit_ns, kind, until=event)
     if episode.chance(0.8):
         episode.pile_up(LEADER)
-    at_once = episode.chance(0.8)
+    at_once, voters_restart = episode.chance(0.8), episode.chance(0.4)
     for number in range(1, between(episode.draw, 3, 5)):
         after_ns = 0 if at_once else int(hop_ns * (1 + 6 * episode.draw())) or episode.instant()
-        episode.take_away("it", 3 * unit_ns, kind, until=event, on=f"{ordinal(number)} {event}", after_ns=after_ns)
+        when: dict[str, Any] = {"on": f"{ordinal(number)} {event}", "after_ns": after_ns}
+        episode.take_away("it", 3 * unit_ns, kind, until=event, **when)
+        if voters_restart:
+            episode.crash("others", episode.beats(0.005, 0.1), **when)
         at_once = episode.chance(0.1 if at_once else 0.6)
 
 
@@ -124,8 +129,7 @@ def action(episode: Episode, name: str) -> None:
     """An operator acts on the subject. Another action may overlap it, on a node of its own."""
     episode.add("action", episode.subject, episode.beats(0.6, 1.2), params={"name": name})
     episode.window_ns = episode.patience_ns = episode.beat_ns // 8
-    if episode.chance(0.7):
-        episode.burst(episode.beat_ns, at_ns=-episode.beat_ns // 8)
+    episode.burst(episode.beats(0.4, 0.8), at_ns=episode.beats(0.005, 0.05))
     if episode.chance(0.25):
         episode.add("action", episode.pick(episode.nodes), episode.beats(0.6, 1.2), at_ns=episode.beats(0.003, 0.5))
 
@@ -154,8 +158,8 @@ class Stimulus(msgspec.Struct, frozen=True):
 STIMULI = {
     STEADY: Stimulus(steady_load, 3.0, nodes=1, alone=0.02),
     SURGE: Stimulus(surge, 1.5, ("surge",), nodes=1, alone=0.02),
-    ELECTION: Stimulus(election, 4.0, OUTAGES, alone=0.3),
-    "leader churn": Stimulus(leader_churn, 1.5, OUTAGES, alone=0.8, takes_minority=True),
+    ELECTION: Stimulus(election, 3.5, OUTAGES, alone=0.25),
+    CHURN: Stimulus(leader_churn, 2.4, OUTAGES, alone=0.8, takes_minority=True),
     "split": Stimulus(split, 0.8, ("partition",), alone=0.5, takes_minority=True),
     "restart": Stimulus(restart, 0.8, CRASHES, nodes=1),
     "blackout": Stimulus(blackout, 0.5, CRASHES, alone=0.4),

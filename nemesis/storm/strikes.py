@@ -7,29 +7,32 @@ ten thousand appends. Untried pairs of a site and a kind come first, and sites t
 from __future__ import annotations
 
 import math
+from bisect import bisect_left, insort
 from collections.abc import Mapping
 from typing import Any
 
 from nemesis.aliases import LEADER
-from nemesis.draws import sample, weighted
+from nemesis.draws import below, weighted
 from nemesis.faults import KINDS, KINDS_ON_PROCESS
 from nemesis.sites import CODE, LOG
-from nemesis.storm.episode import CRASHES, OUTAGES, STRUCK, Episode
+from nemesis.storm.episode import CRASHES, FOLLOW_UP, OUTAGES, STRUCK, Episode
 from nemesis.storm.memory import LEADING, OTHER, STEADY, SUBJECT, SUCCESSOR, SURGE
 from nemesis.storm.parameters import log_uniform
-from nemesis.triggers import SAID, ordinal
+from nemesis.triggers import FAULT, SAID, event_of, ordinal
 
-STALL = "stall"
+STALL, STALL_AND_CRASH = "stall", "stall and crash"
 CRASH, OUTAGE, ERROR, DISTURBANCE = "crash", "outage", "I/O error", "disturbance"
 """The classes of strike, with ``STALL``."""
 ERRORS = ("io_error", "sync_error", "disk_full")
 AFFINITY = {CRASH: (3.0, 1.0), ERROR: (3.0, 0.3), OUTAGE: (0.5, 1.0), STALL: (1.0, 1.0), DISTURBANCE: (0.5, 1.0)}
 """Class of strike -> the weight of a file site and of a log site."""
-UNTRIED, DECLARED, USUAL, FREQUENT = 12.0, 8.0, 0.1, 0.3
-"""Factors for a site that this kind has never struck; one that the system file names or that marks a new leader; one that
-needs no fault, in an episode that has some; and a line that is printed all the time."""
+UNTRIED, USUAL, FREQUENT = 12.0, 0.1, 0.3
+"""Factors for a site that this kind has never struck; one that needs no fault, in an episode that has some; and a line that is
+printed all the time."""
+LANDMARKS = 0.4
+"""The share of strikes that go to the system's ``log_events`` or to the sign of a new leader, if the context reaches one."""
 LATEST_OCCURRENCE = 30
-LINES_SAMPLED = 200
+LINES_SAMPLED = 12
 LINES_BEFORE_CRASH, LINES_ALONE = 4, 12
 """Stalls in one episode: on each node that then crashes, or in all. Most lines are harmless, and a stall costs little."""
 
@@ -49,38 +52,15 @@ def aftermath(kind: str) -> str:
 
 def trigger_for(episode: Episode, kind: str, context: str, node: str = "") -> str | None:
     """A trigger at a file or log site of that context, on ``node`` or on one that tends to reach it; None if none is known."""
-    knowledge, memory = episode.knowledge, episode.knowledge.known
-    known = memory.sites.get(context, {})
-    sites: dict[str, Roles] = {site: roles for site, roles in known.items() if not site.startswith(CODE)}
-    if node:
-        sites = {site: roles for site, roles in sites.items() if SUBJECT in roles}
-    if sites:
-        sites |= {moment: {OTHER: (1, 12), LEADING: (1, 12)} for moment in episode.offer.moments}
-    usual = set() if context in (STEADY, SURGE) else {*memory.sites.get(STEADY, ()), *memory.sites.get(SURGE, ())}
-    marks = episode.election_events()
-    file_weight, log_weight = AFFINITY[class_of(kind)]
-
-    def weight(site: str) -> float:
-        value = log_weight if site.startswith((LOG, SAID)) else file_weight
-        value *= knowledge.reach(context, site) if site in known else 1.0
-        value *= DECLARED if site.startswith(SAID) or site in marks else 1.0
-        value *= USUAL if site in usual else 1.0
-        value *= (
-            FREQUENT
-            if site.startswith(LOG) and any(times > 5 * nodes for nodes, times in sites[site].values())
-            else 1.0
-        )
-        value *= 1.0 if kind in memory.strikes.get(site, ()) else UNTRIED
-        return value / (
-            1
-            + knowledge.count(f"{kind} in {context}: {site}")
-            + knowledge.count(f"missed in {episode.stimulus}: {site}")
-        )
-
+    known = episode.knowledge.known.sites.get(context, {})
+    sites: dict[str, Roles] = {
+        site: roles for site, roles in known.items() if not site.startswith(CODE) and (not node or SUBJECT in roles)
+    }
     if not sites:
         return None
-    site = weighted(episode.draw, {site: weight(site) for site in sites})
-    knowledge.note(f"{kind} in {context}: {site}")
+    sites |= {moment: {OTHER: (1, 12), LEADING: (1, 12)} for moment in episode.offer.moments}
+    site = weighted(episode.draw, _weights(episode, kind, context, sites))
+    episode.knowledge.note(f"{kind} in {context}: {site}")
     roles = sites[site]
     role = SUBJECT if node and SUBJECT in roles else weighted(episode.draw, {role: roles[role][0] for role in roles})
     nodes, times = roles[role]
@@ -89,45 +69,84 @@ def trigger_for(episode: Episode, kind: str, context: str, node: str = "") -> st
     return " ".join([*([ordinal(nth)] if nth > 1 else []), *(["agent", node] if node else []), site])
 
 
+def _weights(episode: Episode, kind: str, context: str, sites: Mapping[str, Roles]) -> dict[str, float]:
+    knowledge, memory = episode.knowledge, episode.knowledge.known
+    usual = set() if context in (STEADY, SURGE) else {*memory.sites.get(STEADY, ()), *memory.sites.get(SURGE, ())}
+    reach = {site: knowledge.reach(context, site) if site in memory.sites[context] else 1.0 for site in sites}
+    named = {*episode.election_events(), *(site for site in sites if site.startswith(SAID))} - usual
+    if (landmarks := [site for site in sites if site in named and reach[site] > 0.5]) and episode.chance(LANDMARKS):
+        return dict.fromkeys(landmarks, 1.0)
+    file_weight, log_weight = AFFINITY[class_of(kind)]
+    weights = {}
+    for site, roles in sites.items():
+        is_log = site.startswith((LOG, SAID))
+        weight = reach[site] * (log_weight if is_log else file_weight) * (USUAL if site in usual else 1.0)
+        weight *= FREQUENT if is_log and any(times > 5 * nodes for nodes, times in roles.values()) else 1.0
+        weight *= 1.0 if kind in memory.strikes.get(site, ()) else UNTRIED
+        tries = knowledge.count(f"{kind} in {context}: {site}") + knowledge.count(
+            f"missed in {episode.stimulus}: {site}"
+        )
+        weights[site] = weight / (1 + tries)
+    return weights
+
+
 def _node_in(episode: Episode, role: str, roles: Roles) -> str:
     """Empty if nobody can say in advance which node will reach the site."""
+    if SUCCESSOR in roles and role != SUBJECT:
+        return ""
     if role in (SUBJECT, LEADING):
         return episode.subject if role == SUBJECT else LEADER
     bystanders = [node for node in episode.witnesses or episode.followers if node != episode.subject]
-    return "" if role == SUCCESSOR or not bystanders or not roles.keys() & {SUBJECT, LEADING} else bystanders[0]
-
-
-def _lines(episode: Episode, count: int, role: str) -> list[str]:
-    """Source lines that a node in that role reaches, those first at which no thread has been stalled."""
-    memory = episode.knowledge.known
-    context, missed = episode.stimulus if episode.chance(0.7) else STEADY, f"missed in {episode.stimulus}"
-    for sites in (memory.sites.get(context, {}), memory.sites.get(STEADY, {})):
-        if lines := [site for site, roles in sites.items() if role in roles and site.startswith(CODE)]:
-            drawn = sample(episode.draw, lines, LINES_SAMPLED)
-
-            def tries(site: str) -> int:
-                return memory.strikes.get(site, {}).get(STALL, 0) + episode.knowledge.count(f"{missed}: {site}")
-
-            return sorted(drawn, key=tries)[:count]
-    return []
+    return bystanders[0] if bystanders and roles.keys() & {SUBJECT, LEADING} else ""
 
 
 def stall_at_lines(episode: Episode, before_crash: bool) -> bool:
     """Returns False if no lines are known."""
-    nodes = episode.nodes if episode.chance(0.7) else [episode.subject or episode.node()]
+    episode.strike_label = STALL_AND_CRASH if before_crash else STALL
+    groups = (episode.followers, episode.followers, episode.nodes, [episode.subject or episode.node()])
+    nodes = episode.pick([group for group in groups if group and (not episode.subject or episode.subject in group)])
+    steady = episode.stimulus == STEADY
     for node in nodes:
-        role = (
-            SUBJECT if node == episode.subject else LEADING if node == LEADER and episode.offer.names_leader else OTHER
-        )
+        leads = node == LEADER and episode.offer.names_leader
+        role = SUBJECT if node == episode.subject else LEADING if leads else OTHER
+        # Work must be under way already. A stalled leader leaves the followers without any, so theirs comes first.
+        at_ns = episode.open_ns + steady * episode.beat_ns * (2 if leads and len(nodes) > 1 else 1) // 3
         for line in _lines(episode, LINES_BEFORE_CRASH if before_crash else LINES_ALONE // len(nodes) or 1, role):
-            # A stalled leader leaves the followers without work, so theirs comes first.
-            wait_ns = episode.beat_ns // 4 if node == LEADER and len(nodes) > 1 and episode.stimulus == STEADY else 0
+            until: dict[str, Any] = {"until": f"agent {node} {FAULT}{FOLLOW_UP}"} if before_crash else {}
             length_ns = episode.beat_ns if before_crash else episode.beats(0.02, 1)
-            episode.add(STALL, "it", length_ns, on=f"agent {node} {line}", at_ns=episode.open_ns + wait_ns)
+            episode.add(STALL, "it", length_ns, on=f"agent {node} {line}", at_ns=at_ns, **until)
             episode.struck += [] if node in episode.struck else [node]
     if episode.struck:
-        episode.burst(episode.beat_ns, at_ns=episode.open_ns)
+        episode.burst(episode.beats(0.6, 0.9), at_ns=episode.open_ns)
     return bool(episode.struck)
+
+
+def _lines(episode: Episode, count: int, role: str) -> list[str]:
+    """Source lines that a node in that role reaches. They are remembered in the order in which they first ran, and neighbours
+    have much the same effect, so each is chosen far from those that have been tried."""
+    memory, count_of = episode.knowledge.known, episode.knowledge.count
+    for context in (episode.stimulus if episode.chance(0.7) else STEADY, STEADY):
+        lines = [
+            site for site, roles in memory.sites.get(context, {}).items() if role in roles and site.startswith(CODE)
+        ]
+        if lines:
+            break
+    tried = [
+        place
+        for place, line in enumerate(lines)
+        if episode.strike_label in memory.strikes.get(line, ()) or count_of(f"missed in {episode.stimulus}: {line}") > 1
+    ]
+    tried, chosen = [-len(lines), *tried, 2 * len(lines)], []
+
+    def distance(place: int) -> int:
+        after = bisect_left(tried, place)
+        return min(tried[after] - place, place - tried[after - 1])
+
+    for _ in range(min(count, len(lines))):
+        place = max((below(episode.draw, len(lines)) for _ in range(LINES_SAMPLED)), key=distance)
+        insort(tried, place)
+        chosen.append(lines[place])
+    return list(dict.fromkeys(chosen))
 
 
 def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
@@ -142,7 +161,8 @@ def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
     if trigger is None and kind == STALL:  # it needs a thread, which only an event has
         trigger = episode.pick(episode.offer.moments) if episode.offer.moments else None
     target = "it" if trigger else episode.subject if episode.subject and episode.chance(0.6) else episode.node()
-    if kind != STALL and episode.followers:
+    at_new_leader = event_of(trigger) in episode.election_events()
+    if kind != STALL and episode.followers and not (at_new_leader and brief):
         targets = {
             name: weight for name, weight in _TARGETS[class_of(kind)].items() if not brief or name in ("here", LEADER)
         }
@@ -159,10 +179,9 @@ def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
         node, when["process"] = episode.pick(episode.offer.processes)
         everywhere = sum(name == when["process"] for _, name in episode.offer.processes) == len(episode.nodes)
         target = target if everywhere else f"agent:{node}"
-    if kind == "partition" and episode.chance(0.85):
-        episode.take_away(target, _length(episode, kind, brief), kind, **when)
-    else:
-        episode.add(kind, target, _length(episode, kind, brief), **when)
+    if kind == "partition" and (brief or episode.chance(0.9)):
+        when["params"] = {"shape": episode.pick(("isolate", "isolate", "one_way"))}
+    episode.add(kind, target, _length(episode, kind, brief), **when)
     if class_of(kind) in (ERROR, STALL, DISTURBANCE) and at_site and episode.chance(0.8):
         episode.burst(episode.beats(0.4, 0.8), on=STRUCK)
 
