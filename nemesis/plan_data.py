@@ -227,7 +227,7 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     longer than a segment are split more often.
     """
     socket_buffer_bytes: int = 0
-    """The size of the nodes' TCP buffers once the load has begun, unless a program sets it. 0: large buffers."""
+    """The initial size of the nodes' TCP buffers once the load has begun, unless a program sets it. 0: large buffers."""
     processors: int = 1
     """How many processors each node sees, at most 64. Threads still run one at a time, but runtimes such as Go
     and tokio start a worker for each processor, so their races can happen.

@@ -34,9 +34,6 @@ class Etcd(System):
     isolated = True
     missing = "apt install etcd-server"
     recovery_s = 12.0
-    whole_messages = (
-        True  # with tiny socket buffers, the probes that a leader repeats for a lagging member saturate the link
-    )
     agreement: ClassVar[dict[str, str]] = {"leader of term": r"elected leader (?P<value>\w+) at term (?P<key>\d+)"}
     never_decreases_until_restart: ClassVar[dict[str, str]] = {"term": r"became \w+ at term (?P<value>\d+)"}
     version_command = ("etcd", "--version")

@@ -76,7 +76,7 @@ class TcpSocket(InetSocket):
         self._unsent: deque[tuple[int, Segment]] = deque()
         self._unread: deque[Segment] = deque()
         """Arrived, and waiting for room in the receive buffer or for accept."""
-        self._in_flight_bytes = self._delivered_bytes = self._backlog = 0
+        self._in_flight_bytes = self._delivered_bytes = self._doublings = self._backlog = 0
         self._window_bytes, self._capacity_bytes, self._low_water_bytes = WINDOW_BYTES, RECEIVE_BUFFER_BYTES, 0
         self._last_arrival_ns = 0
         """When the latest of its segments reaches the other machine."""
@@ -98,7 +98,7 @@ class TcpSocket(InetSocket):
 
     def option_changed(self, key: Key | None = None) -> None:
         if key in (None, SEND_BUFFER, RECEIVE_BUFFER):
-            planned = self.network.buffer_bytes if self.machine.number >= 0 else 0
+            planned = min(self.network.buffer_bytes << self._doublings, WINDOW_BYTES) if self.machine.number >= 0 else 0
             self._window_bytes = self.options.buffer_bytes(SEND_BUFFER, planned or WINDOW_BYTES)
             capacity = self.options.buffer_bytes(RECEIVE_BUFFER, planned or WINDOW_BYTES) // 2
             before, self._capacity_bytes = self._capacity_bytes, min(capacity, RECEIVE_BUFFER_BYTES)
@@ -264,11 +264,19 @@ class TcpSocket(InetSocket):
             machine.scheduler.report(machine.number, "sent")
             if self._in_flight_bytes >= self._window_bytes and self.state == OPEN:
                 self._plug(thread, fd)
+                self._grow_buffers()
                 if limit_ms := self.option(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT):
                     machine.scheduler.at(
                         self.last_sent_ns + limit_ms * 10**6, self._check_progress, self._delivered_bytes
                     )
         return len(part)
+
+    def _grow_buffers(self) -> None:
+        """Like Linux's autotuning. Buffers that stayed small would cap the bandwidth, and a follower might never catch up."""
+        for end in (self, self.peer):
+            if end is not None and 0 < self.network.buffer_bytes << end._doublings < WINDOW_BYTES:
+                end._doublings += 1
+                end.option_changed(SEND_BUFFER)
 
     def _check_progress(self, delivered_before: int) -> None:
         """TCP_USER_TIMEOUT also ends a connection whose peer has stopped reading."""

@@ -88,6 +88,16 @@ def test_small_buffers_make_writes_short_and_lose_nothing(new_cluster):
     assert cluster.finish(1) == ["4096", "100400"]
 
 
+def test_small_buffers_do_not_cap_the_bandwidth(new_cluster):
+    cluster = new_cluster(socket_buffer_bytes=4096)
+    cluster.call("network.links.add", [LinkRule(0, "delay", 1, 0, {"delay_ns": SECOND // 10, "jitter_ns": 0})])
+    cluster.start(1, "execute", CONNECT, "peer.sendall(bytes(2_000_000))")
+    (virtual_s,) = cluster.run(
+        0, "execute", LISTEN, "peer.recv(2_000_000, socket.MSG_WAITALL); print(time.monotonic() - 1000)"
+    )
+    assert float(virtual_s) < 3  # 4,096 bytes in each round would take 49 s
+
+
 @pytest.mark.parametrize(("partition_s", "outcome"), [(0, "0 30"), (4, "0 30"), (99, "110 11")])
 def test_keepalive_ends_a_connection_only_if_every_probe_is_lost(cluster, partition_s, outcome):
     options = "for name, value in ((4, 5), (5, 2), (6, 3)): peer.setsockopt(6, name, value)"  # idle, interval, count
