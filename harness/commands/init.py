@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import click
 import msgspec
 
+from harness.commands.control_characters import one_line
 from harness.commands.options import emit, json_option
 from harness.errors import UserError
 from harness.systems.image import Image
@@ -67,7 +68,7 @@ def command(file: Path, compose: Path | None, client: str | None, as_json: bool)
         from harness.systems.compose import Compose
 
         translated = Compose(compose, file.parent)
-        notes = [_printable(f"{', '.join(who)}: {text}" if who else text) for text, who in translated.notes.items()]
+        notes = [one_line(f"{', '.join(who)}: {text}" if who else text) for text, who in translated.notes.items()]
         nodes, clients = "\n".join(_from_compose(translated, notes)), PYTHON_CLIENT
     source, texts = file, {}
     if client is not None:
@@ -101,10 +102,6 @@ def command(file: Path, compose: Path | None, client: str | None, as_json: bool)
 
 def _example(name: str) -> str:
     return resources.files("harness.examples").joinpath(name).read_text("utf-8")
-
-
-def _printable(text: str) -> str:
-    return "".join(letter if letter.isprintable() else " " for letter in text)
 
 
 def _write(texts: dict[Path, str]) -> None:

@@ -100,7 +100,7 @@ def _fetched(name: str, folder: Path, cache: Path) -> Unpacked:
             return known
         with _incoming() as incoming:
             try:
-                fetch.save(tool, name, folder, incoming / "image.tar", pull=not version)
+                fetch.save(tool, name, folder, incoming / "image.tar")
             except ImageError as error:
                 failures.append(f"\n  {error}")
                 continue

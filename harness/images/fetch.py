@@ -33,21 +33,16 @@ def version(tool: str, name: str, folder: Path) -> str:
     return hashlib.sha256(answer).hexdigest() if answer else ""
 
 
-def save(tool: str, name: str, folder: Path, archive: Path, *, pull: bool) -> None:
+def save(tool: str, name: str, folder: Path, archive: Path) -> None:
     """Write the image to ``archive``. Raises ImageError with the tool's message."""
     print(f"note: fetching the image {name} with {tool}", file=sys.stderr)
     if tool == "skopeo":
         _run([tool, "copy", _source(name), f"docker-archive:{archive}"], folder, FETCH_S)
         return
     try:
-        if pull:
-            _run([tool, "pull", name], folder, FETCH_S)
-    except ImageError as error:
-        try:  # an image that was built locally cannot be pulled
-            _run([tool, "save", "-o", str(archive), name], folder, FETCH_S)
-        except ImageError:
-            raise error from None
-    else:
+        _run([tool, "save", "-o", str(archive), name], folder, FETCH_S)
+    except ImageError:
+        _run([tool, "pull", name], folder, FETCH_S)
         _run([tool, "save", "-o", str(archive), name], folder, FETCH_S)
 
 

@@ -188,11 +188,14 @@ def test_a_name_is_fetched_once_by_the_first_tool_that_works(tmp_path, tools):
     tools("docker", "echo no daemon >&2; exit 1")
     with pytest.raises(ImageError, match=r"docker pull.*no daemon"):
         obtain("kv:1", tmp_path)
-    tools("podman", f'case $1 in image) /bin/cat pulled;; pull) echo id > pulled;; save) /bin/cp {saved} "$3";; esac')
+    tools(
+        "podman",
+        f'case $1 in image) /bin/cat pulled;; pull) echo id > pulled;; save) [ -f pulled ] && /bin/cp {saved} "$3";; esac',
+    )
     for _ in range(2):
         image_cache._fetched.cache_clear()
         assert files(obtain("kv:1", tmp_path).root) == {"bin/kv": b"program"}
-    assert (tmp_path / "podman.calls").read_text().split() == ["image", "pull", "save", "image", "image"]
+    assert (tmp_path / "podman.calls").read_text().split() == ["image", "save", "pull", "save", "image", "image"]
 
 
 @pytest.mark.slow
