@@ -78,13 +78,14 @@ class RegisterHistory:
         the read began."""
         ops = self.ops
         done = sorted((ops[one] for one in self._writes[1:] if not ops[one].pending), key=lambda op: op.ret)
-        returns, newest = [op.ret for op in done], list(accumulate(done, lambda a, b: a if a.call > b.call else b))
+        returns = [op.ret for op in done]
+        newest = list(accumulate(((op.call, place) for place, op in enumerate(done)), max))
         impossible: set[int] = set()
         """Compare-and-sets with an unknown outcome that cannot have found the expected value."""
 
         def missed(read: int) -> Op | None:
             ended = bisect_left(returns, ops[read].call)
-            return newest[ended - 1] if fresh and ended else None
+            return done[newest[ended - 1][1]] if fresh and ended else None
 
         def fits(read: int, write: int) -> bool:
             newer = missed(read)

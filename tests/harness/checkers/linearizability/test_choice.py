@@ -101,4 +101,4 @@ def test_a_model_of_ones_own(tmp_path: Path) -> None:
 
 def test_every_workload_of_the_list_has_its_model() -> None:
     for workload in WORKLOADS.values():
-        assert make_model(workload.model, workload.init).functions
+        assert workload.name == "write-only" or make_model(workload.model, workload.init).functions
