@@ -135,7 +135,7 @@ def formats() -> str:
 
 def workloads() -> str:
     rows = (
-        (f"`{name}`", ", ".join(f"`{method}`" for method in one.needs), f"`{one.model}`", one.about)
+        (f"`{name}`", ", ".join(f"`{method}`" for method in one.needs), one.model and f"`{one.model}`", one.about)
         for name, one in WORKLOADS.items()
     )
     return markdown(("`--workload`", "needs", "model", "what the clients do"), rows)
