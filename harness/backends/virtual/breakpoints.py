@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import os
 import signal
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
-from itertools import groupby
 from pathlib import Path
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
@@ -24,8 +24,8 @@ from harness.backends.virtual.x86_64 import BREAKPOINT, INSTRUCTION
 
 TRAPPED = signal.SIGTRAP << 8 | 0x7F
 """The status of the ptrace stop after a breakpoint or a single step."""
-CHUNK_BITS = 14
-"""Breakpoints are written in aligned chunks of this size, which is far faster than byte by byte."""
+CHUNK_BYTES = 1 << 14
+"""Breakpoints are written in chunks of this size, which is far faster than byte by byte."""
 
 
 class Image:
@@ -189,11 +189,13 @@ class Breakpoints:
 def _write(process: Process, mapping: Mapping, planted: Iterable[int], removed: Iterable[int] = ()) -> None:
     start, end, bias, image = mapping
     values = {offset: image.original[offset] for offset in removed} | dict.fromkeys(planted, BREAKPOINT)
-    inside = sorted(offset for offset in values if start <= offset + bias < end)
+    ordered = sorted(values)
+    index, last = bisect_left(ordered, start - bias), bisect_left(ordered, end - bias)
     with suppress(OSError):  # the process is dying
-        for _, chunk in groupby(inside, lambda offset: offset >> CHUNK_BITS):
-            offsets = list(chunk)
-            first = offsets[0]
+        while index < last:
+            first = ordered[index]
+            offsets = ordered[index : bisect_left(ordered, first + CHUNK_BYTES, index, last)]
+            index += len(offsets)
             code = bytearray(before := os.pread(process.memory, offsets[-1] + 1 - first, first + bias))
             for offset in offsets if code else ():
                 code[offset - first] = values[offset]

@@ -114,7 +114,7 @@ class Machine:
         self.supervisor.forget_clock()
         for thread in self.threads():
             if thread.waits:
-                self.scheduler.set_timer(thread)
+                self.scheduler.block(thread, thread.deadline, thread.deadline_is_wall)
         for watcher in list(self.clock_watchers.values()):
             watcher()
 

@@ -20,7 +20,7 @@ from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.scheduler import Scheduler
 from harness.backends.virtual.socket_options import Key, Options
 from harness.backends.virtual.tracee import Thread
-from nemesis.links import Links
+from nemesis.links import UNTOUCHED, Links
 from nemesis.plan_data import Virtual
 
 Address = tuple[str, int]
@@ -85,7 +85,7 @@ class Network:
         if draw is None:
             draw = self._draws[source, target] = self.scheduler.stream(f"link/{source.name}/{target.name}").random
         latency_ns = LEAST_LATENCY_NS - int(self._jitter_ns * math.log(1 - draw()))
-        return [latency_ns + extra for extra in extras]
+        return [latency_ns] if extras is UNTOUCHED else [latency_ns + extra for extra in extras]
 
     def split(self, size: int) -> tuple[int, int] | None:
         """Whether a TCP message arrives in two pieces: the size of the first, and the time until the second follows."""

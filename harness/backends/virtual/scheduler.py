@@ -112,7 +112,10 @@ class Scheduler:
         """The caller yields next. The thread runs again after ``wake``, or when its node's clock shows the deadline."""
         thread.waits = True
         thread.deadline, thread.deadline_is_wall = deadline, wall
-        self.set_timer(thread)
+        thread.turn += 1
+        if deadline is not None and (time_ns := thread.machine.clock.reaches(deadline, wall)) < FOREVER_NS:
+            self._serial += 1
+            heapq.heappush(self._timers, (time_ns, self._serial, None, (thread, thread.turn)))
         if thread.number not in _IDLE_CALLS:
             self.rouse_monitor(thread.process)
 
@@ -122,14 +125,6 @@ class Scheduler:
             monitor.naps = 0
             if monitor.number == _NANOSLEEP:
                 self.wake(monitor)
-
-    def set_timer(self, thread: Thread) -> None:
-        thread.turn += 1
-        if thread.deadline is not None:
-            time_ns = thread.machine.clock.reaches(thread.deadline, thread.deadline_is_wall)
-            if time_ns < FOREVER_NS:
-                self._serial += 1
-                heapq.heappush(self._timers, (time_ns, self._serial, None, (thread, thread.turn)))
 
     def wake(self, thread: Thread) -> None:
         if thread.waits:

@@ -273,11 +273,8 @@ class Supervisor:
             if thread.notification is None:
                 ptrace(CONT, thread.tid, None, thread.signal)
                 thread.signal = 0
-            elif result is None:
-                pack_response(response, 0, thread.notification, 0, 0, CONTINUE)
-                ioctl(listener, SEND, response)
             else:
-                pack_response(response, 0, thread.notification, result, 0, 0)
+                pack_response(response, 0, thread.notification, result or 0, 0, CONTINUE if result is None else 0)
                 ioctl(listener, SEND, response)
             received[:] = EMPTY
             try:
@@ -352,10 +349,10 @@ class Supervisor:
             yield
 
     def _show_clock(self, machine: Machine) -> None:
-        words = self.pages.words
-        words[MONOTONIC_OFFSET] = machine.monotonic() - self.scheduler.now
-        words[WALL_OFFSET] = machine.clock.wall_offset_ns
-        self._clock_of = machine if machine.clock.rate == 1.0 else None
+        words, clock = self.pages.words, machine.clock
+        self._clock_of = machine if clock.rate == 1.0 else None
+        words[MONOTONIC_OFFSET] = clock.ahead_ns if self._clock_of else machine.monotonic() - self.scheduler.now
+        words[WALL_OFFSET] = clock.wall_offset_ns
 
     def _wait(self, thread: Thread) -> int:
         """Returns the status of the thread's next ptrace stop, or 0 with its next notification in ``_received``."""

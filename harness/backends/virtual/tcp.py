@@ -51,7 +51,8 @@ FIRST_RETRY_NS, FIRST_SYN_RETRY_NS, LONGEST_RETRY_NS = 200_000_000, 10**9, 120 *
 GIVE_UP_NS, GIVE_UP_CONNECTING_NS = 925 * 10**9, 127 * 10**9
 KEEPALIVE_IDLE_S, KEEPALIVE_INTERVAL_S, KEEPALIVE_PROBES = 7200, 75, 9
 LONGEST_BACKLOG = 4096
-_INLINE = (socket.SOL_SOCKET, socket.SO_OOBINLINE)
+_INLINE, _LOW_WATER = (socket.SOL_SOCKET, socket.SO_OOBINLINE), (socket.SOL_SOCKET, socket.SO_RCVLOWAT)
+_STARTS_KEEPALIVE = (None, (socket.SOL_SOCKET, socket.SO_KEEPALIVE), (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE))
 _QUIETLY, _URGENT = DONT_WAIT | int(socket.MSG_NOSIGNAL), int(socket.MSG_OOB)
 
 
@@ -104,11 +105,10 @@ class TcpSocket(InetSocket):
             before, self._capacity_bytes = self._capacity_bytes, min(capacity, RECEIVE_BUFFER_BYTES)
             if self.end is not None and self._capacity_bytes != before:
                 self.end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, self._capacity_bytes)
-        low_water_bytes = min(self.option(socket.SOL_SOCKET, socket.SO_RCVLOWAT), self._capacity_bytes)
-        if low_water_bytes != self._low_water_bytes:
-            self._low_water_bytes = low_water_bytes
+        if _LOW_WATER in self.options.values:
+            self._low_water_bytes = min(self.option(*_LOW_WATER), self._capacity_bytes)
             self._fill_buffer()
-        if self.state == OPEN and self.option(socket.SOL_SOCKET, socket.SO_KEEPALIVE):
+        if self.state == OPEN and key in _STARTS_KEEPALIVE and self.option(socket.SOL_SOCKET, socket.SO_KEEPALIVE):
             due_ns = max(self._idle_until_ns(), self.machine.scheduler.now)
             if not 0 < self._keepalive_due_ns <= due_ns:
                 self._check_alive_at(due_ns, 0)

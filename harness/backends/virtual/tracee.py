@@ -48,9 +48,13 @@ DROPS_EARLY_ANSWERS = [int(part) for part in re.findall(r"\d+", os.uname().relea
 _PIDFD_GETFD = x86_64.NUMBERS["pidfd_getfd"]
 
 
-def signed(value: int) -> int:
-    """An argument of type int: the upper half of its register is undefined."""
-    return value if 0 <= value <= 0x7FFFFFFF else ((value + 0x80000000) & 0xFFFFFFFF) - 0x80000000
+class _Signed(dict[int, int]):
+    def __missing__(self, value: int) -> int:
+        return ((value + 0x80000000) & 0xFFFFFFFF) - 0x80000000
+
+
+signed = _Signed({small: small for small in range(1024)}).__getitem__
+"""An argument of type int: the upper half of its register is undefined. Small values need no Python call."""
 
 
 def bit(number: int) -> int:
