@@ -23,16 +23,15 @@ _PAST = {
     "disk_full": "ran out of disk space",
     "slow_sync": "had slow syncs",
     "clock_jump": "had the clock jump",
-    "surge": "got a burst of requests",
     "action": "{was} the target of {name}",
 }
 
 
 def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
-    """``faults``: each with the nodes that it hit, in the order in which they began."""
+    """``faults``: each with the nodes that it hit, in the order in which they began. Load is left out."""
     clauses, previous = [], ""
     for fault, nodes in faults:
-        if fault.kind == VERIFY:
+        if fault.kind in (VERIFY, "surge"):
             continue
         who = "the network" if ignores_target(fault) else " and ".join(nodes) if len(nodes) < 3 else ", ".join(nodes)
         verb = "{was} partitioned" if ignores_target(fault) else _PAST.get(fault.kind, f"had the fault {fault.kind}")

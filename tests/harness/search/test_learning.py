@@ -1,0 +1,84 @@
+"""The search on a real program: sites as triggers, the memory of a campaign, and what it reports."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+import harness
+from harness.backends.boxes.machine import abilities
+from harness.backends.virtual.support import why_not
+from harness.errors import UserError
+from harness.record.search_files import read_search, read_sites
+from nemesis.faults import Fault
+from nemesis.narrative import narrative
+
+STORE = str(Path(__file__).with_name("compacting_store.py"))
+needs_virtual_time = pytest.mark.skipif(bool(why_not()), reason="needs virtual time")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("backend", ["virtual", "boxes"])
+def test_file_and_log_sites_trigger_faults(backend, tmp_path):
+    if why := why_not() if backend == "virtual" else abilities().boxes or abilities().disks:
+        pytest.skip(why)
+    faults = [
+        {"kind": "pause", "target": "it", "trigger": "log:compacting * keys", "duration": "10ms", "name": "first"},
+        {"kind": "pause", "target": "it", "trigger": "fault:first", "after": "20ms", "duration": "10ms"},
+        {"kind": "kill", "target": "it", "trigger": "2nd file:create snapshot-*.tmp", "duration": "10ms"},
+    ]
+    result = harness.run(f"{STORE} careless", backend=backend, faults=faults, duration="3s", rate=100, store=tmp_path)
+    assert [one.landed for one in result.results.faults[:3]] == [True] * 3
+    assert result.verdict == "FAIL"
+
+
+@pytest.fixture(scope="module")
+def campaign(tmp_path_factory):
+    options = {"faults": "power", "fail_fast": True, "jobs": 1, "store": tmp_path_factory.mktemp("store")}
+    return harness.simulate(f"{STORE} careless", runs=6, **options)
+
+
+@pytest.mark.slow
+@needs_virtual_time
+def test_a_campaign_learns_the_steps_of_a_compaction_and_strikes_between_them(campaign):
+    assert campaign.verdict == "FAIL" and not campaign.mismatches
+    memory = read_sites(Path(campaign.directory))
+    assert {"file:rename snapshot-*.tmp -> snapshot", "log:compacting * keys"} <= memory.observable_sites()
+    assert "file:rename snapshot-*.tmp -&gt; snapshot" in campaign.report.read_text()
+
+
+@pytest.mark.slow
+@needs_virtual_time
+def test_a_campaign_continues_with_its_memory_options_and_next_seed(campaign, tmp_path):
+    first = Path(campaign.directory)
+    second = Path(harness.simulate(resume=first, runs=2, jobs=2, duration="2s", store=tmp_path).directory)
+    rows = [json.loads(line) for line in (second / "rows.jsonl").read_text().splitlines()]
+    assert sorted(row["seed"] for row in rows) == [campaign.runs, campaign.runs + 1]
+    assert len(read_search(second).progress) == campaign.runs + 2
+    assert read_sites(second).episodes > read_sites(first).episodes
+    assert {kind for kinds in read_sites(second).strikes.values() for kind in kinds} == {"power"}
+    with pytest.raises(UserError, match="searched compacting_store"):
+        harness.simulate("raft_kv", resume=first, runs=1, store=tmp_path)
+
+
+@pytest.mark.nightly
+@needs_virtual_time
+def test_the_shrunk_failure_names_its_site(campaign):
+    assert "lost power" in (summary := harness.shrink(campaign.clusters[0].directory, confirm=0).summary)
+    assert "`" in summary
+
+
+@pytest.mark.nightly
+@needs_virtual_time
+def test_the_correct_store_passes(tmp_path):
+    assert harness.simulate(STORE, runs=10, faults="power,kill", store=tmp_path).verdict == "PASS"
+
+
+def test_a_directory_without_a_search_cannot_be_continued(tmp_path):
+    with pytest.raises(UserError, match="search.json is missing"):
+        harness.simulate(resume=tmp_path, runs=1, store=tmp_path)
+
+
+def test_a_summary_names_nodes_and_sites():
+    stall, kill = Fault("stall", "it", trigger="agent n2 line:txn.go:55"), Fault("kill", "it", trigger="fault:strike")
+    assert narrative([(stall, ["n2"]), (kill, ["n2"])]) == "n2 stalled at `txn.go:55`, then was killed"
