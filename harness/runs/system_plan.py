@@ -14,8 +14,8 @@ from harness.systems.container import image_digests
 from harness.systems.find import load, must_have_packages, named, parse_settings
 from harness.systems.hooks import default_nodes, default_workload, node_roles
 from harness.systems.settings import drawn_settings
-from harness.systems.system import System
-from harness.workloads.catalogue import find_workload, with_options
+from harness.systems.system import System, offers
+from harness.workloads.catalogue import WORKLOADS, find_workload, with_options
 from nemesis.checks import SIZES_MB, SIZES_MB_TEXT, is_name
 from nemesis.dates import fixed_date
 from nemesis.draws import choice, stream
@@ -157,11 +157,11 @@ def _storm(plan: Plan, asked: Asked) -> Plan:
     """Options that the user did not set vary with the seed."""
     if asked.kinds == ():
         return _with_only(replace(plan, storm=None), set(), asked)
-    varied = varied_load(plan.seed, asked.virtual)
+    without = () if asked.rate is None and asked.clients is None else ("surge",)
+    varied = varied_load(plan.seed, asked.virtual, not without and _has_surges(plan, asked))
     load = replace(
         plan.workload, clients=asked.clients or varied.clients, rate=varied.rate if asked.rate is None else asked.rate
     )
-    without = () if asked.rate is None and asked.clients is None else ("surge",)
     return replace(
         plan,
         storm=replace(
@@ -174,6 +174,15 @@ def _storm(plan: Plan, asked: Asked) -> Plan:
         duration_ns=asked.duration_ns or (VIRTUAL_NS if asked.virtual else plan.duration_ns),
         final_power_cut=plan.final_power_cut if asked.kinds is None else "power" in asked.kinds,
     )
+
+
+def _has_surges(plan: Plan, asked: Asked) -> bool:
+    """If neither the options nor the client's type tell the workload, it is most likely registers."""
+    used = resolve.system_used(plan)
+    system, name = load(used), used.workload.partition("@")[0]
+    name = name or next((name for name, one in WORKLOADS.items() if set(one.needs) <= set(offers(system))), "register")
+    allowed = "surge" in asked.kinds if asked.kinds else "surge" not in system.excluded_faults
+    return allowed and find_workload(name).stateless_clients
 
 
 def _with_only(plan: Plan, wanted: set[str], asked: Asked) -> Plan:

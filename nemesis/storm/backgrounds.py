@@ -11,7 +11,7 @@ from nemesis.aliases import LEADER
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.plan import MILLISECOND
 from nemesis.storm.episode import OUTAGES, STRUCK, UNTIL_CLOSED, Episode, group
-from nemesis.storm.memory import STEADY
+from nemesis.storm.memory import QUIET, STEADY
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.strikes import ERRORS
 
@@ -22,7 +22,7 @@ DEGRADING = ("drop", "duplicate", "reorder", "throttle", "stutter", "hog", "star
 def lagging_minority(episode: Episode) -> None:
     """A minority misses what the stimulus causes, and perhaps earlier writes. It returns at the strike."""
     lead_ns = episode.beats(0.3, 1)
-    if episode.stimulus != STEADY and episode.chance(0.7):
+    if episode.stimulus not in (STEADY, QUIET) and episode.chance(0.7):
         lead_ns = 0
     until: dict[str, Any] = {"until": STRUCK} if episode.strike else {}
     at_ns = max(0, episode.open_ns - episode.unit_ns) - lead_ns

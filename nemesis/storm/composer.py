@@ -6,14 +6,17 @@ from __future__ import annotations
 import math
 
 from nemesis.aliases import LEADER
+from nemesis.draws import weighted
 from nemesis.storm import stimuli
 from nemesis.storm.backgrounds import BACKGROUNDS, BUSY, CALM, ISOLATED, LAGGING
 from nemesis.storm.episode import BACKGROUND, FOLLOW_UP, STIMULUS, STRIKE, Episode
 from nemesis.storm.follow_ups import FOLLOW_UPS, NOTHING, RESTART
-from nemesis.storm.memory import LINES_KNOWN, STEADY
+from nemesis.storm.memory import LINES_KNOWN, QUIET, STEADY, SURGE
 from nemesis.storm.stimuli import ACTION, ACTIONS_WEIGHT, ELECTION, LONG_OUTAGE, STIMULI, Stimulus
 from nemesis.storm.strikes import STALL, class_of, stall_at_lines, strike
 
+ENUMERATING = 0.3
+"""The largest share of episodes that cut the power at an untried file site."""
 USUAL_COST = 100
 """Of an episode, in client operations."""
 NEVER_STRUCK = 4.0
@@ -31,7 +34,9 @@ def compose(episode: Episode, action: tuple[str, str] | None = None) -> str:
     stimulus = STIMULI.get(name) or Stimulus(lambda one: stimuli.action(one, name.partition(" ")[2]), 0, alone=0.3)
     surveyed = name in episode.knowledge.known.observed
     alone = stimulus.alone if surveyed else 0.7
-    if episode.choose(f"strike in {name}", {"no": alone, "yes": 1 - alone}) == "yes":
+    if episode.enumerating:
+        episode.strike = "power"
+    elif episode.choose(f"strike in {name}", {"no": alone, "yes": 1 - alone}) == "yes":
         episode.strike = _choose_strike(episode)
     follow_up = _choose_follow_up(episode)
     backgrounds = _choose_backgrounds(episode, stimulus, follow_up) if surveyed or episode.strike else []
@@ -76,13 +81,17 @@ def _choose_stimulus(episode: Episode) -> str:
     weights |= {f"{ACTION} {name}": ACTIONS_WEIGHT * share / sum(shares.values()) for name, share in shares.items()}
     if _knows_lines(episode):
         weights[STEADY] *= 1.5
-    weights = {name: weight * _cheapness(episode, name) * _urgency(episode, name) for name, weight in weights.items()}
+    if QUIET in weights and SURGE not in weights:  # only time makes writes pile up then
+        weights[QUIET] *= 6
+    weights = {name: weight * _cheapness(episode, name) for name, weight in weights.items()}
+    # A power cut after each file operation is the most productive test, so it is finished first.
+    gains = {name: sum(episode.knowledge.crash_points(name).values()) for name in weights if episode.has("power")}
+    if episode.chance(min(ENUMERATING, max(gains.values(), default=0) / 6)):
+        name = weighted(episode.draw, {name: gain * _cheapness(episode, name) ** 4 for name, gain in gains.items()})
+        episode.knowledge.note(f"stimulus: {name}")
+        episode.enumerating = True
+        return name
     return episode.choose("stimulus", weights)
-
-
-def _urgency(episode: Episode, stimulus: str) -> float:
-    """A power cut after each file operation is the most productive test, so it is finished first."""
-    return 1 + min(2.0, episode.knowledge.untried_crash_points(stimulus) / 4) if episode.has("power") else 1.0
 
 
 def _cheapness(episode: Episode, stimulus: str) -> float:
@@ -103,8 +112,6 @@ def _choose_strike(episode: Episode) -> str:
     }
     if STALL in weights and _knows_lines(episode):
         weights[STALL] *= WITH_LINES * (5 if episode.stimulus == STEADY else 1)
-    if "power" in weights:
-        weights["power"] *= _urgency(episode, episode.stimulus)
     kind = episode.choose(f"kind in {episode.stimulus}{', with lines' * _knows_lines(episode)}", weights)
     episode.knowledge.note(f"strike: {kind}")
     return kind
@@ -132,6 +139,8 @@ def _choose_backgrounds(episode: Episode, stimulus: Stimulus, follow_up: str) ->
         weights.pop(ISOLATED, None)
     elif episode.stimulus.startswith(ACTION) and ISOLATED in weights:  # most actions go through the leader
         weights[ISOLATED] *= 3
+    if episode.enumerating:  # the site must be reached
+        weights = {name: weight for name, weight in weights.items() if name in (CALM, LAGGING)}
     if LAGGING in weights:
         weights[LAGGING] *= FOLLOW_UPS[follow_up].lagging
     weights[CALM] *= 4 if stimulus.takes_minority or episode.strike == STALL else 1

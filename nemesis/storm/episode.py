@@ -94,6 +94,8 @@ class Episode:
         """How long triggers are still awaited after the last fault has ended."""
         self.strike = ""
         """The kind of the strike; empty if there is none."""
+        self.enumerating = False
+        """The strike is a power cut right after a file operation that has had few."""
         self.strike_label = ""
         """How the memory counts it, if not by its kind."""
         self.struck: list[str] = []

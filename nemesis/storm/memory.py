@@ -11,8 +11,7 @@ import msgspec
 from nemesis.draws import Draw
 from nemesis.sites import CODE, FILE
 
-STEADY, SURGE = "steady load", "surge"
-"""The contexts without faults."""
+WITHOUT_FAULTS = STEADY, SURGE, QUIET = "steady load", "surge", "quiet period"
 SUBJECT, LEADING, SUCCESSOR, OTHER = "subject", "leader", "successor", "other"
 """The role of a node in an episode: the one that the stimulus acts on, the leader before it or after it, or any other."""
 LINES_KNOWN = "lines known"
@@ -106,13 +105,15 @@ class Knowledge:
         nodes = max(nodes for nodes, _ in self.known.sites[context][site].values())
         return min(1.0, 2 * nodes / self.known.observed[context]) ** 2
 
-    def untried_crash_points(self, context: str) -> float:
-        """How many file operations this context reaches after which the power has never been cut."""
-        sites = (site for site in self.known.sites.get(context, ()) if site.startswith(FILE))
-        untried = (site for site in sites if "power" not in self.known.strikes.get(site, ()))
-        return sum(
-            self.reach(context, site) / (1 + self.count(f"missed in {context}: {site}")) ** 2 for site in untried
-        )
+    def crash_points(self, context: str) -> dict[str, float]:
+        """The file sites of this context, each with how much a power cut there would add."""
+        return {
+            site: self.reach(context, site)
+            / 5.0 ** min(9, self.known.strikes.get(site, {}).get("power", 0))
+            / (1 + self.count(f"missed in {context}: {site}")) ** 2
+            for site in self.known.sites.get(context, ())
+            if site.startswith(FILE)
+        }
 
     def observe(self, context: str, observations: Iterable[Observation]) -> None:
         sites: dict[str, dict[str, tuple[int, int]]] = {}

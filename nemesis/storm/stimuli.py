@@ -10,9 +10,10 @@ import msgspec
 from nemesis.aliases import LEADER
 from nemesis.draws import between, sample
 from nemesis.faults.fault import LONGEST_NS
-from nemesis.plan import MILLISECOND
+from nemesis.plan import MILLISECOND, SECOND
 from nemesis.storm.episode import CRASHES, LONGEST_SURGE_NS, OUTAGES, STRUCK, UNTIL_CLOSED, Episode, group
-from nemesis.storm.memory import STEADY, SURGE
+from nemesis.storm.memory import QUIET, STEADY, SURGE
+from nemesis.storm.parameters import log_uniform
 from nemesis.triggers import ordinal
 
 ELECTION, CHURN, ACTION, LONG_OUTAGE = "election", "leader churn", "action", "long outage"
@@ -20,6 +21,11 @@ ELECTION, CHURN, ACTION, LONG_OUTAGE = "election", "leader churn", "action", "lo
 
 def steady_load(episode: Episode) -> None:
     episode.window_ns = episode.patience_ns = min(episode.beat_ns, 500 * MILLISECOND)
+
+
+def quiet_period(episode: Episode) -> None:
+    """Long enough for work that is done on a timer, or after many requests."""
+    episode.window_ns = episode.patience_ns = int(log_uniform(episode.draw, 3 if episode.strike else 1.5, 8) * SECOND)
 
 
 def surge(episode: Episode) -> None:
@@ -157,6 +163,7 @@ class Stimulus(msgspec.Struct, frozen=True):
 
 STIMULI = {
     STEADY: Stimulus(steady_load, 3.0, nodes=1, alone=0.02),
+    QUIET: Stimulus(quiet_period, 0.4, nodes=1, alone=0.2),
     SURGE: Stimulus(surge, 1.5, ("surge",), nodes=1, alone=0.02),
     ELECTION: Stimulus(election, 3.5, OUTAGES, alone=0.25),
     CHURN: Stimulus(leader_churn, 2.4, OUTAGES, alone=0.8, takes_minority=True),

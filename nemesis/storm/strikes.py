@@ -16,7 +16,7 @@ from nemesis.draws import below, weighted
 from nemesis.faults import KINDS, KINDS_ON_PROCESS
 from nemesis.sites import CODE, LOG
 from nemesis.storm.episode import CRASHES, FOLLOW_UP, OUTAGES, STRUCK, Episode
-from nemesis.storm.memory import LEADING, OTHER, STEADY, SUBJECT, SUCCESSOR, SURGE
+from nemesis.storm.memory import LEADING, OTHER, STEADY, SUBJECT, SUCCESSOR, WITHOUT_FAULTS
 from nemesis.storm.parameters import log_uniform
 from nemesis.triggers import FAULT, SAID, event_of, ordinal
 
@@ -71,7 +71,11 @@ def trigger_for(episode: Episode, kind: str, context: str, node: str = "") -> st
 
 def _weights(episode: Episode, kind: str, context: str, sites: Mapping[str, Roles]) -> dict[str, float]:
     knowledge, memory = episode.knowledge, episode.knowledge.known
-    usual = set() if context in (STEADY, SURGE) else {*memory.sites.get(STEADY, ()), *memory.sites.get(SURGE, ())}
+    if episode.enumerating and context == episode.stimulus and kind == "power":
+        return knowledge.crash_points(context)
+    usual = (
+        set() if context in WITHOUT_FAULTS else {site for one in WITHOUT_FAULTS for site in memory.sites.get(one, ())}
+    )
     reach = {site: knowledge.reach(context, site) if site in memory.sites[context] else 1.0 for site in sites}
     named = {*episode.election_events(), *(site for site in sites if site.startswith(SAID))} - usual
     if (landmarks := [site for site in sites if site in named and reach[site] > 0.5]) and episode.chance(LANDMARKS):
@@ -152,17 +156,15 @@ def _lines(episode: Episode, count: int, role: str) -> list[str]:
 def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
     """``brief``: a follow-up takes over, so the strike must hit a single node and leave it available."""
     kind = episode.strike
-    context = (
-        episode.context
-        if episode.context in episode.knowledge.known.sites and episode.chance(0.3)
-        else episode.stimulus
-    )
-    trigger = trigger_for(episode, kind, context) if at_site and episode.chance(0.9) else None
+    free = not episode.enumerating
+    combined = free and episode.context in episode.knowledge.known.sites and episode.chance(0.3)
+    at_site &= not free or episode.chance(0.9)
+    trigger = trigger_for(episode, kind, episode.context if combined else episode.stimulus) if at_site else None
     if trigger is None and kind == STALL:  # it needs a thread, which only an event has
         trigger = episode.pick(episode.offer.moments) if episode.offer.moments else None
     target = "it" if trigger else episode.subject if episode.subject and episode.chance(0.6) else episode.node()
     at_new_leader = event_of(trigger) in episode.election_events()
-    if kind != STALL and episode.followers and not (at_new_leader and brief):
+    if kind != STALL and episode.followers and free and not (at_new_leader and brief):
         targets = {
             name: weight for name, weight in _TARGETS[class_of(kind)].items() if not brief or name in ("here", LEADER)
         }
@@ -171,7 +173,7 @@ def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
     if trigger is None:
         when["at_ns"] += int(episode.window_ns * episode.draw() ** 2)
         target = "majority" if target == "others" else target
-    elif class_of(kind) not in (STALL, ERROR):
+    elif free and class_of(kind) not in (STALL, ERROR):
         when["after_ns"] = episode.instant()
     if kind in ("wipe", "corrupt") and target in ("all", "others", "majority"):
         target = LEADER

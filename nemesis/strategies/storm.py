@@ -10,18 +10,16 @@ from nemesis.strategies import outside
 from nemesis.strategies.frame import Frame
 
 RATES = (60.0, 100.0, 200.0, 200.0, 400.0)
-VIRTUAL_RATES = (12.0, 16.0, 16.0, 24.0, 40.0)
-"""In virtual time a run costs as much as its operations do. Surges add load where it matters."""
-CLIENTS, VIRTUAL_CLIENTS = (4, 8, 8, 16), (2, 3, 4, 8)
+VIRTUAL_RATES, LIGHT_RATES = (30.0, 50.0, 50.0, 80.0, 150.0), (12.0, 16.0, 16.0, 24.0, 40.0)
+"""In virtual time a run costs as much as its operations do. The load can be light if surges add to it where it matters."""
+CLIENTS, FEW_CLIENTS = (4, 8, 8, 16), (2, 3, 4, 8)
 """Many clients leave many requests unfinished on a node that is cut off, but each of them retries during an outage."""
 
 
-def varied_load(seed: int, virtual: bool) -> Workload:
-    draw = stream(f"{seed}/storm/load")
-    return Workload(
-        clients=choice(draw, VIRTUAL_CLIENTS if virtual else CLIENTS),
-        rate=choice(draw, VIRTUAL_RATES if virtual else RATES),
-    )
+def varied_load(seed: int, virtual: bool, surges: bool = False) -> Workload:
+    draw, light = stream(f"{seed}/storm/load"), virtual and surges
+    clients = choice(draw, FEW_CLIENTS if light else CLIENTS)
+    return Workload(clients=clients, rate=choice(draw, LIGHT_RATES if light else VIRTUAL_RATES if virtual else RATES))
 
 
 def generate(seed: int, frame: Frame) -> Plan:

@@ -27,9 +27,10 @@ def test_file_and_log_sites_trigger_faults(backend, tmp_path):
         {"kind": "pause", "target": "it", "trigger": "fault:first", "after": "20ms", "duration": "10ms"},
         {"kind": "kill", "target": "it", "trigger": "2nd file:create snapshot-*.tmp", "duration": "10ms"},
     ]
-    result = harness.run(f"{STORE} careless", backend=backend, faults=faults, duration="3s", rate=100, store=tmp_path)
+    result = harness.run(STORE, backend=backend, faults=faults, duration="3s", rate=40, store=tmp_path)
     assert [one.landed for one in result.results.faults[:3]] == [True] * 3
-    assert result.verdict == "FAIL"
+    first_log = (Path(result.directory) / "logs" / "n1.1.log").read_text()
+    assert first_log.count("compacting") == 3  # at the start, and twice under load
 
 
 @pytest.fixture(scope="module")
@@ -75,7 +76,7 @@ def test_the_correct_store_passes(tmp_path):
 
 
 def test_a_directory_without_a_search_cannot_be_continued(tmp_path):
-    with pytest.raises(UserError, match="search.json is missing"):
+    with pytest.raises(UserError, match=r"search\.json is missing"):
         harness.simulate(resume=tmp_path, runs=1, store=tmp_path)
 
 
