@@ -271,7 +271,8 @@ class _Campaign:
             return True
         if self._runner.in_memory:
             return self.state.runs % RERUN_ONE_IN == 1
-        return bool(row.rule) or self.state.runs % RERUN_PROGRAMS_ONE_IN == 1
+        first = 1 if self._seconds is None else 0  # a time limit may allow only a few runs, so none is spent early
+        return bool(row.rule) or self.state.runs % RERUN_PROGRAMS_ONE_IN == first
 
     def _compare(self, task: Task, digest: str, row: RunRow) -> None:
         discard(row)
