@@ -28,6 +28,7 @@ COLUMNS = ("system", f"{RELEASE}, s per run", "now, s per run", "times as fast",
 NOTE = (
     "A fixed plan with one processor: 10 s at 50 operations a second, a partition, a kill and two power cuts. The time is that "
     "of all processes, with start-up and checking, after one run to warm up. Both releases take turns."
+    " Today's runs also measure line coverage and verify recovery, which adds operations."
 )
 
 

@@ -5,11 +5,13 @@ import shutil
 import subprocess
 
 import pytest
+from msgspec.structs import replace
 
 from harness.backends.contract import CannotRun
 from harness.errors import UserError
+from harness.runs.execute import execute
 from harness.runs.system_plan import Asked, plan_for
-from nemesis.plan import decode_plan, encode_plan
+from nemesis.plan import SECOND, Fault, decode_plan, encode_plan
 
 # The waiter counts its rounds, and the only thread that can end its loop is asleep.
 GO_PROGRAM = """package main
@@ -134,3 +136,19 @@ def test_a_thread_that_keeps_spinning_beside_others_is_named(cluster):
     ticker = "threading.Thread(target=lambda: [time.sleep(0.001) for _ in range(10**6)]).start()"
     with pytest.raises(CannotRun, match=r"thread \d+ \(python.*\) of n2 spins"):
         cluster.run(1, "execute", ticker, "while True: pass")
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("system", ["etcd", "zookeeper"])
+def test_a_server_with_four_processors_replays(virtual_time, tmp_path, system):
+    try:
+        plan = plan_for(Asked(system, seed=1, duration_ns=SECOND, rate=30, kinds=(), virtual=True))
+        kill = Fault("kill", "agent:n2", at_ns=SECOND // 2, duration_ns=SECOND // 5)
+        plan = replace(plan, faults=(kill,), virtual=replace(plan.virtual, processors=4))
+        first = execute(plan, tmp_path, backend="virtual", report=False)
+    except UserError as error:
+        if isinstance(error, CannotRun):
+            raise
+        pytest.skip(str(error))
+    again = execute(plan, tmp_path, backend="virtual", report=False)
+    assert first.results.environment["digest"] == again.results.environment["digest"]
