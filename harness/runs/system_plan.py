@@ -116,7 +116,8 @@ def _start_date(system: System, used: SystemUsed) -> str:
 
 def _virtual(plan: Plan, system: System) -> Virtual:
     """The simulated machines and network, which vary with the seed."""
-    counts: object = (system.processors,) if type(system.processors) is int else system.processors
+    counts: object = system.processors
+    counts = (counts,) if isinstance(counts, int) else counts
     if (
         not isinstance(counts, tuple | list)
         or not counts
