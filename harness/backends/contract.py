@@ -129,6 +129,17 @@ class Backend(World, Protocol):
 
 
 @runtime_checkable
+class HasDisks(Protocol):
+    """Optional for a ``BlackBoxBackend``."""
+
+    def sync_disks(self) -> None:
+        """Make everything that the nodes have written so far durable."""
+
+    def written_to_image(self, name: str) -> list[str]:
+        """For a node that runs in an image: files that it has written outside its volumes."""
+
+
+@runtime_checkable
 class MeasuresCoverage(Protocol):
     def fault_begins(self) -> None:
         """Lines that first run from now on have run only under faults."""
@@ -142,9 +153,6 @@ class BlackBoxBackend(Backend, Protocol):
 
     @property
     def cluster(self) -> Cluster: ...
-
-    @property
-    def directory(self) -> Path: ...
 
     def ask_nodes(self) -> None:
         """Keep ``nodes``, ``offered`` and ``leader()`` up to date from now on."""
@@ -160,12 +168,6 @@ class BlackBoxBackend(Backend, Protocol):
     def start_clients(self, workload: str) -> None:
         """Create the clients. They send nothing before the order ``start``."""
 
-    def client_report(self) -> dict[str, Any]:
-        """The latest report of the load, with its ``remarks``."""
-
-    def sync_disks(self) -> None:
-        """Make everything that the nodes have written so far durable."""
-
     def clients_are_there(self) -> bool:
         """Whether the clients have reported since ``start_clients``."""
 
@@ -178,18 +180,11 @@ class BlackBoxBackend(Backend, Protocol):
     # For diagnosing a system that does not start, or does not use its disk.
 
     @property
-    def start_date(self) -> str:
-        """The date on which the nodes' clocks begin; empty if they show the real time."""
-
-    @property
     def nodes_listen(self) -> bool:
         """Whether nodes are reached through TCP ports."""
 
     def processes(self, name: str) -> list[int]:
         """The process ids of a node's program; empty if they cannot be inspected."""
-
-    def written_to_image(self, name: str) -> list[str]:
-        """For a node that runs in an image: files that it has written outside its volumes."""
 
     def listening(self, name: str) -> list[tuple[str, int]]:
         """The addresses and ports on which a node accepts TCP connections."""

@@ -17,7 +17,7 @@ from itertools import chain
 from pathlib import Path
 from typing import Any
 
-from harness.backends.contract import BlackBoxBackend
+from harness.backends.contract import BlackBoxBackend, HasDisks
 from harness.backends.output import FIRST_BYTES
 from harness.errors import UserError
 from harness.record import assertions
@@ -122,7 +122,7 @@ class SetUp:
         """The complaint may come from any node, or from a client."""
         logged = (line for log in self.logs.glob("*.log") for line in last_lines(log, ERROR_LINES))
         rejected = any(map(CERTIFICATE_DATE.search, chain(self.world.nodes.values(), logged)))
-        return [certificate_advice(self.world.start_date)] if rejected and self.world.start_date else []
+        return [certificate_advice(getattr(self.world, "start_date", ""))] if rejected and self.world.start_date else []
 
     def _why_not_ready(self) -> str:
         for node, how in self.ended.items():
@@ -191,7 +191,7 @@ class SetUp:
             if counts["writes"]:
                 elsewhere = []
             elif node.role in images_of(self.system):
-                elsewhere = self.world.written_to_image(node.name)
+                elsewhere = self.world.written_to_image(node.name) if isinstance(self.world, HasDisks) else []
             else:
                 elsewhere = written_elsewhere(self.world.processes(node.name), node.folder)
             elsewhere = [file for file in elsewhere if Path(file).parent.name != assertions.FOLDER]

@@ -6,11 +6,12 @@ acknowledged write is still there after the last power cut.
 
 from __future__ import annotations
 
-from typing import cast
+from collections.abc import Mapping
+from typing import Any, cast
 
 import msgspec
 
-from harness.backends.contract import BackendError, BlackBoxBackend
+from harness.backends.contract import BackendError, BlackBoxBackend, HasDisks
 from harness.backends.output import FIRST_BYTES
 from harness.backends.set_up import SetUp
 from harness.consistency_levels import WEAK, level_of
@@ -100,7 +101,7 @@ class BlackBoxProcedure:
                 f"the process that runs the clients did not start within {CLIENTS_START_NS / 1e9:g} s; check that the system "
                 "file loads quickly, and that the machine is not overloaded"
             )
-        if plan.durable_first_boot:
+        if plan.durable_first_boot and isinstance(self._backend, HasDisks):
             self._backend.sync_disks()
 
     def _workload(self) -> str:
@@ -124,7 +125,7 @@ class BlackBoxProcedure:
             "level": level,
             "offered": sorted(offered),
             "failover_s": self._system.failover_s,
-            "start_date": self._backend.start_date,
+            "start_date": getattr(self._backend, "start_date", ""),
         }
         self._run.note("workload", (), facts)
         return name
@@ -151,9 +152,13 @@ class BlackBoxProcedure:
         limit_ns = FIRST_SUCCESS_NS + plan.timing.operation_timeout_ns
         if plan.faults or plan.storm is not None or now_ns < min(limit_ns, plan.duration_ns):
             return False
-        if not self._run.until(lambda: bool(self._backend.client_report().get("ok")), limit_ns - now_ns):
-            return bool(self._backend.client_report().get("invoke"))
+        if not self._run.until(lambda: bool(self._client_report().get("ok")), limit_ns - now_ns):
+            return bool(self._client_report().get("invoke"))
         return False
+
+    def _client_report(self) -> Mapping[str, Any]:
+        backend = self._backend
+        return backend.client_report() if isinstance(backend, ClientHost) else backend.client_totals() or {}
 
     def _succeeded(self) -> int:
         return (self._backend.client_totals() or {}).get("ok", 0)
@@ -236,7 +241,7 @@ class BlackBoxProcedure:
     def stop(self) -> None:
         """After an interrupt the nodes get no time to shut down: closing the backend kills them."""
         self._run.note("disks", self._run.names, self._set_up.disks())
-        if remarks := self._backend.client_report().get("remarks"):
+        if remarks := self._client_report().get("remarks"):
             self._run.note("client_remarks", (), {"remarks": remarks})
         if floods := self._set_up.floods():
             self._run.note("flood", tuple(floods), {"first_bytes": FIRST_BYTES})

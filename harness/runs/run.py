@@ -202,7 +202,7 @@ class Run:
         self.backend = backend.load().open(plan, directory, data, self.note)
         self.names = tuple(view.name for view in self.backend.agents())
         self.watchdog = Watchdog(self.backend)
-        self.scheduler = scheduler_for(plan, self.backend, self.record, adaptive, lambda: self._served.seen)
+        self.scheduler = scheduler_for(plan, self.backend, self.record, adaptive, lambda: self._served.seen, directory)
         self._procedure = procedure(self)
 
     @property

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial
 from itertools import chain
+from pathlib import Path
 from typing import cast
 
 from harness.backends.contract import Backend, BlackBoxBackend
@@ -44,11 +45,11 @@ def known_sites(memory: Memory | None) -> Iterator[None]:
 
 
 def scheduler_for(
-    plan: Plan, backend: Backend, record: Record, adaptive: bool, served: Callable[[], bool]
+    plan: Plan, backend: Backend, record: Record, adaptive: bool, served: Callable[[], bool], directory: Path
 ) -> ChainedScheduler:
     """``served``: whether an operation has succeeded during a fault."""
     if plan.storm is not None:
-        keep = partial(write_json, cast(BlackBoxBackend, backend).directory / SITES)
+        keep = partial(write_json, directory / SITES)
         return StormScheduler(plan, backend, record, _offer(plan, backend), served, _KNOWN.get(), keep)
     if adaptive:
         return AdaptiveScheduler(plan, backend, record, served)

@@ -291,12 +291,6 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
             process.pid for one in self._members if one.name == name and one.victim for process in one.victim.members()
         ]
 
-    def sync_disks(self) -> None:
-        """The nodes have no simulated disks."""
-
-    def written_to_image(self, name: str) -> list[str]:
-        return []
-
     def listening(self, name: str) -> list[tuple[str, int]]:
         return []
 

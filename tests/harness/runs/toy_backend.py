@@ -23,7 +23,6 @@ class Toy:
     heartbeats = 0
     offered = ("read", "write")
     nodes_listen = False
-    start_date = ""
     loses_writes = False
 
     def __init__(self, plan: Plan, directory: Path, data: Path) -> None:

@@ -110,7 +110,7 @@ def test_a_program_that_is_missing_at_a_restart_is_the_users_mistake(start: Star
 def test_a_program_inherits_no_descriptor_of_the_harness(start: Start) -> None:
     class Lists(Echo):
         def command(self, node: Any, cluster: Any) -> list[str]:
-            return ["sh", "-c", "ls /proc/$$/fd; true"]
+            return ["sh", "-c", "ls -1 /proc/$$/fd; true"]
 
     run = start(system=Lists())
     assert run.world._wait(lambda: not run.world.agents()[0].up, 30)
