@@ -122,7 +122,8 @@ class SetUp:
         """The complaint may come from any node, or from a client."""
         logged = (line for log in self.logs.glob("*.log") for line in last_lines(log, ERROR_LINES))
         rejected = any(map(CERTIFICATE_DATE.search, chain(self.world.nodes.values(), logged)))
-        return [certificate_advice(getattr(self.world, "start_date", ""))] if rejected and self.world.start_date else []
+        start_date = getattr(self.world, "start_date", "")
+        return [certificate_advice(start_date)] if rejected and start_date else []
 
     def _why_not_ready(self) -> str:
         for node, how in self.ended.items():

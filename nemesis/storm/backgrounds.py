@@ -28,7 +28,7 @@ def lagging_minority(episode: Episode) -> None:
     at_ns = max(0, episode.open_ns - episode.unit_ns) - lead_ns
     episode.take_away(group(episode.minority), UNTIL_CLOSED, at_ns=at_ns, **until)
     if lead_ns:
-        episode.surge(LEADER, lead_ns, at_ns=at_ns, params={"clients": 2, "per_second": 30})
+        episode.trickle(LEADER, lead_ns, at_ns=at_ns)
 
 
 def isolated_leader(episode: Episode) -> None:
@@ -117,7 +117,7 @@ BACKGROUNDS = {
     "late links": Background(late_links, 1.5, ("delay",)),
     "slow disks": Background(slow_disks, 1.0, ("slow_sync",), nodes=1, disrupts=False),
     "wrong clock": Background(wrong_clock, 0.7, ("clock_jump",), nodes=1),
-    "failing disk": Background(failing_disk, 0.6, ERRORS, nodes=1),
+    "failing disk": Background(failing_disk, 1.0, ERRORS, nodes=1),
     "degraded": Background(degraded, 0.5, DEGRADING, nodes=1),
     BUSY: Background(busy_clients, 0.7, ("surge",), nodes=1, disrupts=False),
 }

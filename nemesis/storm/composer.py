@@ -33,7 +33,7 @@ def compose(episode: Episode, action: tuple[str, str] | None = None) -> str:
     name = episode.stimulus = f"{ACTION} {action[0]}" if action else _choose_stimulus(episode)
     stimulus = STIMULI.get(name) or Stimulus(lambda one: stimuli.action(one, name.partition(" ")[2]), 0, alone=0.3)
     surveyed = name in episode.knowledge.known.observed
-    alone = stimulus.alone if surveyed else 0.7
+    alone = stimulus.alone if surveyed else 0.6
     if episode.enumerating:
         episode.strike = "power"
     elif episode.choose(f"strike in {name}", {"no": alone, "yes": 1 - alone}) == "yes":

@@ -210,6 +210,10 @@ class Episode:
         """More writes for a while. They are the most expensive part of a run, so it is a short while."""
         self.add("surge", target, min(length_ns, LONGEST_SURGE_NS), **when)
 
+    def trickle(self, target: str, length_ns: int, **when: Any) -> None:
+        """Enough writes that a short time holds several."""
+        self.surge(target, length_ns, params={"clients": 2, "per_second": 30}, **when)
+
     def pile_up(self, target: str) -> None:
         """Leave a node that is cut off with unfinished writes, perhaps more than fit into one of its batches."""
         clients = self.pick((12, 12, 24, 24, 80))

@@ -59,7 +59,7 @@ def rely_on_it_later(episode: Episode, node: str) -> None:
     lagging, leaving = others[-len(episode.minority) :], others[: -len(episode.minority)]
     when: dict[str, Any] = {"at_ns": episode.beats(0.5, 1.2)}
     episode.take_away(group(lagging), when["at_ns"])
-    episode.surge(node, when["at_ns"], params={"clients": 2, "per_second": 30})
+    episode.trickle(node, when["at_ns"])
     episode.crash(node, episode.beats(0.005, 0.1), **when)
     episode.do_without(group(leaving), episode.beats(0.1, 0.5), **when)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import statistics
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
@@ -136,7 +135,9 @@ class Knowledge:
 
     @property
     def failover_ns(self) -> int | None:
-        return int(statistics.median(self.known.failovers_ns)) if self.known.failovers_ns else None
+        """The time of a quick one. The others include split votes and retries."""
+        times_ns = sorted(self.known.failovers_ns)
+        return times_ns[len(times_ns) // 4] if times_ns else None
 
     @property
     def recovery_ns(self) -> int:

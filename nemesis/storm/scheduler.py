@@ -24,7 +24,7 @@ from nemesis.faults import Fault
 from nemesis.faults.clients import DONE
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan
-from nemesis.port import World
+from nemesis.port import Evidence, World
 from nemesis.scheduler import Record
 from nemesis.sites import CODE
 from nemesis.storm import follow_ups
@@ -36,6 +36,7 @@ from nemesis.storm.stimuli import ACTION, CHURN, ELECTION
 from nemesis.storm.strikes import aftermath
 from nemesis.storm.survey import Survey
 from nemesis.triggers import FAILOVER, FAULT, SERVED, event_of
+from nemesis.verification import PASSED
 
 WARM_UP_NS = 400 * MILLISECOND
 OUTAGE_NS = REPORTED_NS + 4 * GRID_NS
@@ -52,8 +53,8 @@ WEIGHTS = {
     "delay": 1.2,
     "stall": 0.7,
     "action": 1.2,
-    "io_error": 1.2,
-    "sync_error": 0.8,
+    "io_error": 1.5,
+    "sync_error": 1.5,
     "disk_full": 0.4,
     "clock_jump": 0.7,
     "terminate": 0.4,
@@ -122,6 +123,7 @@ class StormScheduler(LivePlan):
             self._kinds = {kind: max(1.0, weight) for kind, weight in self._kinds.items()}
         self._took_effect: set[str] = set()
         self._running: _Running | None = None
+        self._verified = True
         self._count = self._now_ns = self._tick_ns = 0
         self._extending = bool(self._kinds or self._to_upgrade)
         self._steps = self._generate() if self._extending else iter(())
@@ -182,6 +184,14 @@ class StormScheduler(LivePlan):
                 self._to_undo.pop((name, node), None)
             tried = 0 if outcome == DONE else TRIES - 1  # it may have taken effect although it failed
             self._to_undo |= {(undo, node): tried for undo, done in self._offer.undoes.items() if done == name}
+
+    def _end_verification(self, evidence: Evidence) -> None:
+        """If a node keeps exiting, no verification can pass, and further episodes would only wait for it."""
+        super()._end_verification(evidence)
+        passed = evidence["outcome"] == PASSED
+        self._extending &= passed or self._verified or bool(self._to_upgrade)
+        self._verified = passed
+        self._knowledge.add(Memory(recoveries_ns=[evidence["took_ns"]] if passed else []))
 
     # The course of a run.
 
@@ -300,6 +310,8 @@ class StormScheduler(LivePlan):
         yield lambda: running.struck is not None or self._settled(running)
         names, first = self.names_at(running.from_ns), running.indexes[:1]
         replaced = episode.context in (ELECTION, CHURN) and first[0] in self.waited_ns
+        if replaced and self.plan.faults[first[0]].until == SERVED:  # it may not have been the leader
+            replaced = self.waited_ns[first[0]] > OUTAGE_NS
         plain = replaced and episode.label == ELECTION
         self._survey.end(self._roles(names, episode.subject), election=plain)
         self._knowledge.add(Memory(failovers_ns=[self.waited_ns[first[0]]] if replaced else []))
@@ -351,11 +363,9 @@ class StormScheduler(LivePlan):
         self.cut_off(running.indexes)
         yield lambda: not self.busy() and not self.waiting()
         if running.indexes:
-            began_ns = self._now_ns
             episode.faults.append(Fault(VERIFY, "all", at_ns=0))
             self._extend(running)
             yield lambda: not self.busy()
-            self._knowledge.add(Memory(recoveries_ns=[self._now_ns - began_ns]))
             polled_ns = self._now_ns + GRID_NS * self._offer.names_leader  # the next episode needs the current leader
             yield lambda: self._now_ns >= polled_ns
 

@@ -14,6 +14,7 @@ from nemesis.plan import MILLISECOND, SECOND
 from nemesis.storm.episode import CRASHES, LONGEST_SURGE_NS, OUTAGES, STRUCK, UNTIL_CLOSED, Episode, group
 from nemesis.storm.memory import QUIET, STEADY, SURGE
 from nemesis.storm.parameters import log_uniform
+from nemesis.storm.strikes import STALL
 from nemesis.triggers import ordinal
 
 ELECTION, CHURN, ACTION, LONG_OUTAGE = "election", "leader churn", "action", "long outage"
@@ -21,6 +22,8 @@ ELECTION, CHURN, ACTION, LONG_OUTAGE = "election", "leader churn", "action", "lo
 
 def steady_load(episode: Episode) -> None:
     episode.window_ns = episode.patience_ns = min(episode.beat_ns, 500 * MILLISECOND)
+    if episode.strike and episode.strike != STALL:  # stalls bring their own load
+        episode.trickle(LEADER, episode.window_ns, until=STRUCK)
 
 
 def quiet_period(episode: Episode) -> None:
@@ -109,7 +112,7 @@ def catch_up(episode: Episode) -> None:
     episode.subject, episode.open_ns = episode.followers[0], max(episode.beats(1, 5), episode.span(0.3, 2))
     episode.take_away(episode.subject, episode.open_ns)
     if episode.chance(0.8):
-        episode.surge(LEADER, episode.open_ns)
+        episode.surge(LEADER, min(episode.open_ns, int(log_uniform(episode.draw, 0.2, 1.2) * SECOND)))
     episode.patience_ns = episode.beat_ns
 
 
@@ -165,7 +168,7 @@ STIMULI = {
     STEADY: Stimulus(steady_load, 3.0, nodes=1, alone=0.02),
     QUIET: Stimulus(quiet_period, 0.4, nodes=1, alone=0.2),
     SURGE: Stimulus(surge, 1.5, ("surge",), nodes=1, alone=0.02),
-    ELECTION: Stimulus(election, 3.5, OUTAGES, alone=0.25),
+    ELECTION: Stimulus(election, 3.5, OUTAGES, alone=0.2),
     CHURN: Stimulus(leader_churn, 2.4, OUTAGES, alone=0.8, takes_minority=True),
     "split": Stimulus(split, 0.8, ("partition",), alone=0.5, takes_minority=True),
     "restart": Stimulus(restart, 0.8, CRASHES, nodes=1),
