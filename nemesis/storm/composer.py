@@ -31,7 +31,7 @@ WITH_LINES = 5.0
 def compose(episode: Episode, action: tuple[str, str] | None = None) -> str:
     """Write an episode, and return the name of its follow-up. ``action``: the stimulus must be this action, on this node."""
     name = episode.stimulus = f"{ACTION} {action[0]}" if action else _choose_stimulus(episode)
-    stimulus = STIMULI.get(name) or Stimulus(lambda one: stimuli.action(one, name.partition(" ")[2]), 0, alone=0.3)
+    stimulus = STIMULI.get(name) or Stimulus(lambda one: stimuli.action(one, name.partition(" ")[2]), 0, alone=0.5)
     surveyed = name in episode.knowledge.known.observed
     alone = stimulus.alone if surveyed else 0.6
     if episode.enumerating:
@@ -137,13 +137,16 @@ def _choose_backgrounds(episode: Episode, stimulus: Stimulus, follow_up: str) ->
     }
     if episode.stimulus == ELECTION:
         weights.pop(ISOLATED, None)
-    elif episode.stimulus.startswith(ACTION) and ISOLATED in weights:  # most actions go through the leader
-        weights[ISOLATED] *= 3
+    elif episode.stimulus.startswith(ACTION):  # an action is hardest when its subject or the leader is out of reach
+        weights = {
+            name: weight * (4 if name == ISOLATED else 3 if name == LAGGING and not episode.strike else 1)
+            for name, weight in weights.items()
+        }
     if episode.enumerating:  # the site must be reached
         weights = {name: weight for name, weight in weights.items() if name in (CALM, LAGGING)}
     if LAGGING in weights:
         weights[LAGGING] *= FOLLOW_UPS[follow_up].lagging
-    weights[CALM] *= 4 if stimulus.takes_minority or episode.strike == STALL else 1
+    weights[CALM] *= 4 if stimulus.takes_minority or episode.strike == STALL else 1 if episode.strike else 0.5
     chosen = [episode.choose(f"background of {episode.stimulus} with {follow_up}", weights)]
     rest = {name: weight for name, weight in weights.items() if not BACKGROUNDS[name].takes_minority}
     rest = {name: weight * (3 if name == BUSY else 1) for name, weight in rest.items() if name not in (CALM, *chosen)}
@@ -155,4 +158,7 @@ def _choose_backgrounds(episode: Episode, stimulus: Stimulus, follow_up: str) ->
 def _choose_subject(episode: Episode, backgrounds: list[str]) -> str:
     """The node that an action is called for. A background may have taken the last follower away."""
     nodes = dict.fromkeys([LEADER, *episode.followers[:1], *episode.followers[-1:]], 1.0)
-    return episode.choose(f"subject of {episode.stimulus} with {backgrounds[:1]}", nodes)
+    nodes |= dict.fromkeys(episode.followers[-1:] if episode.lagging else (), 2.0)
+    return episode.choose(
+        f"subject of {episode.stimulus} with {backgrounds[:1]}{' and a strike' * bool(episode.strike)}", nodes
+    )

@@ -165,9 +165,8 @@ class StormScheduler(LivePlan):
         if fault.name in (STRIKE, FOLLOW_UP) and site and not site.startswith(FAULT):
             label = running.episode.strike_label if site.startswith(CODE) else fault.kind
             self._knowledge.add(Memory(strikes={site: {label: 1}}))
-        elif (
-            fault.name == FOLLOW_UP and fault.kind in CRASHES and it is not None
-        ):  # further stalls would only delay its recovery
+        elif fault.name == FOLLOW_UP and fault.kind in CRASHES and it is not None:
+            # Further stalls would only delay its recovery.
             stalls = (one for one in self.waiting() if self.plan.faults[one].name == STRIKE)
             self.cut_off(one for one in sorted(stalls) if f"agent {self._names[it]} " in str(self._fault(one).trigger))
 
@@ -331,12 +330,8 @@ class StormScheduler(LivePlan):
                 self._extend(running)
                 yield lambda: self._settled(running)
                 yield from self._finish(running)
-        cost = (
-            self._client_totals().get("invoke", invoked)
-            - invoked
-            + (self._now_ns - running.from_ns) // IDLE_NS
-            + running.restarts * RESTART_COST
-        )
+        cost = self._client_totals().get("invoke", invoked) - invoked
+        cost += (self._now_ns - running.from_ns) // IDLE_NS + running.restarts * RESTART_COST
         self._knowledge.add(Memory(episodes=1, tried={f"cost: {episode.stimulus}": cost}))
 
     def _wake_at(self, time_ns: int) -> bool:

@@ -40,7 +40,10 @@ def election(episode: Episode) -> None:
     """The leader is away until another node has taken over, and returns with writes that nobody else has."""
     episode.subject, episode.window_ns = LEADER, 3 * episode.unit_ns // 2
     if episode.lagging or (episode.chance(0.1) and episode.has(*CRASHES)):  # the election needs its vote
-        episode.crash(LEADER, episode.beats(0.01, 0.3))
+        if episode.has(*CRASHES):
+            episode.crash(LEADER, episode.beats(0.01, 0.3))
+        else:
+            episode.take_away(LEADER, episode.unit_ns)
         episode.patience_ns = 3 * episode.unit_ns // 2
         return
     kind, linger_ns = episode.kind(*OUTAGES), episode.beats(0.15, 1.2)
