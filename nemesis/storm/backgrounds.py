@@ -15,7 +15,9 @@ from nemesis.storm.memory import QUIET, STEADY
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.strikes import ERRORS
 
-CALM, LAGGING, ISOLATED, BUSY = "no background", "lagging minority", "isolated leader", "busy clients"
+CALM, LAGGING, ISOLATED = "no background", "lagging minority", "isolated leader"
+FREE = ("wrong clock", "slow disks")
+"""They rarely keep the rest of an episode from working, so they are preferred as a second background."""
 DEGRADING = ("drop", "duplicate", "reorder", "throttle", "stutter", "hog", "starve", "hold", "clock_drift")
 
 
@@ -116,8 +118,8 @@ BACKGROUNDS = {
     "slow links": Background(slow_links, 1.5, ("delay",), disrupts=False),
     "late links": Background(late_links, 1.5, ("delay",)),
     "slow disks": Background(slow_disks, 1.0, ("slow_sync",), nodes=1, disrupts=False),
-    "wrong clock": Background(wrong_clock, 0.7, ("clock_jump",), nodes=1),
+    "wrong clock": Background(wrong_clock, 0.7, ("clock_jump",), nodes=1, disrupts=False),
     "failing disk": Background(failing_disk, 1.0, ERRORS, nodes=1),
     "degraded": Background(degraded, 0.5, DEGRADING, nodes=1),
-    BUSY: Background(busy_clients, 0.7, ("surge",), nodes=1, disrupts=False),
+    "busy clients": Background(busy_clients, 0.7, ("surge",), nodes=1, disrupts=False),
 }

@@ -8,7 +8,7 @@ import math
 from nemesis.aliases import LEADER
 from nemesis.draws import weighted
 from nemesis.storm import stimuli
-from nemesis.storm.backgrounds import BACKGROUNDS, BUSY, CALM, ISOLATED, LAGGING
+from nemesis.storm.backgrounds import BACKGROUNDS, CALM, FREE, ISOLATED, LAGGING
 from nemesis.storm.episode import BACKGROUND, FOLLOW_UP, STIMULUS, STRIKE, Episode
 from nemesis.storm.follow_ups import FOLLOW_UPS, NOTHING, RESTART
 from nemesis.storm.memory import LINES_KNOWN, QUIET, STEADY, SURGE
@@ -23,7 +23,7 @@ NEVER_STRUCK = 4.0
 """Factor for a fault kind that the campaign has not used as a strike."""
 UNDOING_NOTHING = 0.1
 """Factor for an action that undoes another, when there is nothing to undo."""
-SECOND_BACKGROUND = 0.3
+SECOND_BACKGROUND = 0.4
 WITH_LINES = 5.0
 """Factor for stalls if the program's source lines are known."""
 
@@ -149,7 +149,7 @@ def _choose_backgrounds(episode: Episode, stimulus: Stimulus, follow_up: str) ->
     weights[CALM] *= 4 if stimulus.takes_minority or episode.strike == STALL else 1 if episode.strike else 0.5
     chosen = [episode.choose(f"background of {episode.stimulus} with {follow_up}", weights)]
     rest = {name: weight for name, weight in weights.items() if not BACKGROUNDS[name].takes_minority}
-    rest = {name: weight * (3 if name == BUSY else 1) for name, weight in rest.items() if name not in (CALM, *chosen)}
+    rest = {name: weight * (4 if name in FREE else 1) for name, weight in rest.items() if name not in (CALM, *chosen)}
     if rest and episode.chance(SECOND_BACKGROUND):
         chosen.append(episode.choose(f"second background with {chosen[0]}", rest))
     return chosen

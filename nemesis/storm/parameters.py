@@ -47,7 +47,7 @@ _DRAWN: dict[str, Callable[[Draw, int], Parameters]] = {
     "slow_sync": lambda draw, unit: {"delay_ns": _time(draw, 5 * MILLISECOND, min(2 * unit, SECOND))},
     "io_error": lambda draw, unit: {"operations": choice(draw, (1, 1, 3, 0))},
     "stutter": lambda draw, unit: {"running": _share(draw, 0.05, 0.5), "period_ns": _time(draw, unit / 10, unit)},
-    "clock_jump": lambda draw, unit: {"offset_ns": choice(draw, (-1, 1)) * _time(draw, unit / 2, 10 * SECOND)},
+    "clock_jump": lambda draw, unit: {"offset_ns": choice(draw, (-1, 1)) * _time(draw, unit, 10 * SECOND)},
     # Leases are sound only while the drift is bounded.
     "clock_drift": lambda draw, unit: {"rate": _share(draw, 0.95, 1.05)},
 }
