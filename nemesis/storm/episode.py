@@ -216,7 +216,7 @@ class Episode:
 
     def pile_up(self, target: str) -> None:
         """Leave a node that is cut off with unfinished writes, perhaps more than fit into one of its batches."""
-        clients = self.pick((12, 12, 24, 24, 80))
+        clients = self.pick((16, 24, 24, 32, 80))
         self.add("surge", target, 100 * MILLISECOND, params={"clients": clients, "per_second": 25 * clients})
 
     def burst(self, length_ns: int, **when: Any) -> None:

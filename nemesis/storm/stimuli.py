@@ -74,7 +74,7 @@ def leader_churn(episode: Episode) -> None:
     episode.take_away(LEADER, 3 * unit_ns, kind, until=event)
     if episode.chance(0.8):
         episode.pile_up(LEADER)
-    at_once, voters_restart = episode.chance(0.8), episode.chance(0.4)
+    at_once, voters_restart = episode.chance(0.85), episode.chance(0.3)
     for number in range(1, between(episode.draw, 3, 5)):
         after_ns = 0 if at_once else int(hop_ns * (1 + 6 * episode.draw())) or episode.instant()
         when: dict[str, Any] = {"on": f"{ordinal(number)} {event}", "after_ns": after_ns}
@@ -172,7 +172,7 @@ STIMULI = {
     QUIET: Stimulus(quiet_period, 0.4, nodes=1, alone=0.2),
     SURGE: Stimulus(surge, 1.5, ("surge",), nodes=1, alone=0.02),
     ELECTION: Stimulus(election, 3.5, OUTAGES, alone=0.2),
-    CHURN: Stimulus(leader_churn, 2.4, OUTAGES, alone=0.8, takes_minority=True),
+    CHURN: Stimulus(leader_churn, 3.6, OUTAGES, alone=0.8, takes_minority=True),
     "split": Stimulus(split, 0.8, ("partition",), alone=0.5, takes_minority=True),
     "restart": Stimulus(restart, 0.8, CRASHES, nodes=1),
     "blackout": Stimulus(blackout, 0.5, CRASHES, alone=0.4),
