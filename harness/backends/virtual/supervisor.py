@@ -30,10 +30,12 @@ from harness.backends.virtual.seccomp import CONTINUE, EMPTY, NOTIFICATION, RECE
 from harness.backends.virtual.tracee import ALL_CHILDREN, CONT, Process, Thread, Waiting, bit, ptrace
 from harness.backends.virtual.waiting import IGNORED_BY_DEFAULT
 from harness.backends.virtual.watchdog import Watchdog
-from harness.backends.virtual.x86_64 import MONOTONIC_OFFSET, NOW, SLICE_END, WALL_OFFSET
+from harness.backends.virtual.x86_64 import MONOTONIC_OFFSET, NOW, READ_NS, SLICE_END, WALL_OFFSET
 
 SLICE_NS = 100_000
 """A thread that only reads the clock for so long is made to yield."""
+LONG_SPIN, SLICE_LENGTHS = 16, 61
+"""After so many yields in a row, a thread's slices take this many different lengths in turn."""
 CALLS_BEFORE_YIELD, UNSEEN_BEFORE_YIELD = 500, 50_000
 STOPPING = (signal.SIGSTOP, signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU)
 SPIN_NS, LONGEST_SPIN_NS, SPINS_MAX = 10_000, 10**10, 25
@@ -83,6 +85,11 @@ def become_tracee(fds: Sequence[int], prepare: Callable[[], None], run: Callable
         traceback.print_exc()
     finally:
         os._exit(code)
+
+
+def _varied_slice_ns(thread: Thread) -> int:
+    """Equal slices would always stop a loop at the same point. If it holds a lock there, the lock's waiters starve."""
+    return SLICE_NS + thread.streak % SLICE_LENGTHS * READ_NS
 
 
 class Supervisor:
@@ -265,7 +272,7 @@ class Supervisor:
         while True:
             if not same_slice:
                 words[NOW] = now = scheduler.now
-                words[SLICE_END] = now + SLICE_NS
+                words[SLICE_END] = now + (SLICE_NS if thread.streak < LONG_SPIN else _varied_slice_ns(thread))
                 if self._clock_of is not machine:
                     self._show_clock(machine)
             same_slice = False

@@ -68,6 +68,36 @@ func main() {
     read(fd)
 }
 """
+# The loop reads the clock twice a round, and ends only when the other thread has had the lock.
+LOCKING_LOOP = """#include <pthread.h>
+#include <time.h>
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static volatile int done;
+
+static void *wait_for_lock(void *unused) {
+    pthread_mutex_lock(&lock);
+    done = 1;
+    pthread_mutex_unlock(&lock);
+    return unused;
+}
+
+int main(void) {
+    pthread_t waiter;
+    struct timespec start, now;
+    clock_gettime(CLOCK_MONOTONIC, &start);
+    pthread_mutex_lock(&lock);
+    pthread_create(&waiter, NULL, wait_for_lock, NULL);
+    nanosleep(&(struct timespec){0, 1000000}, NULL);
+    do {
+        pthread_mutex_unlock(&lock);
+        clock_gettime(CLOCK_MONOTONIC, &now);
+        pthread_mutex_lock(&lock);
+        clock_gettime(CLOCK_MONOTONIC, &now);
+    } while (!done && now.tv_sec < start.tv_sec + 2);
+    return !done;
+}
+"""
 needs_go = pytest.mark.skipif(not shutil.which("go"), reason="needs Go")
 
 
@@ -129,6 +159,15 @@ def test_go_reads_sockets_without_the_tracer_until_the_descriptor_changes(new_cl
     lines, calls = run_twice(new_cluster, tmp_path, GO_READER, processors=1)
     assert lines[0].startswith("2 <nil> 6162") and lines[1].startswith("-1 connection reset")
     assert lines[2].startswith("8 <nil>") and calls < 5000
+
+
+@pytest.mark.skipif(not shutil.which("gcc"), reason="needs gcc")
+def test_a_busy_loop_that_takes_a_lock_does_not_starve_its_waiter(cluster, tmp_path):
+    (tmp_path / "loop.c").write_text(LOCKING_LOOP)
+    subprocess.run(["gcc", "-pthread", "-o", "loop", "loop.c"], cwd=tmp_path, check=True)
+    cluster.start_command(0, (str(tmp_path / "loop"),))
+    cluster.advance(5, lambda: 0 in cluster.exit_codes)
+    assert cluster.exit_codes == {0: 0}
 
 
 @pytest.mark.slow
