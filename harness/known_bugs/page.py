@@ -25,7 +25,8 @@ Each row names a system, its settings and the load. Faults and their times are l
   options does not show that the defaults find it.
 * *Needs* is read from the smallest plan found: no fault, one fault, or a schedule (several, or one at a particular event).
 * *Found after* is the median over the trials that show it: seconds of load, or processor time of a search in virtual time.
-* † marks figures of the earlier default strategy, `outside`.
+* The figures were recorded with the fixed scenarios of release 0bcf380, or with the strategy `outside` (marked †).
+  [Measurements](../measured.md#the-search) has those of the current search.
 """
 SECTIONS = (
     (
