@@ -1,6 +1,6 @@
 """Ends a run in which a node uses more memory or disk than it has, before the host suffers.
 
-The checks only read, so they do not change a run. They happen once in each virtual second, when a process ends, and at the
+The checks only read, so they do not change a run. They happen as virtual seconds pass, when a process ends, and at the
 watchdog's ticks, since a thread can fill memory without a system call.
 """
 

@@ -92,12 +92,18 @@ class Simulation:
     # -- time
 
     def run(self, until_ns: int, watched: frozenset[str]) -> None:
-        self.scheduler.watched, began_ns = watched, self.scheduler.now
-        self.scheduler.sites.watch(watched)
-        self.scheduler.run(until_ns)
-        if self.scheduler.now // CHECK_EVERY_NS != began_ns // CHECK_EVERY_NS:
-            for machine in self.nodes:
-                check_limits(machine)
+        scheduler, step_ns = self.scheduler, CHECK_EVERY_NS
+        scheduler.watched = watched
+        scheduler.sites.watch(watched)
+        while True:
+            check_at_ns = scheduler.now - scheduler.now % CHECK_EVERY_NS + step_ns
+            scheduler.run(min(until_ns, check_at_ns))
+            if scheduler.now >= check_at_ns:
+                for machine in self.nodes:
+                    check_limits(machine)
+            if scheduler.events or scheduler.now >= until_ns:
+                break
+            step_ns *= 2  # a long idle wait stays cheap
         if len(self.supervisor.log.rows) > FLUSH_ROWS:
             self.supervisor.log.flush()
             self.network.flush()
