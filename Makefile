@@ -46,7 +46,7 @@ format: set-up ## format the code
 	@$(BIN)/ruff check --fix .
 
 docs: set-up ## regenerate the reference pages and tables in docs/
-	@$(BIN)/python -m harness.documents
+	@$(BIN)/python -m harness.devtools.documents
 	@$(BIN)/python -m benchmarks --no-run
 
 real-bugs: set-up ## reproduce a few known bugs of real systems that are installed (about two minutes)

@@ -44,7 +44,8 @@ class _Finder:
         if new := _new_path(name):
             spec = find_spec(new)
             loader = spec and _AliasLoader(spec)
-            return spec and ModuleSpec(name, loader, origin=spec.origin)
+            is_package = bool(spec and spec.submodule_search_locations)
+            return spec and ModuleSpec(name, loader, origin=spec.origin, is_package=is_package)
         if (name in NAMES or name in MEMBERS or name in SPLIT) and (spec := PathFinder.find_spec(name, path)):
             spec.loader = loader = _OldNamesLoader(spec.loader)  # type: ignore[assignment]
             return spec

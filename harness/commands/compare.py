@@ -130,7 +130,7 @@ def command(
 
 
 def _calibrate(runs: int, runs_file: Path | None, duration_ns: int, pairs: int, comparisons: int, as_json: bool) -> int:
-    from harness.regression.calibrate import calibrate_wall, table
+    from harness.devtools.calibration import calibrate_wall, table
     from harness.regression.compare import repeated_runs
 
     def say(text: str) -> None:

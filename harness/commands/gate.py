@@ -193,7 +193,7 @@ def _write(
 
 
 def _calibrate(plans_path: Path, comparisons: int, jobs: int, as_json: bool) -> int:
-    from harness.regression.calibrate import calibrate_virtual, table
+    from harness.devtools.calibration import calibrate_virtual, table
     from harness.regression.gate import read_plans
 
     progress = None if as_json else Counter("runs").show

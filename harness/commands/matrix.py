@@ -31,7 +31,7 @@ from harness.errors import UserError
 from harness.search.time_limit import loading
 
 if TYPE_CHECKING:
-    from harness.paxos.mutation.confirmation import Confirmation
+    from harness.devtools.kill_matrix.confirmation import Confirmation
     from harness.paxos.mutation.summary import MatrixResult
 
 RECORDED = Path("docs/kill-matrix.json")
@@ -190,8 +190,8 @@ def _systems(
 
 
 def _gate(options: Options, names: list[str] | None, watch: Watch | None) -> int:
-    from harness.paxos.mutation.gate import gate
-    from harness.paxos.mutation.record import read_recorded
+    from harness.devtools.kill_matrix.gate import gate
+    from harness.devtools.kill_matrix.record import read_recorded
 
     result = gate(
         read_recorded(RECORDED),
@@ -210,8 +210,8 @@ def _gate(options: Options, names: list[str] | None, watch: Watch | None) -> int
 
 def _measure(options: Options, names: list[str] | None, watch: Watch | None) -> MatrixResult:
     """Run the trials that the state file does not hold yet."""
+    from harness.devtools.kill_matrix.power import PORTFOLIO, RIVALS
     from harness.paxos.mutation import matrix
-    from harness.paxos.mutation.power import PORTFOLIO, RIVALS
     from harness.paxos.mutation.summary import versions
     from harness.paxos.mutation.trial import short_code
     from harness.search.pool import local_executor
@@ -245,9 +245,9 @@ def _measure(options: Options, names: list[str] | None, watch: Watch | None) -> 
 
 
 def _report(result: MatrixResult, options: Options) -> int:
-    from harness.paxos.mutation.document import document
-    from harness.paxos.mutation.page import write_page
-    from harness.paxos.mutation.record import read_recorded, write_recorded
+    from harness.devtools.kill_matrix.document import document
+    from harness.devtools.kill_matrix.page import write_page
+    from harness.devtools.kill_matrix.record import read_recorded, write_recorded
 
     mutants, state = options.mutants, options.state
     page = None
@@ -288,7 +288,7 @@ def _in_file(name: str, mutants: Path, known: list[str]) -> str:
 
 def _confirm(result: MatrixResult, options: Options) -> int:
     """0: every kill was confirmed in lockstep. 1: some were not. 3: there was no kill to confirm. 130: interrupted."""
-    from harness.paxos.mutation.confirmation import confirm_all, first_kills, table
+    from harness.devtools.kill_matrix.confirmation import confirm_all, first_kills, table
     from harness.record.results import EXIT_INTERRUPTED
 
     def show(done: Confirmation, number: int, total: int) -> None:
@@ -320,7 +320,7 @@ def _confirm(result: MatrixResult, options: Options) -> int:
 
 
 def _compare(result: MatrixResult, options: Options) -> int:
-    from harness.paxos.mutation.power import compare_all, exit_code
+    from harness.devtools.kill_matrix.power import compare_all, exit_code
 
     compared = compare_all(result.trials)
     code = exit_code(compared)

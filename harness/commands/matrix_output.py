@@ -12,9 +12,9 @@ import click
 import msgspec
 
 if TYPE_CHECKING:
-    from harness.paxos.mutation.gate import GateResult
+    from harness.devtools.kill_matrix.gate import GateResult
+    from harness.devtools.kill_matrix.power import PowerResult
     from harness.paxos.mutation.matrix import Round
-    from harness.paxos.mutation.power import PowerResult
     from harness.paxos.mutation.summary import MatrixResult, MatrixRow
     from harness.paxos.mutation.trial import Trial
 
@@ -241,7 +241,7 @@ def print_gate(result: GateResult) -> None:
 
 
 def print_power(results: Sequence[PowerResult]) -> None:
-    from harness.paxos.mutation.power import RIVALS, table
+    from harness.devtools.kill_matrix.power import RIVALS, table
 
     for result in results:
         click.secho(RIVALS[result.rival], bold=True)
@@ -249,7 +249,7 @@ def print_power(results: Sequence[PowerResult]) -> None:
 
 
 def power_document(results: Sequence[PowerResult]) -> str:
-    from harness.paxos.mutation.power import RIVALS, table
+    from harness.devtools.kill_matrix.power import RIVALS, table
 
     return (
         "# Statistical power: the default strategy against a Jepsen-style nemesis\n"

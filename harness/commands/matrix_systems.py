@@ -10,11 +10,11 @@ import msgspec
 
 from harness.commands.matrix_output import verdict
 from harness.commands.options import Name, emit
+from harness.devtools.known_bugs.matrix import Outcome, gate, measure
+from harness.devtools.known_bugs.page import document
+from harness.devtools.known_bugs.rows import Row, read_rows
+from harness.devtools.known_bugs.state import State, read_lines
 from harness.errors import UserError
-from harness.known_bugs.matrix import Outcome, gate, measure
-from harness.known_bugs.page import document
-from harness.known_bugs.rows import Row, read_rows
-from harness.known_bugs.state import State, read_lines
 
 STATE = Path("docs/real-bugs.jsonl")
 DOCUMENT = Path("docs/reference/real-bugs.md")

@@ -25,8 +25,8 @@ def command(run: Path, baseline: Path | None, as_json: bool) -> int:
     from harness.runs.checking import check_run, render, render_campaign
 
     if run.is_file() and run.suffix == ".json":
-        from harness.paxos.mutation.page import write_page
-        from harness.paxos.mutation.record import read_recorded
+        from harness.devtools.kill_matrix.page import write_page
+        from harness.devtools.kill_matrix.record import read_recorded
 
         return _told(as_json, None, run.parent, write_page(read_recorded(run).rows, run.with_suffix(".html")), [])
     if (run / "campaign.json").is_file():

@@ -784,7 +784,7 @@ def test_an_interrupted_confirmation_ends_with_130_and_is_not_written_down(
     def interrupted(*args: object, **options: object) -> None:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("harness.paxos.mutation.confirmation.shrink", interrupted)
+    monkeypatch.setattr("harness.devtools.kill_matrix.confirmation.shrink", interrupted)
     ended = call("matrix", "--ids", "P28", "--budget", 30, "--trials", 1, "--jobs", 1, "--confirm", "--write", "--json")
     assert (ended.code, ended.json["verdict"]) == (130, "INCONCLUSIVE")
     assert not Path("docs").exists()

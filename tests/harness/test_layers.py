@@ -18,11 +18,11 @@ from harness.backends.boxes.machine import why_no_boxes
 ROOT = Path(harness.__file__).parents[1]
 LAYERS = (
     {"harness.__main__", "harness.pytest_fixture", "harness._compat"},
-    {"harness.documents"},
+    {"harness.devtools.documents"},
     {"harness.cli"},
     {"harness.commands"},
+    {"harness.devtools"},
     {"harness.paxos"},
-    {"harness.known_bugs"},
     {"harness.api"},
     {"harness.regression"},
     {"harness.search"},
@@ -58,6 +58,10 @@ mypy only."""
 
 def package_of(module: str) -> str:
     """``harness.checkers.case`` is in ``harness.checkers``, ``reports.page`` in ``reports``."""
+    if module.startswith(
+        "harness.devtools.documents"
+    ):  # above the rest of its package, because it describes the commands
+        return "harness.devtools.documents"
     names = module.split(".")
     return ".".join(names[: 2 if names[0] == "harness" else 1])
 
@@ -110,7 +114,7 @@ def test_no_files_import_each_other_in_a_cycle() -> None:
 
 
 def test_generic_code_does_not_import_the_built_in_paxos() -> None:
-    allowed = (*PAXOS, "harness.commands", "harness.documents", "harness._compat")
+    allowed = (*PAXOS, "harness.commands", "harness.devtools", "harness.devtools.documents", "harness._compat")
     assert [edge for edge in edges() if package_of(edge[1]) in PAXOS and package_of(edge[0]) not in allowed] == []
 
 

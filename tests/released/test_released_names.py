@@ -20,7 +20,7 @@ import pytest
 
 from harness import cli
 from harness._compat.table import MODULES, NAMES
-from harness.documents.rules import document
+from harness.devtools.documents.rules import document
 
 
 def listed(file: str) -> dict[str, list[str]]:
@@ -151,6 +151,7 @@ def test_old_names_work_for_a_program_of_its_own() -> None:
     for command in (
         ["-m", "harness.time_limit"],
         ["-c", "import reports.gate"],
+        ["-c", "import runpy; assert runpy.run_module('harness.documents')['main']"],
         ["-c", "import harness, sys; assert not {'harness._compat.runs', 'importlib.abc'} & set(sys.modules)"],
         ["-c", "import nemesis.strategies.aimed"],
     ):

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from harness.devtools.calibration import with_election_timeout
 from harness.errors import HarnessFault, UserError
-from harness.regression.calibrate import with_election_timeout
 from harness.regression.decision import P99, RECOVERY, compare_virtual
 from harness.regression.gate import (
     BASELINE,

@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from harness.paxos.mutation.page import write_page
-from harness.paxos.mutation.record import read_recorded
+from harness.devtools.kill_matrix.page import write_page
+from harness.devtools.kill_matrix.record import read_recorded
 from reports.campaign import write_campaign_page
 from reports.index import write_index
 from reports.render import render_run

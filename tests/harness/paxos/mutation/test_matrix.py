@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
+from harness.devtools.kill_matrix.gate import gate
+from harness.devtools.kill_matrix.record import Recorded
 from harness.errors import UserError
 from harness.paxos.mutation import matrix
-from harness.paxos.mutation.gate import gate
 from harness.paxos.mutation.matrix import Round, round_levels, run_matrix, run_tasks
-from harness.paxos.mutation.record import Recorded
 from harness.paxos.mutation.state import bare, read_trials
 from harness.paxos.mutation.summary import summarise
 from harness.paxos.mutation.trial import Task, Trial, plan_of, run_trial, run_trial_apart, short_code

@@ -1,0 +1,7 @@
+"""Tools for the project's maintainers, which measure the harness itself and generate its documents. No test run needs them.
+
+* ``documents``: the reference pages (``make docs``).
+* ``kill_matrix``: the recorded results for the planted bugs of the built-in Paxos (``torture matrix``).
+* ``known_bugs``: the same for the bugs of real systems (``torture matrix --systems``).
+* ``calibration``: the error rates of the regression gate (``torture gate --calibrate``).
+"""

@@ -1,0 +1,36 @@
+"""The list of pages in docs/ that are generated, or contain generated tables. A test fails if one is stale."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+
+from harness.devtools.documents import api, plan_format, plan_schema, planted_bugs, rules
+from harness.devtools.documents.commands import reference
+from harness.devtools.documents.tables import fill
+from harness.devtools.kill_matrix.document import document as kill_matrix
+from harness.devtools.kill_matrix.record import read_recorded
+from harness.devtools.known_bugs.page import document as real_bugs
+from harness.devtools.known_bugs.rows import read_rows
+from harness.devtools.known_bugs.state import State, read_lines
+from paxos_impl.rules import page as protocol
+
+DOCS = Path(__file__).parents[3] / "docs"
+
+PAGES: dict[str, Callable[[str], str]] = {
+    "reference/commands.md": lambda _: reference(),
+    "reference/api.md": lambda _: api.document(),
+    "reference/rules.md": lambda _: rules.document(),
+    "reference/protocol.md": lambda _: protocol(),
+    "reference/mutants.md": lambda _: planted_bugs.document(),
+    "reference/kill-matrix.md": lambda _: kill_matrix(read_recorded(DOCS / "kill-matrix.json")),
+    "reference/real-bugs.md": lambda _: real_bugs(
+        read_rows(), State(read_rows(), read_lines(DOCS / "real-bugs.jsonl"))
+    ),
+    "reference/plan-format.md": lambda _: plan_format.document(),
+    "schemas/plan.schema.json": lambda _: plan_schema.document(),
+    "verdicts.md": fill,
+    "histories.md": fill,
+    "workloads.md": fill,
+}
+"""File name -> a function from the page's current text to its new text."""

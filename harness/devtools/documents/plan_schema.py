@@ -1,0 +1,76 @@
+"""The JSON schema of plan files, for editors. It is generated from the plan's types and the fault kinds."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+import msgspec
+
+from harness.devtools.documents.tables import field_descriptions
+from nemesis.durations import PATTERN
+from nemesis.faults import KINDS, TARGETS, Fault, ParameterSpec
+from nemesis.plan import Plan
+from nemesis.shorthand import FOREVER
+
+Schema = dict[str, Any]
+DURATION: Schema = {"type": "string", "pattern": f"^{PATTERN}$", "examples": ["3s", "500ms"]}
+
+
+def document() -> str:
+    definitions: Schema = msgspec.json.schema(Plan)["$defs"]
+    for record in _records(msgspec.inspect.type_info(Plan)):
+        properties = definitions[record.__name__]["properties"]
+        for name, about in field_descriptions(record).items():
+            properties[name]["description"] = about
+        _add_short_forms(properties)
+    definitions["Plan"]["properties"]["$schema"] = {"type": "string"}
+    _describe_faults(definitions[Fault.__name__])
+    schema = {
+        "$schema": "https://json-schema.org/draft/2020-12/schema",
+        "title": "A plan for torture",
+        "anyOf": [{"$ref": "#/$defs/Plan"}, {"type": "array", "items": {"$ref": "#/$defs/Fault"}}],
+        "$defs": definitions,
+    }
+    return json.dumps(schema, indent=1, ensure_ascii=False) + "\n"
+
+
+def _records(info: Any) -> list[type]:
+    if isinstance(info, msgspec.inspect.StructType):
+        return list(dict.fromkeys([info.cls, *(one for field in info.fields for one in _records(field.type))]))
+    inner = [*getattr(info, "types", ()), getattr(info, "item_type", None)]
+    return [one for part in inner if part is not None for one in _records(part)]
+
+
+def _add_short_forms(properties: Schema) -> None:
+    for name, stored in list(properties.items()):
+        if name.endswith("_ns"):
+            about = {key: stored.pop(key) for key in ("description",) if key in stored}
+            properties[name] = {"anyOf": [stored, DURATION], **about}
+            properties[name.removesuffix("_ns")] = {"anyOf": [DURATION], **about}
+
+
+def _describe_faults(fault: Schema) -> None:
+    properties = fault["properties"]
+    properties["kind"]["oneOf"] = [{"const": kind.name, "description": kind.about} for kind in KINDS.values()]
+    properties["target"]["examples"] = list(TARGETS)
+    for name in ("duration", "duration_ns"):
+        properties[name]["anyOf"].append({"const": FOREVER})
+    fault["allOf"] = []
+    for kind in KINDS.values():
+        params = {name: _parameter(spec) for name, spec in kind.params.items()}
+        _add_short_forms(params)
+        allowed = {"properties": {"params": {"properties": params, "additionalProperties": False}}}
+        fault["allOf"].append({"if": {"properties": {"kind": {"const": kind.name}}}, "then": allowed})
+
+
+def _parameter(spec: ParameterSpec) -> Schema:
+    facts = {
+        "type": {str: "string", int: "integer", float: "number"}[type(spec.default)],
+        "default": spec.default,
+        "description": spec.about,
+        "enum": list(spec.choices) or None,
+        "minimum": spec.lowest,
+        "maximum": spec.highest,
+    }
+    return {name: value for name, value in facts.items() if value is not None}

@@ -1,0 +1,160 @@
+"""The generated tables of the manual: plan fields, faults, targets, trigger events, checks and more.
+
+In a hand-written page, ``fill`` replaces the text between ``<!-- table: NAME -->`` and ``<!-- end of table -->``.
+"""
+
+from __future__ import annotations
+
+import ast
+import inspect
+import re
+import sys
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import pairwise
+from typing import Any
+
+import msgspec
+
+from harness.checkers.linearizability.models import MODELS
+from harness.checkers.recorded import evidence
+from harness.checkers.registry import OUTSIDE
+from harness.commands.list import parameters
+from harness.devtools.documents.commands import EXIT_CODES
+from harness.histories.registry import FORMATS
+from harness.paxos.checkers.registry import CHECKERS
+from harness.workloads.catalogue import WORKLOADS
+from nemesis.faults import KINDS, TARGETS
+from nemesis.faults.fault import Fault
+from nemesis.plan import Costs, Plan
+from nemesis.triggers import WATCHABLE
+
+_PLACE = re.compile(r"(?P<begin><!-- table: (?P<name>[a-z ]+) -->\n).*?(?P<end><!-- end of table -->)", re.DOTALL)
+Row = Sequence[str]
+
+
+def fill(text: str) -> str:
+    """The page with its tables regenerated. Raises KeyError for an unknown table."""
+    return _PLACE.sub(lambda place: place["begin"] + TABLES[place["name"]]() + place["end"], text)
+
+
+def markdown(columns: Row, rows: Iterable[Row]) -> str:
+    lines = [columns, ["---"] * len(columns), *rows]
+    return "".join("| " + " | ".join(_cell(cell) for cell in line) + " |\n" for line in lines)
+
+
+def _cell(text: str) -> str:
+    return " ".join(text.replace("``", "`").split()).replace("|", "\\|")
+
+
+def events() -> str:
+    return markdown(("event", "happens when"), ((f"`{name}`", about) for name, about in WATCHABLE.items()))
+
+
+def faults() -> str:
+    return markdown(
+        ("kind", "affects", "what it does", "parameters"),
+        (
+            (f"`{kind.name}`", kind.device, kind.about, ", ".join(f"`{name}`" for name in kind.params) or "none")
+            for kind in KINDS.values()
+        ),
+    )
+
+
+def fault_parameters() -> str:
+    rows = ((f"`{one.name}`", ", ".join(one.kinds), one.about, one.default, one.allowed) for one in parameters())
+    return markdown(("parameter", "of", "meaning", "default", "allowed"), rows)
+
+
+def targets() -> str:
+    return markdown(("target", "selects"), ((f"`{name}`", about) for name, about in TARGETS.items()))
+
+
+def black_box_checks() -> str:
+    names = [(name, about) for name, about, _ in OUTSIDE]
+    return markdown(("check", "description"), [*names, (evidence.NAME, evidence.ABOUT)])
+
+
+def checks() -> str:
+    names = [(name, about) for name, about, *_ in CHECKERS]
+    return markdown(("check", "description"), [*names, (evidence.NAME, evidence.ABOUT)])
+
+
+def fields() -> str:
+    """Every field of a plan, with nested ones as ``part.field``."""
+    return markdown(("field", "default", "meaning"), _fields(Plan, ""))
+
+
+def _fields(record: type[msgspec.Struct], prefix: str) -> Iterator[Row]:
+    about = field_descriptions(record)
+    parts: list[tuple[str, type[msgspec.Struct]]] = []
+    for field in msgspec.structs.fields(record):
+        if field.name == "faults":
+            parts.append((field.name, Fault))
+            yield "`faults`", "none", "The list of faults. Their fields are listed below as `faults.kind` and so on."
+            continue
+        if field.required:
+            yield f"`{prefix}{field.name}`", "required", about.get(field.name, "")
+            continue
+        default = field.default if field.default is not msgspec.NODEFAULT else field.default_factory()
+        if isinstance(default, msgspec.Struct):
+            parts.append((field.name, type(default)))
+            continue
+        if field.name == "costs":
+            parts.append((field.name, Costs))
+        yield f"`{prefix}{field.name}`", _value(default), about.get(field.name, "")
+    for name, part in parts:
+        yield from _fields(part, f"{name}.")
+
+
+def _value(value: Any) -> str:
+    if isinstance(value, int) and not isinstance(value, bool):
+        return f"{value:,}"
+    text = msgspec.json.encode(value).decode()
+    return "none" if text in ('""', "null") else f"`{text}`"
+
+
+def field_descriptions(record: type) -> dict[str, str]:
+    """Field -> its docstring."""
+    module = ast.parse(inspect.getsource(sys.modules[record.__module__]))
+    body = next(node.body for node in module.body if isinstance(node, ast.ClassDef) and node.name == record.__name__)
+    return {
+        node.target.id: behind.value.value
+        for node, behind in pairwise(body)
+        if isinstance(node, ast.AnnAssign)
+        and isinstance(node.target, ast.Name)
+        and isinstance(behind, ast.Expr)
+        and isinstance(behind.value, ast.Constant)
+        and isinstance(behind.value.value, str)
+    }
+
+
+def formats() -> str:
+    rows = ((f"`{name}`", one.about) for name, one in FORMATS.items())
+    return markdown(("`--format`", "what"), rows)
+
+
+def workloads() -> str:
+    rows = (
+        (f"`{name}`", ", ".join(f"`{method}`" for method in one.needs), one.model and f"`{one.model}`", one.about)
+        for name, one in WORKLOADS.items()
+    )
+    return markdown(("`--workload`", "needs", "model", "what the clients do"), rows)
+
+
+def models() -> str:
+    return markdown(("model", "operations"), ((f"`{name}`", model.about) for name, model in MODELS.items()))
+
+
+TABLES: dict[str, Callable[[], str]] = {
+    "exit codes": lambda: EXIT_CODES,
+    "events": events,
+    "faults": faults,
+    "parameters": fault_parameters,
+    "targets": targets,
+    "checks": checks,
+    "black box checks": black_box_checks,
+    "fields": fields,
+    "formats": formats,
+    "models": models,
+    "workloads": workloads,
+}

@@ -1,0 +1,105 @@
+"""The manual: generated pages are not stale, links lead somewhere, and the commands shown exist."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import click
+import pytest
+
+from harness.cli import COMMANDS, torture
+from harness.devtools.documents.pages import DOCS, PAGES
+from harness.devtools.documents.tables import fill, markdown
+
+HAND_WRITTEN = [DOCS.parent / "README.md", *sorted(DOCS.glob("*.md"))]
+EVERY_PAGE = [*HAND_WRITTEN, *sorted(DOCS.glob("reference/*.md"))]
+COMMANDS_PAGE = "reference/commands.md"
+LINK = re.compile(r"\]\(([^)#:\s]*)(?:#([^)\s]+))?\)")
+COMMAND = re.compile(r"^(?:\$ )?(?:\.venv/bin/)?torture ([a-z]+)\b(.*)$", re.MULTILINE)
+
+
+def test_the_page_of_commands_is_not_stale() -> None:
+    """In a new process, because click remembers the help options with which another test has invoked a command."""
+    script = f"from harness.devtools.documents.pages import PAGES; print(end=PAGES[{COMMANDS_PAGE!r}](''))"
+    page = subprocess.run([sys.executable, "-X", "utf8", "-c", script], capture_output=True, check=True).stdout
+    assert page == (DOCS / COMMANDS_PAGE).read_bytes(), "run: make docs"
+
+
+@pytest.mark.parametrize("name", [name for name in PAGES if name != COMMANDS_PAGE])
+def test_a_generated_page_is_not_stale(name: str) -> None:
+    now = (DOCS / name).read_text(encoding="utf-8")
+    assert PAGES[name](now) == now, "run: make docs"
+
+
+@pytest.mark.parametrize("page", EVERY_PAGE, ids=[path.name for path in EVERY_PAGE])
+def test_links_resolve(page: Path) -> None:
+    for target, heading in LINK.findall(page.read_text(encoding="utf-8")):
+        there = page.parent / target if target else page
+        assert there.exists(), target
+        if heading:
+            titles = re.findall(r"^#+ (.*)$", there.read_text(encoding="utf-8"), re.MULTILINE)
+            anchors = {re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-") for title in titles}
+            assert heading in anchors, f"{target}#{heading}"
+
+
+def test_every_page_is_found_from_the_readme() -> None:
+    found, new = set[Path](), {DOCS.parent / "README.md"}
+    while new:
+        found |= new
+        links = {page.parent / target for page in new for target, _ in LINK.findall(page.read_text(encoding="utf-8"))}
+        new = {link.resolve() for link in links if link.suffix == ".md"} - found
+    printed_by_old_releases = {DOCS / "track-record.md", DOCS / "checking.md"}
+    assert set(EVERY_PAGE) - found <= printed_by_old_releases
+
+
+@pytest.mark.parametrize("page", EVERY_PAGE, ids=[path.name for path in EVERY_PAGE])
+def test_commands_and_options_exist(page: Path) -> None:
+    for name, rest in COMMAND.findall(page.read_text(encoding="utf-8")):
+        assert name in COMMANDS, name
+        command = torture.get_command(click.Context(torture), name)
+        assert command is not None
+        known = {option for parameter in command.params for option in (*parameter.opts, *parameter.secondary_opts)} | {
+            "--help"
+        }
+        ours = re.sub(r"\"[^\"]*\"|'[^']*'", "", rest.partition("#")[0])  # what is quoted may be for a tested program
+        assert set(re.findall(r"(?<=\s)--[a-z-]+", ours)) <= known, rest
+
+
+@pytest.mark.parametrize("page", HAND_WRITTEN, ids=[path.name for path in HAND_WRITTEN])
+def test_files_named_in_pages_exist(page: Path) -> None:
+    """But for those that a reader makes."""
+    text = page.read_text(encoding="utf-8")
+    made = re.findall(r"<!-- file: (\S+) -->", text)
+    for name in re.findall(r"`((?:harness|nemesis|paxos_impl|reports|tests)/[\w./-]*)`", text):
+        assert name in made or (DOCS.parent / name).exists(), name
+
+
+def test_pages_that_the_program_names_exist() -> None:
+    packages = [DOCS.parent / name for name in ("harness", "nemesis", "paxos_impl", "reports")]
+    sources = [path for package in packages for path in package.rglob("*") if path.suffix in (".py", ".j2")]
+    named = {
+        name for path in sources for name in re.findall(r"docs/[\w./-]+\.(?:md|json|html)\b", path.read_text("utf-8"))
+    }
+    assert {name for name in named if not (DOCS.parent / name).exists()} == set()
+
+
+def test_the_architecture_has_every_folder_of_the_harness() -> None:
+    text = (DOCS / "architecture.md").read_text(encoding="utf-8")
+    folders = {path.parent.name for path in (DOCS.parent / "harness").glob("*/__init__.py")}
+    assert {name for name in folders if f"`harness/{name}/`" not in text} == set()
+
+
+def test_fill_regenerates_a_table_in_place() -> None:
+    text = "before\n<!-- table: targets -->\nold\n<!-- end of table -->\nbehind\n"
+    made = fill(text)
+    assert "| `leader` |" in made and "old" not in made and made.startswith("before\n") and made.endswith("behind\n")
+    assert fill(made) == made
+    with pytest.raises(KeyError):
+        fill(text.replace("targets", "nothing"))
+
+
+def test_pipe_in_a_table_cell_is_escaped() -> None:
+    assert markdown(("a",), [("x | ``y``\nz",)]) == "| a |\n| --- |\n| x \\| `y` z |\n"

@@ -1,0 +1,43 @@
+"""The kill matrix to read: what it says of its rows, and that the one of the project is made from its record."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from harness.devtools.kill_matrix.document import document, origin
+from harness.devtools.kill_matrix.record import Recorded, read_recorded, write_recorded
+from harness.paxos.mutation.summary import summarise
+from harness.paxos.mutation.trial import Task, run_trial, short_code
+from tests.harness.trials import row, trial
+
+
+def test_document_counts_kills_by_number_of_schedules() -> None:
+    text = document(Recorded(1, (row("A02", 1.0), row("A05", 7.0), row("P28", 300.0))))
+    assert "1 within 1, 1 within 5, 2 within 20, 2 within 100" in text
+    assert "Never killed" not in text
+
+
+def test_document_lists_bugs_that_survived_some_trials() -> None:
+    some = summarise([trial("P48"), trial("P48", 1, killed=False), trial("A02")]).rows
+    assert "1 of them killed in every trial" in document(Recorded(1, some))
+    assert "Killed in some trials only: P48 (1 of 2)." in document(Recorded(1, some))
+
+
+def test_document_lists_bugs_never_killed() -> None:
+    survivor = summarise([trial("P35", killed=False)]).rows
+    assert f"Never killed: P35 ({survivor[0].most_schedules:,} schedules)." in document(Recorded(1, survivor))
+
+
+def test_trials_record_their_code_hash(tmp_path: Path) -> None:
+    path = tmp_path / "matrix.json"
+    done = run_trial(Task("P28", "portfolio", 0, 30))
+    assert done.code == short_code() and len(done.code) == 12
+    write_recorded(summarise([done, replace(done, base=1)]), path)
+    assert read_recorded(path).codes == (done.code,)
+
+
+def test_origin_omits_report_numbers() -> None:
+    assert origin("etcd #741; tikv PR 6340") == "etcd; tikv"
+    assert origin("Raft 5.3") == "Raft 5.3"

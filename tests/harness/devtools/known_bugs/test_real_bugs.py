@@ -1,0 +1,222 @@
+"""The record of real bugs: rows that can be run, a state that goes on where it stopped, and a page that tells it."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from harness.devtools.known_bugs import matrix
+from harness.devtools.known_bugs.page import document
+from harness.devtools.known_bugs.rows import Row, read_rows
+from harness.devtools.known_bugs.state import Smallest, State, Trial, read_lines
+from harness.devtools.known_bugs.trial import found
+from harness.errors import UserError
+from harness.record.results import CheckResult, Verdict, Violation
+from harness.systems.find import load, named
+from harness.systems.system import offers
+from harness.workloads.catalogue import find_workload
+from nemesis.faults import KINDS
+
+BUG = Row(id="bug", kind="bug", system="redis", workload="register", promised="all", seen="nothing", source="a page")
+CONTROL = Row(id="control", kind="control", system="redis", workload="register", promised="all")
+
+
+def trial(row: Row, seed: int = 1, **fields: Any) -> Trial:
+    return Trial(
+        row.id, row.command, "7.0", seed, **({"verdict": "PASS", "load_s": 60.0, "strategy": "storm"} | fields)
+    )
+
+
+@pytest.mark.parametrize("row", read_rows(), ids=lambda row: row.id)
+def test_a_row_fits_its_system_and_tells_its_source(row: Row) -> None:
+    asked = row.asked(1)
+    system = load(named(asked.system, asked.settings))
+    assert set(find_workload(row.workload).needs) <= set(offers(system))
+    assert row.source
+    assert row.seen or row.kind == "control"
+
+
+def test_ids_are_unique_and_rows_name_no_faults() -> None:
+    rows = read_rows()
+    assert len({row.id for row in rows}) == len(rows)
+    assert not any(f"--faults {kind}" in row.command for row in rows for kind in KINDS)
+
+
+@pytest.fixture
+def world(monkeypatch: pytest.MonkeyPatch) -> dict[str, list[Any]]:
+    """What trials of each row find, one after the other; the last for ever."""
+    answers: dict[str, list[Any]] = {"bug": [3.0], "control": [None]}
+
+    def run_trial(row: Row, seed: int, version: str, store: Path) -> tuple[Trial, Path]:
+        found = answers[row.id].pop(0) if len(answers[row.id]) > 1 else answers[row.id][0]
+        if found is KeyboardInterrupt:
+            raise found
+        run = store / f"{row.id}-{seed}"
+        run.mkdir()
+        return trial(row, seed, found_s=found, verdict="PASS" if found is None else "FAIL"), run
+
+    def find_smallest(row: Row, seed: int, run: Path | None, progress: object) -> Smallest:
+        return Smallest(row.id, row.command, "rule", "lost", (), True, 3, 3, True)
+
+    monkeypatch.setattr(matrix, "installed_version", lambda row: "7.0")
+    monkeypatch.setattr(matrix, "run_trial", run_trial)
+    monkeypatch.setattr(matrix, "find_smallest", find_smallest)
+    return answers
+
+
+def measure(file: Path, trials: int = 2) -> matrix.Outcome:
+    state = State([BUG, CONTROL], read_lines(file))
+    return matrix.measure([BUG, CONTROL], state, file, trials, lambda text: None)
+
+
+def test_an_interrupted_record_goes_on_where_it_stopped(world: dict[str, list[Any]], tmp_path: Path) -> None:
+    file = tmp_path / "state.jsonl"
+    world["control"] = [None, KeyboardInterrupt, None]
+    assert measure(file).exit_code == 130
+    assert [type(line).__name__ for line in read_lines(file)] == ["Trial", "Trial", "Smallest", "Trial"]
+    assert measure(file).ran == 1
+    assert measure(file).ran == 0
+
+
+def found_apart(row: Row, seed: int, version: str, store: Path) -> tuple[Trial, Path]:
+    run = store / f"{row.id}-{seed}"
+    run.mkdir()
+    return trial(row, seed, found_s=float(seed), verdict="FAIL"), run
+
+
+def smallest_apart(row: Row, seed: int, run: Path, progress: object) -> Smallest:
+    assert run.is_dir()
+    return Smallest(row.id, row.command, "rule", "lost", (), True, 3, 3, True)
+
+
+def test_runs_side_by_side_are_each_done_once(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setattr(matrix, "installed_version", lambda row: "7.0")
+    monkeypatch.setattr(matrix, "run_trial", found_apart)
+    monkeypatch.setattr(matrix, "find_smallest", smallest_apart)
+    file = tmp_path / "state.jsonl"
+    state = State([BUG], [])
+    assert matrix.measure([BUG], state, file, 5, lambda text: None, jobs=3).ran == 5
+    assert sorted(one.seed for one in state.trials["bug"]) == [1, 2, 3, 4, 5]
+    assert "bug" in state.smallest
+    assert len(read_lines(file)) == 6
+
+
+def test_an_alarm_of_a_control_is_a_failure_whose_run_is_kept(world, tmp_path, monkeypatch):
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    world["control"] = [None, 2.0]
+    assert measure(tmp_path / "state.jsonl").exit_code == 1
+    assert [run.name for run in tmp_path.glob("torture-*/*")] == ["control-2"]
+
+
+def test_a_gate_looks_a_few_times_and_then_fails(world: dict[str, list[Any]]) -> None:
+    world["bug"] = [None, None, 4.0]
+    assert matrix.gate([BUG, CONTROL], lambda text: None).exit_code == 0
+    world["bug"] = [None]
+    assert matrix.gate([BUG], lambda text: None).not_found == ("bug",)
+
+
+def test_what_is_not_installed_is_skipped_and_told(monkeypatch: pytest.MonkeyPatch) -> None:
+    def missing(row: Row) -> str:
+        raise UserError("apt install it")
+
+    monkeypatch.setattr(matrix, "installed_version", missing)
+    outcome = matrix.gate([BUG], lambda text: None)
+    assert (outcome.exit_code, outcome.skipped) == (3, {"bug": "apt install it"})
+
+
+def test_a_row_that_has_changed_is_measured_anew(tmp_path: Path) -> None:
+    old = trial(BUG, found_s=1.0)
+    changed = Row(**{name: getattr(BUG, name) for name in BUG.__struct_fields__} | {"workload": "set"})
+    assert State([BUG], [old]).trials["bug"] == [old]
+    assert State([changed], [old]).trials["bug"] == []
+
+
+def test_the_page_tells_what_was_found_how_often_and_what_was_not() -> None:
+    missed = Row(
+        id="missed", kind="bug", system="etcd", workload="register", promised="all", seen="old", source="a page"
+    )
+    waits = Row(id="waits", kind="bug", system="etcd", workload="register", promised="all", seen="old", source="a page")
+    lines = [trial(BUG, 1, found_s=4.0), trial(BUG, 2, found_s=6.0), trial(BUG, 3), trial(missed), trial(CONTROL)]
+    smallest = Smallest("bug", BUG.command, "rule", "lost", ("#0 at 1 s: kill all",), False, 2, 3, True)
+    rows = [BUG, missed, waits, CONTROL]
+    text = document(rows, State(rows, [*lines, smallest]))
+    assert "1 of 3 rows are found" in text
+    assert re.search(r"\[bug\].*redis 7\.0.*\| 5 s \| 2 of 3 \| At 1 s: kill all \(2 of 3 more runs\) \|", text)
+    assert text.index("## Not found") < text.index("[missed](#missed)") < text.index("Not run yet: [waits](#waits)")
+    assert re.search(r"\[control\].*\| 1 \| 1 \| 0 \|", text)
+
+
+def test_minutes_of_a_control_that_could_not_be_judged_do_not_count() -> None:
+    lines = [trial(CONTROL, 1, load_s=120.0), trial(CONTROL, 2, load_s=600.0, verdict="INCONCLUSIVE")]
+    assert re.search(r"\[control\].*\| 1 \| 2 \| 0 \|", document([CONTROL], State([CONTROL], lines)))
+
+
+def test_a_control_that_a_bug_broke_is_told_apart_and_not_run(world: dict[str, list[Any]], tmp_path: Path) -> None:
+    rows = [replace(CONTROL, broken_by="bug")]
+    state = State(rows, [trial(CONTROL, verdict="FAIL")])
+    assert "| 1: [bug](#bug) |" in document(rows, state).partition("tried as controls")[2]
+    assert matrix.measure(rows, state, tmp_path / "state.jsonl", 3, lambda text: None).ran == 0
+
+
+def test_trials_of_an_earlier_default_strategy_are_marked_and_replaced() -> None:
+    old, new = trial(BUG, found_s=1.0, strategy="outside"), trial(BUG, found_s=2.0)
+    assert "1 of 1 †" in document([BUG], State([BUG], [old]))
+    assert State([BUG], [old, new]).trials["bug"] == [new]
+
+
+@pytest.mark.parametrize(
+    ("faults", "last_cut", "needs"),
+    [
+        ((), False, "no fault"),
+        ((), True, "one fault"),
+        (("#0 at 1 s: kill n1 until 1 s after failover",), False, "one fault"),
+        (("#0 at 1 s: kill n1",), True, "a schedule"),
+        (("#0 when 3rd synced: kill n1",), False, "a schedule"),
+    ],
+)
+def test_what_a_bug_needs(faults: tuple[str, ...], last_cut: bool, needs: str) -> None:
+    assert Smallest("bug", "", "rule", "lost", faults, last_cut, 3, 3, True).needs == needs
+
+
+def test_no_seed_is_run_twice(world: dict[str, list[Any]], tmp_path: Path) -> None:
+    state = State([CONTROL], [trial(CONTROL, 3)])
+    matrix.measure([CONTROL], state, tmp_path / "state.jsonl", 4, lambda text: None)
+    assert [one.seed for one in state.trials["control"]] == [3, 1, 2, 4]
+
+
+@pytest.mark.parametrize(
+    ("fields", "counts"),
+    [
+        ({"shows": ("durability/lost-write",), "sentence": "found nothing", "logged": "empty"}, True),
+        ({"shows": ("recovery",)}, False),
+        ({"sentence": "found 'v1'"}, False),
+        ({"logged": "full"}, False),
+    ],
+)
+def test_another_bug_of_the_same_system_does_not_count(fields: dict[str, Any], counts: bool, tmp_path: Path) -> None:
+    (tmp_path / "logs").mkdir()
+    (tmp_path / "logs" / "n1.2.log").write_text("the file is empty")
+    lost = Violation("durability/lost-write", "a last read found nothing")
+    results: Any = SimpleNamespace(checks=[CheckResult("durability", Verdict.FAIL, "", (lost,))])
+    assert bool(found(replace(BUG, **fields), results, tmp_path)) is counts
+
+
+def test_a_new_run_is_shrunk_if_the_old_seed_shows_nothing(
+    world: dict[str, list[Any]], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setattr(
+        matrix, "find_smallest", lambda row, seed, run, tell: run and smallest_apart(row, seed, run, tell)
+    )
+    state = State([BUG], [trial(BUG, found_s=1.0)])
+    matrix.measure([BUG], state, tmp_path / "state.jsonl", 2, lambda text: None)
+    assert "bug" in state.smallest
+
+
+def test_a_finding_that_is_doubted_does_not_count() -> None:
+    rows = [replace(BUG, why_not="a slow machine")]
+    assert "0 of 1 rows are found" in document(rows, State(rows, [trial(BUG, found_s=1.0)]))
