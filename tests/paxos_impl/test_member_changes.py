@@ -53,7 +53,7 @@ def test_agents_and_oracles_derive_the_same_members(window: int, decrees: list[t
         else:
             decree = Command(0, number, 0, "member", str(node), str(number))
         changed = members.obey(slot, decree)
-        assert changed == electorate.obey(slot, decree)
+        assert changed == electorate.apply_decree(slot, decree)
         assert members.last_change == electorate.last_change
         assert dict(members.latest) == electorate.since
         for at in range(slot + 1, slot + 2 * window + 2):

@@ -14,5 +14,5 @@ def electorate_of(case: Case) -> Electorate:
         return electorate
     for slot, chosen in case.log.items():
         for command in chosen.value:
-            electorate.obey(slot, command)
+            electorate.apply_decree(slot, command)
     return electorate

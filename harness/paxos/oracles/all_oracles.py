@@ -5,11 +5,11 @@
 Assumptions about the events
 * An event is seen before any message that follows from it is received. That needs one clock, and links slower than its
   tick.
-* ``promised`` and ``accepted`` mean that the record was *appended*. Until it is synced and sent, a power cut may lose it,
-  so a vote or promise that is missing after a restart is no violation by itself. ``recovered`` says what the acceptor has
-  from then on. That may be *more* than was seen, if it was killed between the append and the event.
-* ``told_…`` events mean that a message leaves an agent, ``heard_…`` events that one arrives. Only the simulator and
-  lockstep have them.
+* ``promised`` and ``accepted`` mean that the record was *appended*. Until it is synced, a power cut may lose it, so a vote
+  or promise that is missing after a restart is no violation by itself. ``recovered`` reports the acceptor's state after the
+  restart. That may be *more* than was seen, if it was killed between the append and the event.
+* ``told_X`` means that an agent sent message X, and ``heard_X`` that it received one. Only the simulator and lockstep
+  report these.
 
 The cost is small, because values are compared by identity first (``python -m benchmarks checkers``). Memory grows with the
 number of slots.
@@ -24,10 +24,10 @@ from harness.paxos.oracles.acceptor_memory import AcceptorMemory
 from harness.paxos.oracles.answers import Answers
 from harness.paxos.oracles.ballots import Ballots
 from harness.paxos.oracles.catch_ups import CatchUps
+from harness.paxos.oracles.checksum_quorums import Comparisons, ConfirmedSnapshots
 from harness.paxos.oracles.checksums import Checksums
-from harness.paxos.oracles.comparisons import Comparisons
+from harness.paxos.oracles.compaction import Floors, GoneLearners
 from harness.paxos.oracles.confirmations import Confirmations
-from harness.paxos.oracles.confirmed_snapshots import ConfirmedSnapshots
 from harness.paxos.oracles.counted_promises import CountedPromises
 from harness.paxos.oracles.counted_votes import CountedVotes
 from harness.paxos.oracles.decisions import Decisions
@@ -36,8 +36,6 @@ from harness.paxos.oracles.durable_votes import DurableVotes
 from harness.paxos.oracles.elections import Elections
 from harness.paxos.oracles.electorate import Electorate
 from harness.paxos.oracles.epochs import Epochs
-from harness.paxos.oracles.floors import Floors
-from harness.paxos.oracles.gone_learners import GoneLearners
 from harness.paxos.oracles.heartbeats import Heartbeats
 from harness.paxos.oracles.leaderships import Leaderships, Snapshots
 from harness.paxos.oracles.leases import Leases
@@ -95,36 +93,36 @@ class OnlineOracles:
         self.handlers: dict[str, tuple[Handler, ...]] = {}
         self.wanted: set[str] = set()
         """Frequent kinds of event, which are reported only while a check needs them."""
-        self._check_core(quorum, first or {})
+        self._add_core(quorum, first or {})
         elections = None
         if learners:
             elections = Elections(sink, self._votes.promises, election_timeout_ns, self._decisions, lag_slots)
             answers = Answers(sink, self._votes)
-            self._check_leaders(learners, election_timeout_ns, elections, answers)
-            self._check_messages(learners, election_timeout_ns, retransmit_ns, blocked_ns)
+            self._add_leader_oracles(learners, election_timeout_ns, elections, answers)
+            self._add_message_oracles(learners, election_timeout_ns, retransmit_ns, blocked_ns)
             if reads != "log":
-                self._check(Reads(sink, self._decisions, answers, self._members))
+                self._add_oracles(Reads(sink, self._decisions, answers, self._members))
             if reads == "lease":
-                self._check(Leases(sink, self.electorate, lease_ns))
-        self._hear_first_applied(self._members.on_first_applied)
+                self._add_oracles(Leases(sink, self.electorate, lease_ns))
+        self._on_first_applied(self._members.on_first_applied)
         if changes_members:
-            self._check_changes(elections, election_timeout_ns)
+            self._add_member_change_oracles(elections, election_timeout_ns)
         if epochs:
             epoch = Epochs(sink)
-            self._hear_first_applied(epoch.on_first_applied)
-            self._check(epoch)
-        self._check(Checksums(sink, *checksums, election_timeout_ns))
+            self._on_first_applied(epoch.on_first_applied)
+            self._add_oracles(epoch)
+        self._add_oracles(Checksums(sink, *checksums, election_timeout_ns))
         if checksums[0] and learners:
-            self._check(
+            self._add_oracles(
                 ConfirmedSnapshots(sink, self.electorate, learners), Comparisons(sink, self.electorate, learners)
             )
         if malformed:
-            self._check(Malformed(sink))
+            self._add_oracles(Malformed(sink))
         if window:
-            self._check(OpenSlots(sink, window, self._decisions))
+            self._add_oracles(OpenSlots(sink, window, self._decisions))
         self._decisions.first_applied = in_turn(self._first_applied)
 
-    def _check_core(self, quorum: int, first: Mapping[str, Handler]) -> None:
+    def _add_core(self, quorum: int, first: Mapping[str, Handler]) -> None:
         """Ballots, promises, votes and decisions: checked on every backend, and used by the other checks."""
         sink = self._sink
         ballots, lost_memory = Ballots(sink), LostMemory(sink)
@@ -138,27 +136,31 @@ class OnlineOracles:
         self._memory = memory = AcceptorMemory(sink, votes)
         self.recall = Recall(ballots, decisions, memory)
         self._members = members = Memberships(sink, lost_memory, ballots, votes, memory, decisions)
-        self._check(
+        self._add_oracles(
             self.situations, lost_memory, members, returned, ballots, promises, votes, memory, decisions, durable
         )
 
-    def _check_leaders(self, learners: Sequence[int], timeout_ns: int, elections: Elections, answers: Answers) -> None:
+    def _add_leader_oracles(
+        self, learners: Sequence[int], timeout_ns: int, elections: Elections, answers: Answers
+    ) -> None:
         """Elections, and what leaders send to agents and clients."""
         snapshots = Snapshots(learners, self._memory)
-        self._hear_first_applied(answers.on_first_applied)
-        self._check(
+        self._on_first_applied(answers.on_first_applied)
+        self._add_oracles(
             Leaderships(self._sink, self._votes, self._decisions, snapshots),
             Heartbeats(self._sink, self._votes, self._decisions, snapshots, timeout_ns, self.wanted),
             elections,
             answers,
         )
 
-    def _check_messages(self, learners: Sequence[int], timeout_ns: int, retransmit_ns: int, blocked_ns: int) -> None:
+    def _add_message_oracles(
+        self, learners: Sequence[int], timeout_ns: int, retransmit_ns: int, blocked_ns: int
+    ) -> None:
         """Whether agents act only on the messages that they received and on what is durable."""
         sink, decisions = self._sink, self._decisions
         counted_votes = CountedVotes(sink, self._votes)
-        self.add(self._members.lost.handlers_of_disks)
-        self._check(
+        self.add(self._members.lost.disk_handlers)
+        self._add_oracles(
             DurablePromises(sink, self._votes.promises),
             CountedPromises(sink),
             counted_votes,
@@ -168,20 +170,20 @@ class OnlineOracles:
             Floors(sink),
         )
         if self.voters.isdisjoint(learners) and timeout_ns:
-            self._check(GoneLearners(sink, learners, timeout_ns))
+            self._add_oracles(GoneLearners(sink, learners, timeout_ns))
 
-    def _check_changes(self, elections: Elections | None, timeout_ns: int) -> None:
+    def _add_member_change_oracles(self, elections: Elections | None, timeout_ns: int) -> None:
         changes = MemberChanges(self._sink, self._votes, self._decisions, elections, timeout_ns)
         operators = OperatorAnswers(self._sink, self.electorate, changes.reached)
         self._members.decreed = changes.decreed
-        self._hear_first_applied(changes.on_first_applied, operators.on_first_applied)
-        self._check(changes, operators)
+        self._on_first_applied(changes.on_first_applied, operators.on_first_applied)
+        self._add_oracles(changes, operators)
 
-    def _check(self, *oracles: Oracle) -> None:
+    def _add_oracles(self, *oracles: Oracle) -> None:
         for oracle in oracles:
             self.add(oracle.handlers)
 
-    def _hear_first_applied(self, *handlers: Handler) -> None:
+    def _on_first_applied(self, *handlers: Handler) -> None:
         """Call these when a slot is first applied by any agent, before the existing handlers."""
         self._first_applied[:0] = handlers
 
@@ -192,8 +194,8 @@ class OnlineOracles:
 
     def positions(self) -> dict[int, tuple[int, int]]:
         """Agent -> (incarnation, slot its state covers)."""
-        standings = self._decisions.standings.items()
-        return {agent: (one.incarnation, one.slot) for agent, one in standings if one.incarnation >= 0}
+        progress_of = self._decisions.progress_of.items()
+        return {agent: (one.incarnation, one.slot) for agent, one in progress_of if one.incarnation >= 0}
 
     def observe(
         self,

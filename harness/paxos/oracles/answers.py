@@ -8,8 +8,9 @@ Rules
   thesis 6.3). Otherwise the retries of impatient clients would fill all slots.
 
 Assumptions about the events
-* Without ``request`` and ``told_answer`` nothing is checked.
-* A leader's own slots begin where ``leader`` says. Below them it proposes inherited values, not client requests.
+* Nothing is checked unless requests (``request``) and replies (``told_answer``) are reported.
+* The ``leader`` event carries the leader's first new slot. Below that slot it proposes inherited values, not client
+  requests.
 * A slot is in flight until a learner knows it as chosen or a quorum has voted in it. Late copies of a client's earlier
   commands are not checked. Nor are inherited commands, which may be requested again between "chosen" and "applied".
 * ``applied`` comes from the first agent that applies a slot, with the value.
@@ -31,11 +32,11 @@ Key = tuple[int, int]
 class _Requests:
     """The requests that one incarnation received, and their outcomes."""
 
-    __slots__ = ("first_own", "incarnation", "inherited", "latest", "proposed", "refused", "requests", "slot_of")
+    __slots__ = ("first_new", "incarnation", "inherited", "latest", "proposed", "refused", "requests", "slot_of")
 
     def __init__(self, incarnation: int) -> None:
         self.incarnation = incarnation
-        self.first_own = 0
+        self.first_new = 0
         self.requests: dict[Key, int] = {}
         self.proposed: dict[Key, int] = {}
         self.refused: dict[Key, int] = {}
@@ -56,10 +57,10 @@ class Answers:
         self.handlers = handlers_of(self)
 
     def _requests_of(self, agent: int, inc: int) -> _Requests:
-        desk = self.by_agent.get(agent)
-        if desk is None or desk.incarnation != inc:
-            desk = self.by_agent[agent] = _Requests(inc)
-        return desk
+        seen = self.by_agent.get(agent)
+        if seen is None or seen.incarnation != inc:
+            seen = self.by_agent[agent] = _Requests(inc)
+        return seen
 
     def on_first_applied(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -73,26 +74,26 @@ class Answers:
         requests[extra] = requests.get(extra, 0) + 1
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        desk = self._requests_of(agent, inc)
-        desk.first_own, desk.inherited, desk.slot_of, desk.latest = slot, set(), {}, {}
+        seen = self._requests_of(agent, inc)
+        seen.first_new, seen.inherited, seen.slot_of, seen.latest = slot, set(), {}, {}
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        desk = self._requests_of(agent, inc)
-        if slot < desk.first_own:
-            desk.inherited.update(map(_name, value))
+        seen = self._requests_of(agent, inc)
+        if slot < seen.first_new:
+            seen.inherited.update(map(_key_of, value))
             return
-        proposed, slot_of, latest = desk.proposed, desk.slot_of, desk.latest
+        proposed, slot_of, latest = seen.proposed, seen.slot_of, seen.latest
         for command in value:
-            client, seq = key = _name(command)
-            if key in slot_of and seq == latest[client] and key not in desk.inherited:
-                self._not_twice(agent, time_ns, ballot, slot, key, slot_of[key])
+            client, seq = key = _key_of(command)
+            if key in slot_of and seq == latest[client] and key not in seen.inherited:
+                self._check_not_in_flight(agent, time_ns, ballot, slot, key, slot_of[key])
             slot_of[key] = slot
             latest[client] = max(seq, latest.get(client, seq))
             proposed[key] = proposed.get(key, 0) + 1
-            if key in desk.refused:
-                self._each_once(desk, agent, time_ns, key, f"proposes it in slot {slot} at {show(ballot)}")
+            if key in seen.refused:
+                self._check_handled_once(seen, agent, time_ns, key, f"proposes it in slot {slot} at {show(ballot)}")
 
-    def _not_twice(self, agent: int, time_ns: int, ballot: Ballot, slot: int, key: Key, before: int) -> None:
+    def _check_not_in_flight(self, agent: int, time_ns: int, ballot: Ballot, slot: int, key: Key, before: int) -> None:
         if before not in self.votes.chosen and not self.votes.has_quorum(before):
             what = (
                 f"proposes command {key[1]} of client {key[0]} in slot {slot} at {show(ballot)}; it already has it in "
@@ -111,13 +112,13 @@ class Answers:
                 what = f"answers that command {extra[1]} of client {extra[0]} is done, but no node has applied it"
                 self.sink.blame("answer/not-executed", agent, what, time_ns)
         elif value not in ("expired", "new_epoch"):  # these refusals come from the log, not from this agent
-            desk = self._requests_of(agent, inc)
-            desk.refused[extra] = desk.refused.get(extra, 0) + 1
-            if extra in desk.proposed:
-                self._each_once(desk, agent, time_ns, extra, f'refuses it ("{value}")')
+            seen = self._requests_of(agent, inc)
+            seen.refused[extra] = seen.refused.get(extra, 0) + 1
+            if extra in seen.proposed:
+                self._check_handled_once(seen, agent, time_ns, extra, f'refuses it ("{value}")')
 
-    def _each_once(self, desk: _Requests, agent: int, time_ns: int, key: Key, what: str) -> None:
-        requests, proposed, refused = desk.requests.get(key, 0), desk.proposed[key], desk.refused[key]
+    def _check_handled_once(self, seen: _Requests, agent: int, time_ns: int, key: Key, what: str) -> None:
+        requests, proposed, refused = seen.requests.get(key, 0), seen.proposed[key], seen.refused[key]
         if proposed + refused > requests:
             sentence = (
                 f"handles command {key[1]} of client {key[0]} more often than it was requested ({requests} requests, "
@@ -126,6 +127,6 @@ class Answers:
             self.sink.blame("answer/refused", agent, sentence, time_ns)
 
 
-def _name(command: Any) -> Key:
+def _key_of(command: Any) -> Key:
     """(client, seq). Readmission decrees have no client and may share a seq, so they are distinguished by their node."""
     return (-1 - int(command.key) if command.f == MEMBER else command.client, command.seq)

@@ -1,17 +1,16 @@
 """Ballots: each belongs to one node, is not used again after a restart, and needs phase 1 before any proposal.
 
 Rules
-* ballot/not-owner: prepare, leader and propose come from the ballot's own node (Part-Time Parliament 2.1, B1).
-* ballot/reused: a ballot that others have seen is not used again after a restart. (A ballot whose Prepare never left,
-  because its round was not durable yet, may be.)
-* ballot/not-led, ballot/below-phase-1: a proposal needs a finished phase 1 of its ballot that covers its slot (Paxos
-  Made Simple 3).
-* ballot/forgotten: a proposer that restarts remembers a round at least as high as that of its highest ballot that
-  others know (PTP 2.3, lastTried).
+* ballot/not-owner: only the node that owns a ballot prepares, leads or proposes in it (Part-Time Parliament 2.1, B1).
+* ballot/reused: a ballot that others have seen is not used again after a restart. (A ballot may be reused if its Prepare
+  was never sent, because its round was not durable yet.)
+* ballot/not-led, ballot/below-phase-1: a proposal needs a finished phase 1 of its ballot that covers its slot (Paxos Made
+  Simple 3).
+* ballot/forgotten: a proposer that restarts remembers a round at least as high as that of its highest ballot that others
+  know (PTP 2.3, lastTried).
 
 Assumptions about the events
-* Others know a ballot when one of them has promised it or voted in it (``Promises`` reports that), or when its node
-  leads.
+* Others know a ballot when one of them has promised it or voted in it (``Promises`` reports that), or when its node leads.
 * ``prepare`` has the first slot that phase 1 covers.
 
 Whether phase 1 was finished correctly is checked by ``Promises``.
@@ -29,24 +28,24 @@ from harness.record.rows import Ballot
 class Ballots:
     def __init__(self, sink: Sink) -> None:
         self.sink = sink
-        self.shown: set[Ballot] = set()
-        self.highest_shown: dict[int, int] = {}
+        self.seen_by_others: set[Ballot] = set()
+        self.highest_seen: dict[int, int] = {}
         """Node -> the highest round of its ballots that others have seen."""
-        self.user: dict[Ballot, tuple[int, int]] = {}
+        self.used_by: dict[Ballot, tuple[int, int]] = {}
         self.first_slot: dict[Ballot, int] = {}
         self.led: dict[Ballot, tuple[int, int]] = {}
         self.handlers = handlers_of(self)
 
-    def show(self, ballot: Ballot) -> None:
+    def mark_seen(self, ballot: Ballot) -> None:
         """Record that another node has promised this ballot or voted in it."""
-        if ballot not in self.shown:
-            self.shown.add(ballot)
-            self.highest_shown[ballot[1]] = max(ballot[0], self.highest_shown.get(ballot[1], -1))
+        if ballot not in self.seen_by_others:
+            self.seen_by_others.add(ballot)
+            self.highest_seen[ballot[1]] = max(ballot[0], self.highest_seen.get(ballot[1], -1))
 
     def on_recovered_round(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        highest = self.highest_shown.get(agent, -1)
+        highest = self.highest_seen.get(agent, -1)
         if ballot[0] < highest:
             what = (
                 f"(incarnation {inc}) restarts as if it had tried no round above {ballot[0]}, although other nodes "
@@ -54,34 +53,34 @@ class Ballots:
             )
             self.sink.blame("ballot/forgotten", agent, what, time_ns, ballot=(highest, agent), recovered=ballot[0])
 
-    def _use(self, agent: int, incarnation: int, time_ns: int, ballot: Ballot, what: str) -> None:
+    def _check_use(self, agent: int, incarnation: int, time_ns: int, ballot: Ballot, what: str) -> None:
         who = (agent, incarnation)
         if agent != ballot[1]:
             sentence = f"{what} {show(ballot)}, which belongs to {self.sink.name(ballot[1])}"
             self.sink.blame("ballot/not-owner", agent, sentence, time_ns, other=ballot[1], ballot=ballot)
-        known = self.user.setdefault(ballot, who)
+        known = self.used_by.setdefault(ballot, who)
         if known != who:
-            if ballot in self.shown and known[0] == agent:
+            if ballot in self.seen_by_others and known[0] == agent:
                 sentence = (
                     f"(incarnation {incarnation}) {what} {show(ballot)}, which its incarnation {known[1]} used before "
                     "it restarted"
                 )
                 self.sink.blame("ballot/reused", agent, sentence, time_ns, ballot=ballot)
-            self.user[ballot] = who
+            self.used_by[ballot] = who
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        self._use(agent, inc, time_ns, ballot, "prepares")
+        self._check_use(agent, inc, time_ns, ballot, "prepares")
         self.first_slot[ballot] = slot
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        self._use(agent, inc, time_ns, ballot, "leads")
+        self._check_use(agent, inc, time_ns, ballot, "leads")
         self.led[ballot] = (agent, inc)
-        self.show(ballot)
+        self.mark_seen(ballot)
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         leads = self.led.get(ballot)
         if leads is None or leads[0] != agent or leads[1] != inc:
-            self._use(agent, inc, time_ns, ballot, "proposes in")
+            self._check_use(agent, inc, time_ns, ballot, "proposes in")
             what = f"proposes {brief(value)} in slot {slot} at {show(ballot)} without having completed phase 1"
             self.sink.blame("ballot/not-led", agent, what, time_ns, slot, (value,), ballot=ballot)
         elif slot < self.first_slot.get(ballot, slot):

@@ -1,19 +1,18 @@
 """Catch-ups: a learner that is asked for a chosen value sends it, and one that gets no answer asks another peer.
 
 Rules
-* catch-up/unanswered: a learner that is asked twice for the values from a slot on, and has that slot's value, sends it,
-  or pages of a snapshot that covers the slot (Paxos Made Live 4.2, 5.5).
-* catch-up/one-peer: a learner that misses a value or a page of a snapshot and gets no answer does not keep asking the same
-  peer only, which may be down permanently.
+* catch-up/unanswered: a learner that is asked twice for the values from a slot on, and has that slot's value, sends it, or
+  pages of a snapshot that covers the slot (Paxos Made Live 4.2, 5.5).
+* catch-up/one-peer: a learner that lacks a value or a page of a snapshot and gets no answer tries another peer, since the
+  first may be down permanently.
 
 Assumptions about the events
-* Without ``heard_catch_up``, ``told_catch_up``, ``told_learn`` and ``told_page`` nothing is checked.
-* ``extra`` of ``heard_catch_up`` is (who asks, whether the agent can answer at once). If it was stopped lately, or its
-  disk is slow, an answer may still be on its way.
-* ``extra`` of ``told_catch_up`` is (who is asked, how often the peer that reports what is chosen has changed). That
-  peer is asked first. With each change the order of peers begins anew, and also when the asking agent begins or stops
-  to lead.
-* A slot that the agent has cut is answered with a snapshot, and not checked.
+* Nothing is checked unless received (``heard_*``) and sent (``told_*``) messages are reported.
+* ``extra`` of ``heard_catch_up`` is (the requester, whether the agent can answer at once). It cannot if it was paused
+  recently or its disk is slow.
+* ``extra`` of ``told_catch_up`` is (the recipient, how often the peer that announces chosen slots has changed). That peer
+  is asked first. The order of peers starts over at each such change, and when the requester starts or stops leading.
+* A slot that the agent has compacted is answered with a snapshot, and not checked.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ from typing import Any
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.oracle import Sink, handlers_of
 
-Question = tuple[int, int]
+Request = tuple[int, int]
 """(requester, first slot)"""
 
 MOST_IN_A_ROW = 6
@@ -40,16 +39,16 @@ class CatchUps:
         self.sink = sink
         self.learners = learners
         self.decisions = decisions
-        self.patience_ns = election_timeout_ns // 2
+        self.deadline_ns = election_timeout_ns // 2
         self.floor: dict[int, int] = {}
-        self.open: dict[int, dict[Question, int]] = {}
+        self.open: dict[int, dict[Request, int]] = {}
         """Agent -> unanswered request -> when it first arrived."""
         self.in_a_row: dict[int, tuple[tuple[int, int, int], int, int]] = {}
         """Learner -> ((slot, peer, changes of the reporting peer), consecutive requests, time of the first)."""
         self.fetched: dict[int, Counter[tuple[int, int]]] = {}
         """Learner -> (peer, page) -> requests since the last page arrived or anything else was requested."""
         self.handlers = handlers_of(
-            self, leader=self.on_turns, step_down=self.on_turns, installed=self.on_floor, cut=self.on_floor
+            self, leader=self.on_new_role, step_down=self.on_new_role, installed=self.on_floor, cut=self.on_floor
         )
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
@@ -58,7 +57,7 @@ class CatchUps:
         if isinstance(extra, dict):
             self.on_floor(agent, inc, time_ns, None, int(extra.get("commit", 0)), None, None)
 
-    def on_turns(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_new_role(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         """The order of peers starts over: a leader first asks the peer that compacted the slots."""
         self.in_a_row.pop(agent, None)
 
@@ -68,26 +67,26 @@ class CatchUps:
     def on_told_learn(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         waiting = self.open.get(agent)
         if waiting:
-            for question in [one for one in waiting if one[1] == slot]:
-                del waiting[question]
+            for request in [one for one in waiting if one[1] == slot]:
+                del waiting[request]
 
     def on_told_page(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         """``slot``: the snapshot's slot; ``extra``: the recipient."""
         waiting = self.open.get(agent)
         if waiting:
-            for question in [one for one in waiting if one[0] == extra and one[1] <= slot]:
-                del waiting[question]
+            for request in [one for one in waiting if one[0] == extra and one[1] <= slot]:
+                del waiting[request]
 
     def on_told_catch_up(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         self.fetched.pop(agent, None)
-        peer, tellers = extra
-        question = (slot, peer, tellers)
-        before, times, since_ns = self.in_a_row.get(agent, (question, 0, time_ns))
-        if before != question:
+        peer, peer_changes = extra
+        request = (slot, peer, peer_changes)
+        before, times, since_ns = self.in_a_row.get(agent, (request, 0, time_ns))
+        if before != request:
             times, since_ns = 0, time_ns
-        self.in_a_row[agent] = (question, times + 1, since_ns)
+        self.in_a_row[agent] = (request, times + 1, since_ns)
         others = [one for one in self.learners if one not in (agent, peer)]
         if times + 1 == MOST_IN_A_ROW and others:
             what = (
@@ -110,22 +109,22 @@ class CatchUps:
     def on_heard_catch_up(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        asker, is_free = extra
+        requester, can_answer = extra
         waiting = self.open.setdefault(agent, {})
-        question = (asker, slot)
-        if not (is_free and self._holds(agent, inc, slot)):
-            waiting.pop(question, None)
+        request = (requester, slot)
+        if not (can_answer and self._has_value(agent, inc, slot)):
+            waiting.pop(request, None)
             return
-        since_ns = waiting.setdefault(question, time_ns)
-        if self.patience_ns and time_ns - since_ns > self.patience_ns:
+        since_ns = waiting.setdefault(request, time_ns)
+        if self.deadline_ns and time_ns - since_ns > self.deadline_ns:
             what = (
-                f"has the value chosen in slot {slot}; {self.sink.name(asker)} has requested it for "
+                f"has the value chosen in slot {slot}; {self.sink.name(requester)} has requested it for "
                 f"{(time_ns - since_ns) / 1e9:.3f} s, and got no answer"
             )
-            self.sink.blame("catch-up/unanswered", agent, what, time_ns, slot, other=asker)
+            self.sink.blame("catch-up/unanswered", agent, what, time_ns, slot, other=requester)
 
-    def _holds(self, agent: int, inc: int, slot: int) -> bool:
-        standing = self.decisions.standings.get(agent)
-        if standing is None or standing.life != inc or slot <= self.floor.get(agent, 0):
+    def _has_value(self, agent: int, inc: int, slot: int) -> bool:
+        progress = self.decisions.progress_of.get(agent)
+        if progress is None or progress.chosen_incarnation != inc or slot <= self.floor.get(agent, 0):
             return False
-        return slot in standing.chosen or slot <= standing.covered
+        return slot in progress.chosen or slot <= progress.covered

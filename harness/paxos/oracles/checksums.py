@@ -2,18 +2,18 @@
 
 Rules (Paxos Made Live 6.2)
 * checksum/unnoticed: a learner that has computed the checksum of a damaged state notices the difference and repairs it.
-* checksum/overdue: the next checksum is computed after ``checksum_every`` slots, and a few more if leaders change meanwhile.
+* checksum/overdue: the next checksum is computed after ``checksum_every`` slots, and a few more if leaders change
+  meanwhile.
 * checksum/false-alarm: no learner reports a damaged state unless a fault damaged it, and none reports differing states if
   no fault damaged any.
 * checksum/serves: a learner whose state is damaged, or in doubt, answers no client.
 * checksum/leads: such a learner neither leads nor tries to.
 
 Assumptions about the events
-* ``state_rotted`` says that a fault changed an entry of the state; ``state_rotten`` that it is still changed long after
-  everything was healed, with all learners up.
-* An agent may find out in the middle of a step, and gives up leading when that step ends: at the same instant of virtual
-  time.
-* Without ``told_answer`` and ``told_local_value`` it is not checked who answers clients.
+* ``state_rotted`` means that a fault corrupted an entry of the state. ``state_rotten`` means that the entry is still
+  corrupt long after all faults were healed, with all learners up.
+* An agent may notice the damage in the middle of a step. It steps down when that step ends, at the same virtual time.
+* checksum/serves is checked only if replies to clients are reported (``told_answer``, ``told_local_value``).
 """
 
 from __future__ import annotations
@@ -33,11 +33,11 @@ class Checksums:
         """``every`` and ``window`` are the plan's limits; ``every`` is 0 without checksums."""
         self.sink = sink
         self.every = every
-        self.latest = TIMES_LATE * (every + 2 * window)
-        self.patience_ns = PATIENCE_TIMEOUTS * election_timeout_ns
-        self.rotted: dict[int, int] = {}
+        self.overdue_slots = TIMES_LATE * (every + 2 * window)
+        self.deadline_ns = PATIENCE_TIMEOUTS * election_timeout_ns
+        self.damaged_after: dict[int, int] = {}
         """Agent -> the slot after which its state was damaged."""
-        self.ever_rotted = False
+        self.any_damaged = False
         self.suspects: dict[int, int] = {}
         """Agent -> since when it knows that its state is damaged or in doubt."""
         self.computed: dict[int, tuple[int, int]] = {}
@@ -53,17 +53,17 @@ class Checksums:
 
     def on_new_state(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.suspects.pop(agent, None)
-        self.rotted.pop(agent, None)
+        self.damaged_after.pop(agent, None)
         self.computed.pop(agent, None)
 
     def on_installed(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        self.rotted.pop(agent, None)
+        self.damaged_after.pop(agent, None)
 
     def on_state_rotted(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        self.ever_rotted = True
-        self.rotted.setdefault(agent, slot)
+        self.any_damaged = True
+        self.damaged_after.setdefault(agent, slot)
 
     def on_checksum(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.computed[agent] = (slot, time_ns)
@@ -72,19 +72,18 @@ class Checksums:
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         self.suspects[agent] = time_ns
-        if self.rotted.pop(agent, None) is None:
+        if self.damaged_after.pop(agent, None) is None:
             self._false_alarm(agent, time_ns, slot, "its state is damaged, but no fault damaged it")
 
     def on_state_doubted(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         self.suspects[agent] = time_ns
-        if not self.ever_rotted:
+        if not self.any_damaged:
             self._false_alarm(agent, time_ns, slot, "others have a different state, but no fault damaged any")
 
     def _false_alarm(self, agent: int, time_ns: int, slot: int, what: str) -> None:
-        name = self.sink.name(agent)
-        self.sink.add("checksum/false-alarm", f"{name} says that after slot {slot} {what}", time_ns, (agent,), slot)
+        self.sink.blame("checksum/false-alarm", agent, f"says that after slot {slot} {what}", time_ns, slot)
 
     def on_state_trusted(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -95,17 +94,17 @@ class Checksums:
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         """``slot``: the agent's applied slot."""
-        since = self.rotted.get(agent)
+        since = self.damaged_after.get(agent)
         if since is None:
             self._unnoticed(agent, time_ns, slot, "has fetched its state again, but the damaged entry is still there")
             return
         computed, at_ns = self.computed.get(agent, (0, 0))
         if not self.every:
             self._unnoticed(agent, time_ns, since, "has a corrupted state, which goes undetected without checksums")
-        elif computed > since and time_ns - at_ns > self.patience_ns:
+        elif computed > since and time_ns - at_ns > self.deadline_ns:
             what = f"was damaged after slot {since}, has computed the checksum of slot {computed}, and is still damaged"
             self._unnoticed(agent, time_ns, since, what)
-        elif computed <= since and slot - since > self.latest:
+        elif computed <= since and slot - since > self.overdue_slots:
             what = f"has applied {slot - since} slots since its state was damaged, without any checksum"
             self.sink.blame("checksum/overdue", agent, what, time_ns, slot)
 

@@ -1,13 +1,13 @@
 """Confirmations: an acceptor answers a heartbeat only if it knows of no later leader. Reads and check-quorum rely on that.
 
 Rules
-* leader/confirmed-deposed: an acceptor that has sent a higher promise or vote confirms no leader of a lower ballot (Ongaro's
-  thesis 6.4).
+* leader/confirmed-deposed: an acceptor that has sent a higher promise or vote confirms no leader of a lower ballot
+  (Ongaro's thesis 6.4).
 * leader/confirmed-by-new: a node that was readmitted after losing its disk does not confirm a leader that is still in
   earlier slots, because it may have forgotten a promise there (Paxos Made Live 5.1).
 
 Assumptions about the events
-* Without ``told_confirmation`` nothing is checked.
+* Nothing is checked unless answers to heartbeats are reported (``told_confirmation``).
 * Promises, votes and confirmations leave an agent in the order in which it decided on them.
 * ``value`` of ``told_heartbeat`` and ``told_confirmation`` is the number of the heartbeat.
 """
@@ -46,10 +46,8 @@ class Confirmations:
         if promised > ballot:
             rule, why = "leader/confirmed-deposed", f"though it has promised {show(promised)}"
         elif agent in self.votes_from and self.commit.get((ballot, value), END) + 1 < self.votes_from[agent]:
-            rule, why = (
-                "leader/confirmed-by-new",
-                f"which has not reached its first slot as a member, {self.votes_from[agent]}",
-            )
+            rule = "leader/confirmed-by-new"
+            why = f"which has not reached its first slot as a member, {self.votes_from[agent]}"
         else:
             return
         sentence = f"{self.sink.name(agent)} confirms the leader of {show(ballot)}, {why}"

@@ -9,7 +9,8 @@ It is not enough that the acceptor did promise, which ``Promises`` checks: the l
 reports.
 
 Assumptions about the events
-* Without ``heard_promise`` nothing is checked. A promise to itself is not seen; ``DurablePromises`` checks that one.
+* Nothing is checked unless received promises are reported (``heard_promise``). A leader's promise to itself is not
+  reported; ``DurablePromises`` checks that one.
 * ``prepare`` has the first slot of phase 1, ``leader`` the acceptors that were counted.
 """
 
@@ -17,11 +18,9 @@ from __future__ import annotations
 
 from typing import Any
 
+from harness.paxos.oracles.acceptor_memory import END
 from harness.paxos.oracles.oracle import NO_BALLOT, Sink, handlers_of, show
 from harness.record.rows import Ballot
-
-BEHIND_ALL = 1 << 62
-"""The end of a last page, which covers all further slots."""
 
 
 class CountedPromises:
@@ -31,15 +30,15 @@ class CountedPromises:
         """Agent -> the first slot of its latest phase 1."""
         self.pages: dict[int, tuple[Ballot, dict[int, list[tuple[int, int]]]]] = {}
         """Agent -> the ballot that it prepares, and sender -> (first slot of a page, first slot after it)."""
-        self.before: dict[tuple[int, int], dict[Ballot, list[tuple[int, int]]]] = {}
+        self.earlier_pages: dict[tuple[int, int], dict[Ballot, list[tuple[int, int]]]] = {}
         """(agent, sender) -> the pages of earlier ballots."""
         self.handlers = handlers_of(self)
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.first_slot[agent] = slot
         prepared, pages = self.pages.get(agent, (NO_BALLOT, {}))
-        for source, told in pages.items():
-            self.before.setdefault((agent, source), {})[prepared] = told
+        for sender, covered in pages.items():
+            self.earlier_pages.setdefault((agent, sender), {})[prepared] = covered
         self.pages[agent] = (ballot, {})
 
     def on_heard_promise(
@@ -47,30 +46,30 @@ class CountedPromises:
     ) -> None:
         """``slot``: first slot of the page; ``extra``: (sender, first slot after the page, or None if it is the last
         one); ``value``: the earlier ballot whose pages of the slots below still hold, or None."""
-        source, behind = extra
+        sender, after = extra
         prepared, pages = self.pages.get(agent, (NO_BALLOT, {}))
         if ballot == prepared:
-            told = pages.setdefault(source, [])
-            told.append((slot, BEHIND_ALL if behind is None else behind))
-            earlier = self.before.get((agent, source), {}).get(value, ())
-            told.extend((start, min(end, slot)) for start, end in earlier if start < slot)
+            covered = pages.setdefault(sender, [])
+            covered.append((slot, END if after is None else after))
+            earlier = self.earlier_pages.get((agent, sender), {}).get(value, ())
+            covered.extend((start, min(end, slot)) for start, end in earlier if start < slot)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         prepared, pages = self.pages.pop(agent, (NO_BALLOT, {}))
-        self.before = {who: told for who, told in self.before.items() if who[0] != agent}
+        self.earlier_pages = {who: covered for who, covered in self.earlier_pages.items() if who[0] != agent}
         if prepared != ballot:
             pages = {}
         first = self.first_slot.get(agent, 1)
-        for source in extra or ():
-            if source == agent:
+        for sender in extra or ():
+            if sender == agent:
                 continue
-            told = first
-            for start, behind in sorted(pages.get(source, ())):
-                if start <= told:
-                    told = max(told, behind)
-            if told < BEHIND_ALL:
-                what = f"no page that covers slot {told}" if source in pages else "none"
+            covered = first
+            for start, after in sorted(pages.get(sender, ())):
+                if start <= covered:
+                    covered = max(covered, after)
+            if covered < END:
+                what = f"no page that covers slot {covered}" if sender in pages else "none"
                 sentence = (
-                    f"leads {show(ballot)} and counts the promise of {self.sink.name(source)}, but has received {what}"
+                    f"leads {show(ballot)} and counts the promise of {self.sink.name(sender)}, but has received {what}"
                 )
-                self.sink.blame("promise/not-heard", agent, sentence, time_ns, other=source, ballot=ballot)
+                self.sink.blame("promise/not-heard", agent, sentence, time_ns, other=sender, ballot=ballot)

@@ -1,16 +1,16 @@
 """Counted votes: a node considers a value chosen only after receiving its votes, or voting for it in the leader's ballot.
 
 Rules (Paxos Made Simple 2.2 and 2.3)
-* decision/not-heard: a leader, and a learner of the classic deployment, considers a value chosen only when it has received
-  votes of a quorum for this ballot and slot. Its own vote counts when it is durable.
+* decision/not-heard: a leader, and a learner that runs as a separate process, considers a value chosen only when it has
+  received votes of a quorum for this ballot and slot. Its own vote counts when it is durable.
 * decision/not-voted: when the leader announces that a slot is chosen, a follower uses its own vote as the chosen value only
   if it cast that vote in the leader's ballot.
 
-It is not enough that a quorum did vote, which ``Votes`` checks: a node that counts wrongly will sometimes count when none
-did.
+It is not enough that a quorum did vote, which ``Votes`` checks: a node that counts wrongly will sometimes see a quorum
+where there is none.
 
 Assumptions about the events
-* Without ``heard_vote`` nothing is checked. Votes to itself are not seen.
+* Nothing is checked unless received votes are reported (``heard_vote``). A node's vote to itself is not reported.
 * ``chosen`` names a ballot unless the value came from another learner, a promise or the log.
 * ``Votes`` and ``DurableVotes`` handle every event first.
 """
@@ -42,20 +42,20 @@ class CountedVotes:
     ) -> None:
         """``extra``: the acceptor's id."""
         self.sees_votes = True
-        heard = self.heard[agent]
+        received = self.heard[agent]
         vote = (ballot, slot)
-        heard[vote] = heard.get(vote, 0) | 1 << extra
+        received[vote] = received.get(vote, 0) | 1 << extra
 
     def on_chosen(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         if ballot is None or ballot == NO_BALLOT or not self.sees_votes:
             return
         tally = self.votes.slots.get(slot, {}).get(ballot)
         if agent == ballot[1] or agent not in self.votes.voters:
-            heard = self.heard[agent].pop((ballot, slot), 0)
+            received = self.heard[agent].pop((ballot, slot), 0)
             if tally is not None:
-                heard |= tally.durable & 1 << agent
-            if not self.votes.electorate.is_quorum(slot, heard):
-                self._not_heard(agent, time_ns, ballot, slot, value, heard.bit_count())
+                received |= tally.durable & 1 << agent
+            if not self.votes.electorate.is_quorum(slot, received):
+                self._report_missing_votes(agent, time_ns, ballot, slot, value, received.bit_count())
         elif tally is None or not tally.ever >> agent & 1 or (tally.value is not value and tally.value != value):
             what = (
                 f"considers {brief(value)} chosen in slot {slot} at {show(ballot)}, but did not vote for it in that "
@@ -63,9 +63,11 @@ class CountedVotes:
             )
             self.sink.blame("decision/not-voted", agent, what, time_ns, slot, (value,), ballot=ballot)
 
-    def _not_heard(self, agent: int, time_ns: int, ballot: Ballot, slot: int, value: Any, heard: int) -> None:
+    def _report_missing_votes(
+        self, agent: int, time_ns: int, ballot: Ballot, slot: int, value: Any, received: int
+    ) -> None:
         what = (
-            f"considers {brief(value)} chosen in slot {slot} at {show(ballot)}, but has received {heard} "
-            f"{'vote' if heard == 1 else 'votes'} for it; a quorum is {self.votes.electorate.at(slot).quorum}"
+            f"considers {brief(value)} chosen in slot {slot} at {show(ballot)}, but has received {received} "
+            f"{'vote' if received == 1 else 'votes'} for it; a quorum is {self.votes.electorate.at(slot).quorum}"
         )
         self.sink.blame("decision/not-heard", agent, what, time_ns, slot, (value,), ballot=ballot)

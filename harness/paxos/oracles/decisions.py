@@ -8,15 +8,16 @@ Rules
 * decision/outcomes, decision/states: equal slots give equal results and states (PMS 3).
 
 Assumptions about the events
-* ``started`` says up to which slot the state goes (``commit``); without it the first ``applied`` or ``installed`` after the
-  restart does.
+* ``started`` carries the last slot of the recovered state (``commit``). Without it, the first ``applied`` or ``installed``
+  after the restart is used.
 * ``chosen`` means that a learner did not have the value and has it now, also if it reads it from its log.
 * ``state_rotted`` says that a fault has damaged an agent's state; that state is not compared until the agent reports
   ``state_damaged``, installs a snapshot or restarts.
-* ``snapshot``, ``restored``, ``installed`` and ``stopped`` have a checksum of the state, or none: then nothing is compared.
+* ``snapshot``, ``restored``, ``installed`` and ``stopped`` carry a checksum of the state. If it is None, nothing is
+  compared.
 
-Values that are lost and not learned again show when others ask for them (liveness). Whether a learned value was chosen is
-checked by ``Votes`` and ``DurableVotes``.
+A value that is lost and never learned again is caught by the liveness check. Whether a learned value was chosen is checked
+by ``Votes`` and ``DurableVotes``.
 """
 
 from __future__ import annotations
@@ -29,17 +30,17 @@ from harness.paxos.oracles.durable_votes import DurableVotes
 from harness.paxos.oracles.oracle import Handler, Sink, handlers_of, ignore
 from harness.paxos.oracles.votes import Votes
 
-ROTTEN = -1
+DAMAGED = -1
 """Replaces the agent of an outcome that came from a damaged state."""
 
 
-class Standing:
+class Progress:
     """One learner's progress. ``OpenSlots`` uses it too."""
 
-    __slots__ = ("chosen", "covered", "incarnation", "life", "open", "slot")
+    __slots__ = ("chosen", "chosen_incarnation", "covered", "incarnation", "open", "slot")
 
     def __init__(self, life: int = -1) -> None:
-        self.life = life
+        self.chosen_incarnation = life
         """The incarnation that ``chosen`` and ``covered`` belong to; -1 before the first."""
         self.incarnation = -1
         """The incarnation whose ``slot`` is known; -1: none."""
@@ -65,7 +66,7 @@ class Decisions:
     def __init__(self, sink: Sink, votes: Votes, durable: DurableVotes, first: Mapping[str, Handler]) -> None:
         self.sink = sink
         self.durable = durable
-        self.unjudged = durable.unjudged
+        self.unchecked = durable.unchecked
         self.first_chosen: Handler = first.get("chosen", ignore)
         self.first_applied: Handler = first.get("applied", ignore)
         self.votes = votes
@@ -73,24 +74,24 @@ class Decisions:
         """Slot -> (value, agent, incarnation) of the first learner."""
         self.outcome: dict[int, tuple[Any, int]] = {}
         self.state: dict[int, tuple[Any, int]] = {}
-        self.standings: dict[int, Standing] = {}
-        self.rotten: set[int] = set()
+        self.progress_of: dict[int, Progress] = {}
+        self.damaged: set[int] = set()
         """Agents whose state is damaged by a fault, and not compared until it is replaced."""
         self.handlers = handlers_of(self, restored=self.on_snapshot)
 
-    def standing(self, agent: int) -> Standing:
-        standing = self.standings.get(agent)
-        if standing is None:
-            standing = self.standings[agent] = Standing()
-        return standing
+    def progress(self, agent: int) -> Progress:
+        progress = self.progress_of.get(agent)
+        if progress is None:
+            progress = self.progress_of[agent] = Progress()
+        return progress
 
     def learned_by(self, agent: int, inc: int) -> int | None:
         """The slot up to which this learner knows everything as chosen; None if unknown."""
-        standing = self.standings.get(agent)
-        if standing is None or standing.incarnation != inc:
+        progress = self.progress_of.get(agent)
+        if progress is None or progress.incarnation != inc:
             return None
-        slot = max(standing.slot, standing.covered)
-        while slot + 1 in standing.chosen:
+        slot = max(progress.slot, progress.covered)
+        while slot + 1 in progress.chosen:
             slot += 1
         return slot
 
@@ -101,88 +102,85 @@ class Decisions:
             self.votes.learned(agent, time_ns, ballot, slot, value)
             self.first_chosen(agent, inc, time_ns, ballot, slot, value, extra)
             self.durable.learned(agent, time_ns, ballot, slot, value)
-        elif known[0] is not value or slot in self.unjudged:
+        elif known[0] is not value or slot in self.unchecked:
             self._chosen_again(agent, inc, time_ns, ballot, slot, value, known)
-        standing = self.standings.get(agent) or self.standing(agent)
-        if standing.life != inc:
-            standing.life, standing.chosen, standing.covered = inc, set(), 0
-        held = standing.chosen
-        if slot <= standing.covered or slot in held:
-            self._forgotten(agent, time_ns, slot, value)
+        progress = self.progress_of.get(agent) or self.progress(agent)
+        if progress.chosen_incarnation != inc:
+            progress.chosen_incarnation, progress.chosen, progress.covered = inc, set(), 0
+        held = progress.chosen
+        if slot <= progress.covered or slot in held:
+            self._report_forgotten(agent, time_ns, slot, value)
         held.add(slot)
-        if standing.open:
-            standing.open.discard(slot)
+        if progress.open:
+            progress.open.discard(slot)
 
-    def _forgotten(self, agent: int, time_ns: int, slot: int, value: Any) -> None:
+    def _report_forgotten(self, agent: int, time_ns: int, slot: int, value: Any) -> None:
         what = f"learns {brief(value)} in slot {slot} again without a restart: it had lost the chosen value"
         self.sink.blame("decision/forgotten", agent, what, time_ns, slot, (value,))
 
     def _chosen_again(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, known: tuple[Any, int, int]
     ) -> None:
-        if slot in self.unjudged:
+        if slot in self.unchecked:
             self.durable.learned(agent, time_ns, ballot, slot, value)
         if known[0] is not value and known[0] != value:
             self.votes.learned(agent, time_ns, ballot, slot, value)
-            self._differs("decision/two-values", "learns", agent, inc, time_ns, slot, value, known)
+            self._report_conflict("decision/two-values", "learns", agent, inc, time_ns, slot, value)
 
     def on_applied(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         known = self.chosen.get(slot)
         if known is not None and known[0] is not value and value is not None and known[0] != value:
-            self._differs("decision/not-chosen", "applies", agent, inc, time_ns, slot, value, known)
-        standing = self.standings.get(agent) or self.standing(agent)
-        if standing.slot + 1 == slot and standing.incarnation == inc:
-            standing.slot = slot
+            self._report_conflict("decision/not-chosen", "applies", agent, inc, time_ns, slot, value)
+        progress = self.progress_of.get(agent) or self.progress(agent)
+        if progress.slot + 1 == slot and progress.incarnation == inc:
+            progress.slot = slot
         else:
-            self._out_of_turn(standing, agent, inc, time_ns, slot)
-        if standing.covered + 1 == slot:  # a fast path for ``cover``
-            standing.covered = slot
-            standing.chosen.discard(slot)
+            self._applied_out_of_order(progress, agent, inc, time_ns, slot)
+        if progress.covered + 1 == slot:  # a fast path for ``cover``
+            progress.covered = slot
+            progress.chosen.discard(slot)
         else:
-            standing.cover(slot)
+            progress.cover(slot)
         if extra is not None:
             first = self.outcome.get(slot)
             if first is None:
-                self.outcome[slot] = (extra, ROTTEN if agent in self.rotten else agent)
+                self.outcome[slot] = (extra, DAMAGED if agent in self.damaged else agent)
                 self.first_applied(agent, inc, time_ns, ballot, slot, value, extra)
-            elif first[0] != extra and first[1] == ROTTEN:
+            elif first[0] != extra and first[1] == DAMAGED:
                 self.outcome[slot] = (extra, agent)
-            elif first[0] != extra and agent not in self.rotten:
+            elif first[0] != extra and agent not in self.damaged:
+                agents = f"{self.sink.name(agent)} and {self.sink.name(first[1])}"
+                sentence = f"{agents} apply slot {slot} with different outcomes"
                 self.sink.add(
-                    "decision/outcomes",
-                    f"{self.sink.name(agent)} and {self.sink.name(first[1])} apply slot {slot} with different outcomes",
-                    time_ns,
-                    (first[1], agent),
-                    slot,
-                    outcomes=[first[0], extra],
+                    "decision/outcomes", sentence, time_ns, (first[1], agent), slot, outcomes=[first[0], extra]
                 )
 
-    def _out_of_turn(self, standing: Standing, agent: int, inc: int, time_ns: int, slot: int) -> None:
-        if standing.incarnation == inc:
-            what = f"(incarnation {inc}) applies slot {slot}, but its state is at slot {standing.slot}"
+    def _applied_out_of_order(self, progress: Progress, agent: int, inc: int, time_ns: int, slot: int) -> None:
+        if progress.incarnation == inc:
+            what = f"(incarnation {inc}) applies slot {slot}, but its state is at slot {progress.slot}"
             self.sink.blame("decision/order", agent, what, time_ns, slot)
-        standing.incarnation, standing.slot = inc, slot
+        progress.incarnation, progress.slot = inc, slot
 
     def on_installed(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        standing = self.standing(agent)
-        if standing.incarnation == inc and slot < standing.slot:
-            what = f"(incarnation {inc}) installs a snapshot up to slot {slot} over its state of slot {standing.slot}"
+        progress = self.progress(agent)
+        if progress.incarnation == inc and slot < progress.slot:
+            what = f"(incarnation {inc}) installs a snapshot up to slot {slot} over its state of slot {progress.slot}"
             self.sink.blame("decision/order", agent, what, time_ns, slot)
-        standing.incarnation, standing.slot = inc, slot
-        standing.cover(slot)
-        self.rotten.discard(agent)
+        progress.incarnation, progress.slot = inc, slot
+        progress.cover(slot)
+        self.damaged.discard(agent)
         self._compare_state(agent, time_ns, slot, extra)
 
     def on_snapshot(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self._compare_state(agent, time_ns, slot, extra)
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        self.rotten.discard(agent)
-        before, standing = self.standing(agent), Standing(inc)
-        self.standings[agent] = standing
-        standing.incarnation, standing.slot = before.incarnation, before.slot
+        self.damaged.discard(agent)
+        before, progress = self.progress(agent), Progress(inc)
+        self.progress_of[agent] = progress
+        progress.incarnation, progress.slot = before.incarnation, before.slot
         if before.incarnation != inc and isinstance(extra, dict) and "commit" in extra:
-            standing.incarnation, standing.slot = inc, int(extra["commit"])
+            progress.incarnation, progress.slot = inc, int(extra["commit"])
 
     def on_stopped(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         if isinstance(extra, dict):
@@ -191,47 +189,28 @@ class Decisions:
     def on_state_rotted(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        self.rotten.add(agent)
+        self.damaged.add(agent)
 
     def on_state_damaged(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         """The agent discards its state and starts over, as if its disk were empty."""
-        self.rotten.discard(agent)
-        self.standings[agent] = standing = Standing(inc)
-        standing.incarnation = inc
+        self.damaged.discard(agent)
+        self.progress_of[agent] = progress = Progress(inc)
+        progress.incarnation = inc
 
     def _compare_state(self, agent: int, time_ns: int, slot: int, digest: Any) -> None:
-        if digest is None or agent in self.rotten:
+        if digest is None or agent in self.damaged:
             return
         first = self.state.setdefault(slot, (digest, agent))
         if first[0] != digest:
-            self.sink.add(
-                "decision/states",
-                f"after slot {slot} the states of {self.sink.name(agent)} and {self.sink.name(first[1])} differ",
-                time_ns,
-                (first[1], agent),
-                slot,
-                digests=[first[0], digest],
-            )
+            sentence = f"after slot {slot} the states of {self.sink.name(agent)} and {self.sink.name(first[1])} differ"
+            self.sink.add("decision/states", sentence, time_ns, (first[1], agent), slot, digests=[first[0], digest])
 
-    def _differs(
-        self,
-        rule: str,
-        verb: str,
-        agent: int,
-        inc: int,
-        time_ns: int,
-        slot: int,
-        value: Any,
-        known: tuple[Any, int, int],
-    ) -> None:
-        self.sink.add(
-            rule,
+    def _report_conflict(self, rule: str, verb: str, agent: int, inc: int, time_ns: int, slot: int, value: Any) -> None:
+        chosen, learner, learner_inc = self.chosen[slot]
+        sentence = (
             f"{self.sink.name(agent)} (incarnation {inc}) {verb} {brief(value)} in slot {slot}; "
-            f"{self.sink.name(known[1])} (incarnation {known[2]}) learned {brief(known[0])}",
-            time_ns,
-            (known[1], agent),
-            slot,
-            (known[0], value),
+            f"{self.sink.name(learner)} (incarnation {learner_inc}) learned {brief(chosen)}"
         )
+        self.sink.add(rule, sentence, time_ns, (learner, agent), slot, (chosen, value))

@@ -1,17 +1,17 @@
-"""Durable promises: promises and ballots are synced to disk before others hear of them.
+"""Durable promises: promises and ballots are synced to disk before they are sent.
 
 Rules (Part-Time Parliament 2.3, nextBal and lastTried)
 * promise/not-durable: an acceptor sends a promise, and a leader counts its own promise, only after that promise or a higher
   one is synced.
 * ballot/not-durable: a proposer sends a Prepare only after the ballot's round is synced.
 
-Sending it earlier is wrong even if no power fails just then.
+Sending it earlier is wrong even if the power does not fail.
 
 Assumptions about the events
-* Without ``sync_begun``, ``sync_ended``, ``told_promise`` and ``told_prepare`` nothing is checked.
+* Nothing is checked unless syncs and sent messages (``told_promise``, ``told_prepare``) are reported.
 * A sync covers what the agent had ``promised``, voted for or announced with ``prepare`` before the sync began.
-* What an agent reads after a restart and was not durable before may be in the page cache only; the next sync covers it.
-  What is there after a power cut (``power_lost``) is durable.
+* State that an agent recovers after a kill may be in the page cache only, until the next sync. State that it recovers after
+  a power cut (``power_lost``) is durable.
 * ``Promises`` and ``Votes`` handle every event first: they know what each acceptor has promised, by voting too.
 """
 

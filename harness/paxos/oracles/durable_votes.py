@@ -8,9 +8,9 @@ Rules
 
 Assumptions about the events
 * Without ``sync_begun``, ``sync_ended`` and ``power_lost`` nothing is checked.
-* A sync covers what that agent had ``accepted`` before the sync began. What a killed process has written stays with the
-  operating system and is durable after the next sync. What is there after a power cut is durable.
-* If outgoing votes are seen (``told_vote``), every vote is checked, not only those that a learner counts.
+* A sync covers the votes that the agent had ``accepted`` before the sync began. A killed process's writes stay in the page
+  cache until the next sync. Votes recovered after a power cut are durable.
+* If sent votes are reported (``told_vote``), every vote is checked, not only those that a learner counts.
 * Only the first ``chosen`` of a slot that names a ballot is checked: a learner that catches up from a peer, or reads its
   log, counts no votes.
 * ``Votes`` handles every event first: it counts the votes.
@@ -38,7 +38,7 @@ class DurableVotes:
         self.syncing: dict[int, list[Tally]] = {agent: [] for agent in votes.voters}
         self.without_power: set[int] = set()
         """Agents that have not restarted since their power was cut."""
-        self.unjudged: set[int] = set()
+        self.unchecked: set[int] = set()
         """Slots that have only been learned without a ballot so far."""
         self.handlers = handlers_of(self)
 
@@ -97,9 +97,9 @@ class DurableVotes:
         if not self.sees_syncs:
             return
         if ballot is None or ballot[0] < 0:
-            self.unjudged.add(slot)
+            self.unchecked.add(slot)
             return
-        self.unjudged.discard(slot)
+        self.unchecked.discard(slot)
         tally = self.votes.slots.get(slot, {}).get(ballot)
         durable = 0 if tally is None else tally.durable
         if not self.votes.electorate.is_quorum(slot, durable):

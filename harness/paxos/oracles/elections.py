@@ -6,21 +6,20 @@ Rules
 * election/granted-too-soon: no pre-vote is granted within an election timeout of hearing from the leader (also 9.6).
 * election/lagging: no pre-vote is granted to a replica that lags far behind the one that grants it. All clients would wait
   until it has caught up.
-* election/idle: an agent that hears no leader tries again before the longest possible backoff is over (Paxos Made
-  Simple 2.4: some node must try). If a node never tries at all, only the liveness check detects it.
+* election/idle: an agent that hears no leader tries again before the longest possible backoff is over (Paxos Made Simple
+  2.4: some node must try). If a node never tries at all, only the liveness check detects it.
 
 Assumptions about the events
-* Without ``told_pre_vote`` and ``told_grant`` nothing is checked.
+* Nothing is checked unless sent pre-vote requests and grants are reported (``told_pre_vote``, ``told_grant``).
 * A pre-vote is granted before the candidate can count it. The candidate's own grant is not seen.
-* How far a replica has learned is taken when its pre-vote leaves, and when the grant leaves. The one that grants may have
-  learned more since it decided, so it may be twice as far ahead as the rule says.
-* A leader whose next members have not promised begins phase 1 again at once, without asking: it is the leader that pre-votes
-  protect. So does one that needs earlier slots than its phase 1 covered.
-* Pre-votes are not logged. So an agent may ask about the same ballot again after a restart, and late answers to its
-  first question count.
-* A message may have been decided on a little earlier, before a sync. So a leader heard in the last half of a timeout
-  does not count. ``extra`` is None if the message may be much older (after a stop, or with a slow disk), or if the
-  agent's clock is wrong.
+* The candidate's progress is sampled when it sends the request, and the voter's when it sends the grant. The voter may have
+  learned more since it decided, so twice the lag limit is allowed.
+* A sitting leader may repeat phase 1 without a pre-vote, if the next membership has not promised or if it needs earlier
+  slots than its phase 1 covered.
+* Pre-votes are not logged. So an agent may ask about the same ballot again after a restart, and late grants from before the
+  restart count.
+* A grant may wait for a sync before it is sent, so a heartbeat received in the last half timeout does not count. ``extra``
+  is None if the message may be much older (after a pause, or with a slow disk), or if the agent's clock is wrong.
 """
 
 from __future__ import annotations
@@ -50,11 +49,11 @@ class Elections:
         self.sink = sink
         self.promises = promises
         self.timeout_ns = election_timeout_ns
-        self.polled: dict[int, Ballot] = {}
+        self.last_asked: dict[int, Ballot] = {}
         """Agent -> the ballot that its latest pre-vote asked about."""
         self.asked: dict[int, set[Ballot]] = {}
         """Agent -> all ballots that its pre-votes asked about."""
-        self.before: dict[int, set[Ballot]] = {}
+        self.asked_before_restart: dict[int, set[Ballot]] = {}
         """Agent -> the ballots that its pre-votes asked about before its restart."""
         self.granted: dict[Ballot, int] = {}
         """Ballot -> voters (bits) that granted its pre-vote."""
@@ -69,7 +68,7 @@ class Elections:
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.acted_ns[agent] = time_ns
-        self.before[agent] = set(self.asked.get(agent, ()))
+        self.asked_before_restart[agent] = set(self.asked.get(agent, ()))
         self.leads.discard(agent)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
@@ -90,7 +89,7 @@ class Elections:
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
         """``extra``: the last time at which the agent heard a leader or could not run."""
-        self.polled[agent] = ballot
+        self.last_asked[agent] = ballot
         self.asked.setdefault(agent, set()).add(ballot)
         if self.lag_slots:
             learned = self.decisions.learned_by(agent, inc)
@@ -114,7 +113,7 @@ class Elections:
         self.granted[ballot] = self.granted.get(ballot, 0) | 1 << agent
         if extra is None:
             return
-        self._must_not_lag(agent, inc, time_ns, ballot)
+        self._check_lag(agent, inc, time_ns, ballot)
         led, heard_ns = extra
         if self.timeout_ns // 2 < time_ns - heard_ns < self.timeout_ns and led >= self.promises.promise.get(agent, led):
             what = (
@@ -123,7 +122,7 @@ class Elections:
             )
             self.sink.blame("election/granted-too-soon", agent, what, time_ns, other=ballot[1], ballot=ballot, led=led)
 
-    def _must_not_lag(self, agent: int, inc: int, time_ns: int, ballot: Ballot) -> None:
+    def _check_lag(self, agent: int, inc: int, time_ns: int, ballot: Ballot) -> None:
         is_member = self.promises.electorate.latest.has(agent)  # a removed node cannot lead instead
         own = self.decisions.learned_by(agent, inc) if self.lag_slots and is_member else None
         learned = self.position.get(ballot)
@@ -136,12 +135,12 @@ class Elections:
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.acted_ns[agent] = time_ns
-        goes_back, self.first_slot[agent] = slot < self.first_slot.get(agent, 0), slot
-        if (self.promises.electorate.last_change or goes_back) and self.led_until_ns.get(agent) == time_ns:
+        covers_earlier_slots, self.first_slot[agent] = slot < self.first_slot.get(agent, 0), slot
+        if (self.promises.electorate.last_change or covers_earlier_slots) and self.led_until_ns.get(agent) == time_ns:
             return
         members = self.promises.electorate.at(slot)
         quorum = members.quorum
-        polls = {self.polled.get(agent, NO_BALLOT), *self.before.get(agent, ())}
+        polls = {self.last_asked.get(agent, NO_BALLOT), *self.asked_before_restart.get(agent, ())}
         most = max(((self.granted.get(poll, 0) | 1 << agent) & members.bits).bit_count() for poll in polls)
         if quorum > 1 and most < quorum:
             what = f"begins phase 1 of {show(ballot)} with {most} granted pre-votes; a quorum is {quorum}"

@@ -1,13 +1,13 @@
 """Electorate: the voters of each slot, computed from the chosen decrees alone.
 
-The agents have their own code for this (``paxos_impl/members.py``). The rules are implemented again here, so that a
-mistake there shows. Without a decree every question costs one comparison.
+The nodes have their own code for this (``paxos_impl/members.py``). This independent implementation exposes mistakes there.
+A *decree* is a membership command in the log.
 
 Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6)
 * A decree in slot n is in force from slot n + ``window`` on.
-* ``member``: the node is the same member, but remembers everything only since another incarnation.
-* ``change-members``: it adds a node, removes one, or both. It does nothing unless it names the latest members by their first
-  slot, and these are in force.
+* A ``member`` decree readmits a node that lost its disk: its promises and votes count only from a given incarnation.
+* A ``change-members`` decree adds a node, removes one, or both. It has no effect unless it names the first slot of the
+  latest membership, and that membership is in force.
 """
 
 from __future__ import annotations
@@ -21,6 +21,8 @@ from paxos_impl.decrees import CHANGE, MEMBER
 
 
 class Term(msgspec.Struct, frozen=True):
+    """A membership that is in force from slot ``first``."""
+
     first: int
     bits: int
     """The members, one bit each."""
@@ -47,7 +49,7 @@ class Electorate:
 
     @property
     def last_change(self) -> int:
-        """The first slot of the latest membership; 0 for the founders."""
+        """The first slot of the latest membership; 0 for the initial one."""
         return self.changed_at[-1] if self.changed_at else 0
 
     @property
@@ -61,8 +63,8 @@ class Electorate:
         return self.terms[0]
 
     def left_without_quorum(self, slot: int, lost: Collection[int]) -> list[int]:
-        """The lost agents of the first membership from ``slot`` on that has no quorum without them. Later members cannot
-        take over before it has closed its slots."""
+        """The lost agents of the first membership from ``slot`` on that has no quorum without them. A later membership
+        cannot take over until the slots of that one are chosen."""
         for term in (self.at(slot), *(later for later in self.terms if later.first > slot)):
             missed = [agent for agent in term.agents if agent in lost]
             if len(term.agents) - len(missed) < term.quorum:
@@ -73,7 +75,7 @@ class Electorate:
         term = self.terms[0] if len(self.terms) == 1 else self.at(slot)
         return (agents & term.bits).bit_count() >= term.quorum
 
-    def obey(self, slot: int, decree: Any) -> bool:
+    def apply_decree(self, slot: int, decree: Any) -> bool:
         """Apply a decree chosen in ``slot``. Returns whether it changes anything."""
         if not self.window:
             return False

@@ -8,7 +8,7 @@ Rules (Paxos Made Live 5.3)
   change would still be executed.
 
 Assumptions about the events
-* ``leader`` has the first slot that is the leader's own. An epoch begins with the slot of its decree, and has its number.
+* ``leader`` carries the leader's first new slot. An epoch begins with the slot of its decree, and is numbered by that slot.
 * ``applied`` comes from the first agent that applies a slot, in the order of slots; ``extra`` has the skipped commands.
 
 That a client reports an operation as failed only if it was not executed is checked by ``witness``.
@@ -28,7 +28,7 @@ class Epochs:
     def __init__(self, sink: Sink) -> None:
         self.sink = sink
         self.epoch = 0
-        self.first_own: dict[int, int] = {}
+        self.first_new: dict[int, int] = {}
         """Leader -> its first new slot, until it has proposed there."""
         self.executed: set[tuple[int, int]] = set()
         self.bound: dict[tuple[int, int], int] = {}
@@ -36,15 +36,13 @@ class Epochs:
         self.handlers = handlers_of(self)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        self.first_own[agent] = slot
+        self.first_new[agent] = slot
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        if self.first_own.get(agent) == slot:
-            del self.first_own[agent]
+        if self.first_new.get(agent) == slot:
+            del self.first_new[agent]
             if not any(command.f == "epoch" for command in value):
-                self._add(
-                    "not-begun", f"{self.sink.name(agent)} begins no epoch at {show(ballot)}", agent, time_ns, slot
-                )
+                self.sink.blame("epoch/not-begun", agent, f"begins no epoch at {show(ballot)}", time_ns, slot)
         for command in value:
             epoch = _epoch_of(command)
             if epoch is not None and self.bound.setdefault((command.client, command.seq), epoch) != epoch:
@@ -52,33 +50,28 @@ class Epochs:
                 what = (
                     f"command {command.seq} of client {command.client} was bound to epoch {first}, and now to {epoch}"
                 )
-                self._add("bound-anew", what, agent, time_ns, slot)
+                self.sink.add("epoch/bound-anew", what, time_ns, (agent,), slot)
 
     def on_first_applied(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         skipped = dict(extra[1]) if extra else {}
-        for place, command in enumerate(value or ()):
+        for index, command in enumerate(value or ()):
             if command.f == "epoch":
                 self.epoch = slot
                 continue
-            epoch, why = _epoch_of(command), skipped.get(place)
+            epoch, why = _epoch_of(command), skipped.get(index)
             what = f"in epoch {self.epoch}: command {command.seq} of client {command.client}, which is bound to {epoch}"
             if epoch is None:
                 continue
             if why is None and epoch != self.epoch:
-                self._add("executed", f"{self.sink.name(agent)} executes {what}", agent, time_ns, slot)
+                self.sink.blame("epoch/executed", agent, f"executes {what}", time_ns, slot)
             elif why is None:
                 self.executed.add((command.client, command.seq))
             elif why == "outdated" and (command.client, command.seq) in self.executed:
-                self._add(
-                    "refused", f"{self.sink.name(agent)} refuses {what} and was executed there", agent, time_ns, slot
-                )
+                self.sink.blame("epoch/refused", agent, f"refuses {what} and was executed there", time_ns, slot)
             elif why == "outdated" and epoch == self.epoch:
-                self._add("refused", f"{self.sink.name(agent)} refuses {what}", agent, time_ns, slot)
-
-    def _add(self, rule: str, sentence: str, agent: int, time_ns: int, slot: int) -> None:
-        self.sink.add(f"epoch/{rule}", sentence, time_ns, (agent,), slot)
+                self.sink.blame("epoch/refused", agent, f"refuses {what}", time_ns, slot)
 
 
 def _epoch_of(command: Any) -> int | None:

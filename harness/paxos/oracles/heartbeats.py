@@ -1,24 +1,24 @@
 """Heartbeats: what a leader says about the log is true, and a leader without a quorum steps down.
 
 Rules
-* commit/not-chosen: every slot up to the commit index that a leader sends is chosen (Paxos Made Simple 3); learners
-  rely on it.
-* stable/not-durable: the slots that a leader announces as stable (safe to compact) are in durable snapshots of a majority of
-  the learners, or of those learners that it has heard from recently (Paxos Made Live 5.5: a log is compacted only after a
-  snapshot). Checked in the classic deployment, where acceptors compact their logs on that announcement.
-* cut/not-stable: acceptors in that deployment compact only slots that are stable.
+* commit/not-chosen: every slot up to the commit index that a leader sends is chosen (Paxos Made Simple 3); learners rely on
+  it.
+* stable/not-durable: the slots that a leader announces as stable (safe to compact) are in durable snapshots of a majority
+  of the learners, or of those learners that it has heard from recently (Paxos Made Live 5.5: a log is compacted only after
+  a snapshot). Checked where the roles are separate processes, since acceptors then compact their logs on that announcement.
+* cut/not-stable: separate acceptors compact only slots that are stable.
 * leader/overtaken: a leader that hears that an acceptor has compacted slots above its commit index stops proposing there or
   steps down, since these slots are chosen (Paxos Made Live 5.5). Only a new phase 1 above them is safe.
 * leader/deaf: a leader that has long lacked contact with a quorum steps down (check-quorum; Ongaro's thesis 6.2).
 
 Assumptions about the events
-* Without ``told_heartbeat`` and ``told_snapshot`` nothing is checked.
-* ``heard_cut`` means that a leader hears of such a cut. ``extra`` of ``told_accept`` is (who is asked, the commit index
-  in the Accept, or None if the message may have been held back). It is reported only while ``wanted`` has it.
+* Nothing is checked without the events for sent heartbeats and snapshot reports (``told_heartbeat``, ``told_snapshot``).
+* ``heard_cut`` means that a leader learns of a compaction above its commit index. ``extra`` of ``told_accept`` is (the
+  recipient, the commit index in the Accept, or None if the message may have been delayed). That event is reported only
+  while it is in ``wanted``.
 * A slot is chosen when a quorum has voted for it, or a learner has it.
-* ``told_heartbeat`` names the agents from which the leader handled any message within ``DEAF_TIMEOUTS`` election
-  timeouts. It is None if a clock fault, a stop or a slow disk may have delayed a heartbeat or changed the leader's
-  clock.
+* ``told_heartbeat`` names the agents from which the leader handled any message within ``DEAF_TIMEOUTS`` election timeouts.
+  It is None if a clock fault, a pause or a slow disk may have delayed a heartbeat or changed the leader's clock.
 """
 
 from __future__ import annotations
@@ -36,8 +36,8 @@ DEAF_TIMEOUTS = 2
 
 
 GONE_TIMEOUTS = 6
-"""A learner that is silent for this many election timeouts may be left out. The rule says ten; the margin is for heartbeats
-that do not list the agents heard."""
+"""A learner that is silent for this many election timeouts may be left out. The nodes wait for ten; the margin is for
+heartbeats that do not list the agents heard."""
 
 
 class Heartbeats:
@@ -78,26 +78,26 @@ class Heartbeats:
         """``slot``: the commit index; ``extra``: (stable slot, the agents heard recently)."""
         stable, heard = extra
         if slot > self.prefix:
-            self._must_be_chosen(agent, time_ns, ballot, slot)
+            self._check_commit(agent, time_ns, ballot, slot)
         if agent not in self.snapshots.learners:
-            self._must_be_stable(agent, time_ns, ballot, stable, heard)
+            self._check_stable(agent, time_ns, ballot, stable, heard)
         if heard is not None and self.deaf_ns:
-            self._must_hear(agent, time_ns, ballot, slot + 1, heard)
+            self._check_quorum_contact(agent, time_ns, ballot, slot + 1, heard)
 
-    def _must_be_stable(self, agent: int, time_ns: int, ballot: Ballot, stable: int, heard: list[int] | None) -> None:
+    def _check_stable(self, agent: int, time_ns: int, ballot: Ballot, stable: int, heard: list[int] | None) -> None:
         snapshots = self.snapshots
         for learner in heard or ():
             self.heard_ns[agent, learner] = time_ns
         if stable <= snapshots.stable():
             return
         _, since_ns = self.leads_since.get(agent, (ballot, time_ns))
-        there = [
+        reachable = [
             one
             for one in snapshots.learners
             if time_ns - max(self.heard_ns.get((agent, one), since_ns), since_ns) < self.gone_ns
         ]
-        if there and stable <= snapshots.by_majority(there):
-            snapshots.told = stable
+        if reachable and stable <= snapshots.by_majority(reachable):
+            snapshots.announced = stable
         else:
             what = (
                 f"says that a majority of the learners has durable snapshots up to slot {stable}; they have reported "
@@ -105,7 +105,7 @@ class Heartbeats:
             )
             self.sink.blame("stable/not-durable", agent, what, time_ns, stable, ballot=ballot)
 
-    def _must_be_chosen(self, agent: int, time_ns: int, ballot: Ballot, commit: int) -> None:
+    def _check_commit(self, agent: int, time_ns: int, ballot: Ballot, commit: int) -> None:
         chosen, votes = self.decisions.chosen, self.votes
         while self.prefix < commit:
             slot = self.prefix + 1
@@ -133,8 +133,8 @@ class Heartbeats:
         _, commit = extra
         if commit is None or agent not in self.overtaken:
             return
-        of, floor, since_ns = self.overtaken[agent]
-        if of != ballot or commit >= floor:
+        led, floor, since_ns = self.overtaken[agent]
+        if led != ballot or commit >= floor:
             del self.overtaken[agent]
         elif time_ns > since_ns:
             what = (
@@ -143,24 +143,24 @@ class Heartbeats:
             )
             self.sink.blame("leader/overtaken", agent, what, time_ns, floor, ballot=ballot)
 
-    def _must_hear(self, agent: int, time_ns: int, ballot: Ballot, open_slot: int, heard: list[int]) -> None:
+    def _check_quorum_contact(self, agent: int, time_ns: int, ballot: Ballot, open_slot: int, heard: list[int]) -> None:
         led, since_ns = self.leads_since.get(agent, (ballot, time_ns))
         if led != ballot or time_ns - since_ns <= self.deaf_ns:
             return
         members = self.votes.electorate.at(open_slot)
         if members.first and not members.has(agent):
             return  # it was removed, which members/goes-on checks
-        signs = {one for one in (*heard, agent) if members.bits >> one & 1}
-        if len(signs) < members.quorum:
+        reached = {one for one in (*heard, agent) if members.bits >> one & 1}
+        if len(reached) < members.quorum:
             what = (
-                f"still leads {show(ballot)}, though for {self.deaf_ns / 1e9:g} s it has reached only {len(signs)} of "
+                f"still leads {show(ballot)}, though for {self.deaf_ns / 1e9:g} s it has reached only {len(reached)} of "
                 f"the {members.quorum} acceptors that make a quorum"
             )
-            self.sink.blame("leader/deaf", agent, what, time_ns, ballot=ballot, heard=sorted(signs))
+            self.sink.blame("leader/deaf", agent, what, time_ns, ballot=ballot, heard=sorted(reached))
 
     def on_cut(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         snapshots = self.snapshots
-        if snapshots.heard and agent not in snapshots.learners and slot > snapshots.stable():
+        if snapshots.are_reported and agent not in snapshots.learners and slot > snapshots.stable():
             what = (
                 f"compacts its log up to slot {slot}, but the learners' durable snapshots allow compaction only up to "
                 f"slot {snapshots.stable()}"

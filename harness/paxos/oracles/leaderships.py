@@ -2,14 +2,14 @@
 
 Rules
 * phase-1/uncovered: phase 1 covers every slot that the agent does not know as chosen (Paxos Made Simple 3). A replica knows
-  what its learner has; a classic proposer knows what is stable (``heartbeats.py``), and what a learner has reported as
+  what its learner has; a separate proposer knows what is stable (``heartbeats.py``), and what a learner has reported as
   applied.
 * proposal/gap: a leader begins a new slot only if it has proposed in every slot below, from the first of its phase 1 on, or
   that slot is chosen. A gap would block the log forever (PMS 3).
 
 Assumptions about the events
-* ``prepare`` has the first slot that phase 1 covers, ``leader`` the first slot that is the leader's own.
-* Without ``told_snapshot`` classic proposers are not checked.
+* ``prepare`` has the first slot that phase 1 covers, ``leader`` the leader's first new slot.
+* Separate proposers are checked only if snapshot reports are seen (``told_snapshot``).
 * A slot that some learner knows as chosen, or in which a quorum has voted, is no gap, whether the leader knows it or not.
 """
 
@@ -31,11 +31,11 @@ class Snapshots:
     def __init__(self, learners: Sequence[int], memory: AcceptorMemory) -> None:
         self.learners = learners
         self._reported = memory.snapshots
-        self.told = 0
+        self.announced = 0
         """The highest slot that a leader has correctly announced as stable."""
 
     @property
-    def heard(self) -> bool:
+    def are_reported(self) -> bool:
         """False if the backend does not show these reports."""
         return bool(self._reported)
 
@@ -46,15 +46,15 @@ class Snapshots:
 
     def stable(self) -> int:
         """The slot up to which logs may be compacted."""
-        return max(self.told, self.by_majority())
+        return max(self.announced, self.by_majority())
 
 
 class _Leadership:
-    __slots__ = ("ballot", "first_own", "inherited", "next_own")
+    __slots__ = ("ballot", "first_new", "inherited", "next_new")
 
-    def __init__(self, ballot: Ballot, first_own: int) -> None:
+    def __init__(self, ballot: Ballot, first_new: int) -> None:
         self.ballot = ballot
-        self.first_own = self.next_own = first_own
+        self.first_new = self.next_new = first_new
         self.inherited: set[int] = set()
 
 
@@ -70,7 +70,7 @@ class Leaderships:
         """Agent -> first slot of its latest phase 1."""
         self.leads: dict[int, _Leadership] = {}
         self.applied: dict[int, int] = {}
-        """Classic proposer -> the highest chosen slot that a learner has reported to it as applied."""
+        """Separate proposer -> the highest chosen slot that a learner has reported to it as applied."""
         self.handlers = handlers_of(self)
 
     def on_heard_applied(
@@ -83,7 +83,7 @@ class Leaderships:
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.prepared[agent] = slot
-        known = self._known(agent, inc)
+        known = self._skippable(agent, inc)
         if known is not None and slot > known + 1:
             what = (
                 f"runs phase 1 of {show(ballot)} from slot {slot} on; nothing shows that the slots after {known} are "
@@ -91,10 +91,10 @@ class Leaderships:
             )
             self.sink.blame("phase-1/uncovered", agent, what, time_ns, slot, ballot=ballot, known=known)
 
-    def _known(self, agent: int, inc: int) -> int | None:
+    def _skippable(self, agent: int, inc: int) -> int | None:
         """The slot up to which its phase 1 may skip; None if unknown."""
         if agent not in self.snapshots.learners:
-            return max(self.snapshots.stable(), self.applied.get(agent, 0)) if self.snapshots.heard else None
+            return max(self.snapshots.stable(), self.applied.get(agent, 0)) if self.snapshots.are_reported else None
         return self.decisions.learned_by(agent, inc)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
@@ -104,16 +104,16 @@ class Leaderships:
         leads = self.leads.get(agent)
         if leads is None or leads.ballot != ballot:
             return  # ballot/not-led reports that
-        if slot < leads.first_own:
+        if slot < leads.first_new:
             leads.inherited.add(slot)
             return
-        if slot == leads.next_own and slot != leads.first_own:
-            leads.next_own = slot + 1
+        if slot == leads.next_new and slot != leads.first_new:
+            leads.next_new = slot + 1
             return
-        below = range(leads.next_own, slot)
-        if leads.next_own == leads.first_own:
-            below = range(self.prepared.get(agent, leads.first_own), slot)
-        leads.next_own = max(leads.next_own, slot + 1)
+        below = range(leads.next_new, slot)
+        if leads.next_new == leads.first_new:
+            below = range(self.prepared.get(agent, leads.first_new), slot)
+        leads.next_new = max(leads.next_new, slot + 1)
         for at in below:
             if at not in leads.inherited and not self._is_chosen(at):
                 what = (

@@ -64,10 +64,10 @@ class Leases:
         if extra[2] != "lease":
             return
         since_ns = time_ns - self.lease_ns - ROUNDING_NS
-        last = [one for one, leases in self.granted.items() if leases.get(agent, (ballot, since_ns))[1] > since_ns]
-        if not self.electorate.is_quorum(max(extra[3], slot) + 1, sum(1 << one for one in last)):
+        grantors = [one for one, leases in self.granted.items() if leases.get(agent, (ballot, since_ns))[1] > since_ns]
+        if not self.electorate.is_quorum(max(extra[3], slot) + 1, sum(1 << one for one in grantors)):
             what = (
-                f"answers read {extra[1]} of client {extra[0]} at {show(ballot)} by lease, but only {len(last)} "
+                f"answers read {extra[1]} of client {extra[0]} at {show(ballot)} by lease, but only {len(grantors)} "
                 "acceptors (fewer than a quorum) have granted a lease that is still valid on a correct clock"
             )
             self.sink.blame("lease/not-granted", agent, what, time_ns, slot, ballot=ballot)

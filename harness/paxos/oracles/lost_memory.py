@@ -6,20 +6,19 @@ Rules (Paxos Made Live 5.1)
 * memory/not-lost: no agent reports lost memory unless a fault damaged its disk.
 
 Assumptions about the events
-* ``memory_lost`` comes before anything else that the agent does in its incarnation. It reports neither ``recovered`` nor
-  ``recovered_round`` then: what it had promised and voted stays as the other checks know it, since a dead agent breaks no
-  promise.
-* ``disk_damaged`` says that a fault took or changed what was durable. Without it only the first rule is checked.
+* ``memory_lost`` is the first event of the incarnation, and ``recovered`` and ``recovered_round`` are then omitted. The
+  other oracles keep the agent's earlier promises and votes, since a dead agent breaks no promise.
+* ``disk_damaged`` says that a fault deleted or corrupted durable data. Without it only the first rule is checked.
 
-That an agent *notices* what it has lost is checked by ``Promises``, ``Votes`` and ``AcceptorMemory``: otherwise it restarts
-without something that it has sent.
+An agent that fails to *notice* the loss restarts without something that it has sent. ``Promises``, ``Votes`` and
+``AcceptorMemory`` report that.
 """
 
 from __future__ import annotations
 
 from typing import Any
 
-from harness.paxos.oracles.oracle import Handler, Sink, show
+from harness.paxos.oracles.oracle import Handler, Sink, handlers_of, show
 from harness.record.rows import Ballot
 
 
@@ -30,14 +29,8 @@ class LostMemory:
         self.sink = sink
         self.lost: set[int] = set()
         self.damaged: set[int] = set()
-        self.handlers: dict[str, Handler] = {
-            "memory_lost": self.on_memory_lost,
-            "prepare": self.on_prepare,
-            "told_pre_vote": self.on_told_pre_vote,
-            "told_grant": self.on_told_grant,
-            "told_promise": self.on_told_promise,
-        }
-        self.handlers_of_disks: dict[str, Handler] = {
+        self.handlers = handlers_of(self)
+        self.disk_handlers: dict[str, Handler] = {
             "disk_damaged": self.on_disk_damaged,
             "memory_lost": self.must_be_damaged,
         }

@@ -1,11 +1,11 @@
 """Malformed requests never enter the log.
 
 Rule
-* proposal/malformed: no leader proposes a request that is malformed or beyond a limit. Once chosen it may stop every replica,
-  again after each restart.
+* proposal/malformed: no leader proposes a request that is malformed or beyond a limit. Once chosen it may crash every
+  replica, and again after each restart.
 
 Assumptions about the events
-* Such requests come from a client id of their own (``harness/paxos/clients/malformed.py``).
+* Such requests use a reserved client id (``harness/paxos/clients/malformed.py``).
 """
 
 from __future__ import annotations
@@ -26,5 +26,5 @@ class Malformed:
         for command in value or ():
             if command.client & MALFORMED_SERIAL == MALFORMED_SERIAL:
                 request = reprlib.repr([command.f, command.key, command.value, command.expected])
-                sentence = f"{self.sink.name(agent)} proposes a request in slot {slot} that it must refuse: {request}"
-                self.sink.add("proposal/malformed", sentence, time_ns, (agent,), slot, ballot=ballot)
+                what = f"proposes a request in slot {slot} that it must refuse: {request}"
+                self.sink.blame("proposal/malformed", agent, what, time_ns, slot, ballot=ballot)

@@ -1,8 +1,8 @@
 """Member changes: adding or removing a node never harms the remaining members.
 
 Rules (The Part-Time Parliament 3.3.6; Ongaro's thesis 4.2)
-* members/not-as-decreed: a replica executes a membership decree exactly when the rules allow it (``electorate.py``), and it
-  arrives at the members that the rules give.
+* members/not-as-decreed: a replica executes a membership change (a *decree*) exactly when the rules allow it
+  (``electorate.py``), and it arrives at the members that the rules give.
 * members/no-member: only members of a slot vote there, and no leader proposes in a slot where it is not a member.
 * members/lagging: an agent is added only when it has caught up. Otherwise slots would wait for its vote.
 * members/no-quorum-left: after every change, the leader can reach a quorum of the new members.
@@ -15,9 +15,10 @@ Rules (The Part-Time Parliament 3.3.6; Ongaro's thesis 4.2)
 
 Assumptions about the events
 * ``members`` comes when a replica has applied such a decree, and after a restart.
-* Rules about messages are checked only if these are seen (``told_heartbeat``, ``told_pre_vote``, ``told_grant``).
-* A message may have been decided on a little earlier, before a sync. So a removed node is reported only at its second
-  pre-vote, and half an election timeout must have passed in the other cases.
+* Rules about messages are checked only if sent messages are reported (``told_heartbeat``, ``told_pre_vote``,
+  ``told_grant``).
+* A message may wait for a sync before it is sent. So a removed node is reported only at its second pre-vote, and half an
+  election timeout must have passed in the other cases.
 * A deposed leader knows only what was chosen earlier, so members/lagging and members/no-quorum-left do not apply to it.
 """
 
@@ -34,7 +35,7 @@ from harness.record.rows import Ballot
 from paxos_impl.decrees import CHANGE
 
 LAG_TIMEOUTS = 4
-"""A new member must have applied what others had applied this many election timeouts ago. The rule says one."""
+"""A new member must have applied what others had applied this many election timeouts ago. The nodes allow one."""
 
 
 class MemberChanges:
@@ -57,19 +58,19 @@ class MemberChanges:
         self.heard: dict[int, list[int]] = {}
         """Leader -> the agents that its last heartbeat listed as heard. A node that was reachable when a change was
         proposed is in this list or the next."""
-        self.wanted: dict[int, tuple[int, int, set[int]]] = {}
+        self.pending: dict[int, tuple[int, int, set[int]]] = {}
         """Leader -> (time, slot, members) of a proposed change, to be checked at its next heartbeat."""
         self.proposed: set[tuple[int, Any]] = set()
         """(slot, decree) pairs. A later leader must propose an inherited decree again, whoever is reachable."""
-        self.over: dict[tuple[int, Ballot], int] = {}
+        self.removed_since_ns: dict[tuple[int, Ballot], int] = {}
         """(leader, ballot) -> its first heartbeat after its last slot as a member."""
-        self.out: dict[int, tuple[int, int, frozenset[int]]] = {}
+        self.last_decree: dict[int, tuple[int, int, frozenset[int]]] = {}
         """Replica -> (time, slot, members) of the last decree that it applied."""
         self.asked_ns: dict[int, int] = {}
         """Agent that knows of its removal -> when it first asked for pre-votes anyway."""
         self.last_slot: dict[Ballot, int] = {}
         """Ballot -> the last slot in which its leader proposed."""
-        self.rests: dict[tuple[Ballot, int], int] = {}
+        self.idle_since_ns: dict[tuple[Ballot, int], int] = {}
         """(ballot, commit index) -> the leader's first idle heartbeat while a change was pending."""
         self.reached: dict[int, int] = {}
         """Agent -> the highest slot that its state has ever covered."""
@@ -99,12 +100,12 @@ class MemberChanges:
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.before_restart[agent] = self.reached.get(agent, 0), time_ns
-        self.out.pop(agent, None)
+        self.last_decree.pop(agent, None)
         self.asked_ns.pop(agent, None)
 
     def on_members(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         members = frozenset(extra)
-        self.out[agent] = time_ns, slot - self.electorate.window, members
+        self.last_decree[agent] = time_ns, slot - self.electorate.window, members
         term = self.electorate.at(slot)
         if (term.first > slot or members != frozenset(term.agents)) and self.electorate.window:
             what = (
@@ -122,9 +123,9 @@ class MemberChanges:
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
         if not self.electorate.at(slot).has(agent):
-            self._no_member(agent, time_ns, ballot, slot, "votes")
+            self._report_non_member(agent, time_ns, ballot, slot, "votes")
 
-    def _no_member(self, agent: int, time_ns: int, ballot: Ballot, slot: int, what: str) -> None:
+    def _report_non_member(self, agent: int, time_ns: int, ballot: Ballot, slot: int, what: str) -> None:
         sentence = (
             f"{what} in slot {slot} at {show(ballot)}, where only {self._names(self.electorate.at(slot).agents)} are "
             "members"
@@ -133,19 +134,19 @@ class MemberChanges:
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         if not self.electorate.at(slot).has(agent):
-            self._no_member(agent, time_ns, ballot, slot, "proposes")
+            self._report_non_member(agent, time_ns, ballot, slot, "proposes")
         self.last_slot[ballot] = slot
         if self.elections is not None:
-            self._must_know_members(agent, inc, time_ns, slot)
+            self._check_members_known(agent, inc, time_ns, slot)
         overtaken = ballot < max(self.promises.led, default=ballot)
         for command in value or ():
             known = (slot, command)
             if command.f == CHANGE and known not in self.proposed:
                 self.proposed.add(known)
                 if not overtaken and int(command.expected) == self.electorate.last_change:
-                    self._must_be_possible(agent, time_ns, slot, command.key)
+                    self._check_proposed_change(agent, time_ns, slot, command.key)
 
-    def _must_know_members(self, agent: int, inc: int, time_ns: int, slot: int) -> None:
+    def _check_members_known(self, agent: int, inc: int, time_ns: int, slot: int) -> None:
         learned, window = self.decisions.learned_by(agent, inc), self.electorate.window
         if learned is not None and slot > learned + window:
             what = (
@@ -154,16 +155,18 @@ class MemberChanges:
             )
             self.sink.blame("members/not-known", agent, what, time_ns, slot)
 
-    def _must_fill_up(self, agent: int, time_ns: int, ballot: Ballot, commit: int) -> None:
+    def _check_filling(self, agent: int, time_ns: int, ballot: Ballot, commit: int) -> None:
         first = self.electorate.last_change
         if self.last_slot.get(ballot) != commit or not first - self.electorate.window <= commit < first - 1:
             return
-        rested_ns = time_ns - self.rests.setdefault((ballot, commit), time_ns)
-        if rested_ns > self.timeout_ns // 2:
-            what = f"has proposed nothing after slot {commit} for {rested_ns / 1e9:.3f} s; new members wait for slot {first}"
+        idle_ns = time_ns - self.idle_since_ns.setdefault((ballot, commit), time_ns)
+        if idle_ns > self.timeout_ns // 2:
+            what = (
+                f"has proposed nothing after slot {commit} for {idle_ns / 1e9:.3f} s; new members wait for slot {first}"
+            )
             self.sink.blame("members/not-filled", agent, what, time_ns, commit + 1)
 
-    def _must_be_possible(self, agent: int, time_ns: int, slot: int, change: str) -> None:
+    def _check_proposed_change(self, agent: int, time_ns: int, slot: int, change: str) -> None:
         if not self.fault_free.get(agent) or not self.timeout_ns:
             return
         members = set(self.electorate.latest.agents)
@@ -173,8 +176,8 @@ class MemberChanges:
                 members.discard(one)
                 continue
             members.add(one)
-            standing = self.decisions.standings.get(one)
-            applied = 0 if standing is None else max(standing.slot, standing.covered)
+            progress = self.decisions.progress_of.get(one)
+            applied = 0 if progress is None else max(progress.slot, progress.covered)
             before, restarted_ns = self.before_restart.get(one, (0, 0))
             if time_ns - restarted_ns < LAG_TIMEOUTS * self.timeout_ns:
                 applied = max(applied, before)  # the leader may not know of the restart yet
@@ -186,19 +189,19 @@ class MemberChanges:
                     "ago"
                 )
                 self.sink.blame("members/lagging", agent, what, time_ns, slot, other=one)
-        self.wanted[agent] = time_ns, slot, members
+        self.pending[agent] = time_ns, slot, members
 
-    def _must_reach_quorum(self, agent: int, time_ns: int, heard: list[int]) -> None:
-        since_ns, slot, members = self.wanted.pop(agent, (0, 0, set()))
-        there = members.intersection((*heard, agent))
-        if time_ns - since_ns < self.timeout_ns and len(there) < len(members) // 2 + 1:
+    def _check_quorum_reachable(self, agent: int, time_ns: int, heard: list[int]) -> None:
+        since_ns, slot, members = self.pending.pop(agent, (0, 0, set()))
+        reachable = members.intersection((*heard, agent))
+        if time_ns - since_ns < self.timeout_ns and len(reachable) < len(members) // 2 + 1:
             what = (
                 f"proposes the membership {self._names(members)} in slot {slot}, but cannot reach a majority of it "
-                f"(reachable: {self._names(there) or 'none'})"
+                f"(reachable: {self._names(reachable) or 'none'})"
             )
             self.sink.blame("members/no-quorum-left", agent, what, since_ns, slot)
 
-    # -- who goes -------------------------------------------------------------------------------------------------------
+    # -- removed nodes --------------------------------------------------------------------------------------------------
 
     def on_told_heartbeat(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
@@ -206,14 +209,14 @@ class MemberChanges:
         """``slot``: the commit index; ``extra``: (stable slot, the agents heard recently)."""
         self.fault_free[agent] = extra[1] is not None
         if extra[1] is not None:
-            if agent in self.wanted:
-                self._must_reach_quorum(agent, time_ns, [*extra[1], *self.heard.get(agent, ())])
+            if agent in self.pending:
+                self._check_quorum_reachable(agent, time_ns, [*extra[1], *self.heard.get(agent, ())])
             self.heard[agent] = extra[1]
             if (self.decisions.learned_by(agent, inc) or 0) >= slot:
-                self._must_fill_up(agent, time_ns, ballot, slot)
+                self._check_filling(agent, time_ns, ballot, slot)
         if self.electorate.at(slot + 1).has(agent) or (self.decisions.learned_by(agent, inc) or 0) < slot:
             return
-        since_ns = self.over.setdefault((agent, ballot), time_ns)
+        since_ns = self.removed_since_ns.setdefault((agent, ballot), time_ns)
         if time_ns - since_ns > self.timeout_ns // 2:
             what = (
                 f"still leads {show(ballot)}, {(time_ns - since_ns) / 1e9:.3f} s after its last slot as a member was "
@@ -224,19 +227,21 @@ class MemberChanges:
     def on_told_pre_vote(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        _, decree, members = self.out.get(agent, (0, 0, frozenset((agent,))))
+        _, decree, members = self.last_decree.get(agent, (0, 0, frozenset((agent,))))
         learned = self.decisions.learned_by(agent, inc) or 0
         if agent in members or learned < decree + self.electorate.window - 1:
             self.asked_ns.pop(agent, None)
             return
         since_ns = self.asked_ns.setdefault(agent, time_ns)
         if time_ns - since_ns > self.timeout_ns // 2:
-            self._disturbs(agent, agent, time_ns, ballot, "asks for pre-votes, though it knows that it is not a member")
+            self._report_disturbance(
+                agent, agent, time_ns, ballot, "asks for pre-votes, though it knows that it is not a member"
+            )
 
     def on_told_grant(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        since_ns, decree, members = self.out.get(agent, (time_ns, 0, frozenset((ballot[1],))))
+        since_ns, decree, members = self.last_decree.get(agent, (time_ns, 0, frozenset((ballot[1],))))
         if self.elections is None or ballot[1] in members or time_ns - since_ns <= self.timeout_ns // 2:
             return
         if self.elections.position.get(ballot, decree) < decree:
@@ -244,13 +249,8 @@ class MemberChanges:
                 f"grants a pre-vote to {self.sink.name(ballot[1])}, a node that was removed in slot {decree} and has "
                 "not learned of its removal"
             )
-            self._disturbs(agent, ballot[1], time_ns, ballot, what)
+            self._report_disturbance(agent, ballot[1], time_ns, ballot, what)
 
-    def _disturbs(self, agent: int, candidate: int, time_ns: int, ballot: Ballot, what: str) -> None:
-        self.sink.add(
-            "members/disturbs",
-            f"{self.sink.name(agent)} {what} ({show(ballot)})",
-            time_ns,
-            tuple({agent, candidate}),
-            ballot=ballot,
-        )
+    def _report_disturbance(self, agent: int, candidate: int, time_ns: int, ballot: Ballot, what: str) -> None:
+        sentence = f"{self.sink.name(agent)} {what} ({show(ballot)})"
+        self.sink.add("members/disturbs", sentence, time_ns, tuple({agent, candidate}), ballot=ballot)

@@ -1,4 +1,5 @@
-"""Memberships: a node that lost its disk rejoins only through a decree, and only for the slots after that decree.
+"""Memberships: a node that lost its disk rejoins only through a decree (a membership command in the log), for later slots
+only.
 
 Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6; Paxos Made Live 5.1)
 * members/not-admitted: an agent that has lost its memory takes part again only when a decree has made it a new member,
@@ -10,12 +11,12 @@ Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6; Paxos Made Live 5.1)
   Promises that a member made before it lost its disk do not count.
 
 Assumptions about the events
-* ``rejoined`` comes before anything that the agent does as a new member, and ``recovered`` follows: it says what the agent
-  still knows. Its earlier promises, votes and ballots are dropped here too. If it rejoins by the same decree again, it is
-  the same member and must know the votes that it has sent.
+* ``rejoined`` comes before anything that the agent does as a new member, and ``recovered`` follows: it reports the agent's
+  remaining state. Its earlier promises, votes and ballots are dropped here too. If it rejoins by the same decree again, it
+  is the same member and must know the votes that it has sent.
 * A decree in slot n is in force from slot n + ``window`` on. If the window is not known (0), that is not checked.
-* A decree is known when its slot was applied for the first time. The agent neither promises nor votes between its loss and
-  that.
+* A decree is known when its slot was applied for the first time. The agent neither promises nor votes between losing its
+  disk and that moment.
 """
 
 from __future__ import annotations
@@ -60,11 +61,11 @@ class Memberships:
         """Called for each decree that adds or removes a node."""
         self.decrees: dict[tuple[int, int], int] = {}
         """(agent, the incarnation since which it is this member) -> the first slot in which it votes."""
-        self.renewed_at = 0
+        self.readmitted_at = 0
         """The first slot of the latest readmission. Proposals in earlier slots are not checked."""
         self.votes_from: dict[int, int] = {}
         """New member -> the first slot in which it votes."""
-        self.came_back_as: dict[int, int] = {}
+        self.rejoined_as: dict[int, int] = {}
         """New member -> the incarnation that its decree names."""
         self.handlers = handlers_of(self)
 
@@ -74,49 +75,40 @@ class Memberships:
         electorate = self.electorate
         if not value or not electorate.window:
             return
-        for place, command in enumerate(value):
+        for index, command in enumerate(value):
             if command.f not in (MEMBER, CHANGE):
                 continue
-            carried_out = all(skipped != place for skipped, _ in extra[1])
-            changed = electorate.obey(slot, command)
+            carried_out = all(skipped != index for skipped, _ in extra[1])
+            changed = electorate.apply_decree(slot, command)
             if self.decreed is not None and command.f == CHANGE:
                 self.decreed(agent, time_ns, slot, command, carried_out, changed)
             if not changed:
                 continue
             for node, since in electorate.since.items():
                 if since and (node, since) not in self.decrees:
-                    self.decrees[node, since] = self.renewed_at = electorate.last_change
-                    for promised in self.promises.at:
-                        self.promises.at[promised] &= ~(1 << node)
+                    self.decrees[node, since] = self.readmitted_at = electorate.last_change
+                    for promised in self.promises.promised_by:
+                        self.promises.promised_by[promised] &= ~(1 << node)
 
     def on_rejoined(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         decreed = self.decrees.get((agent, extra))
         # Replicas drop a decree once later ones are in force.
         later = decreed is not None and slot > decreed and slot in self.electorate.changed_at
         if self.electorate.window and decreed != slot and not later:
-            what = (
-                "no membership change has admitted it"
-                if decreed is None
-                else f"it was admitted only from slot {decreed} on"
-            )
-            self.sink.add(
-                "members/not-admitted",
-                f"{self.sink.name(agent)}, which had lost its disk, votes again from slot {slot} on, but {what}",
-                time_ns,
-                (agent,),
-                slot,
-            )
+            why = f"it was admitted only from slot {decreed} on" if decreed else "no membership change has admitted it"
+            sentence = f"{self.sink.name(agent)}, which had lost its disk, votes again from slot {slot} on, but {why}"
+            self.sink.add("members/not-admitted", sentence, time_ns, (agent,), slot)
         self.votes_from[agent] = slot
-        self._must_know(agent, time_ns, self.decisions.learned_by(agent, inc))
+        self._check_caught_up(agent, time_ns, self.decisions.learned_by(agent, inc))
         self.lost.lost.discard(agent)
-        if self.came_back_as.get(agent) != extra:
-            self.came_back_as[agent] = extra
+        if self.rejoined_as.get(agent) != extra:
+            self.rejoined_as[agent] = extra
             self.memory.votes.pop(agent, None)
-        for of_agent in (
-            self.promises.promise, self.ballots.highest_shown, self.memory.promises,
+        for by_agent in (
+            self.promises.promise, self.ballots.highest_seen, self.memory.promises,
             self.memory.pages, self.memory.last_vote, self.memory.snapshots,
         ):  # fmt: skip
-            of_agent.pop(agent, None)
+            by_agent.pop(agent, None)
         self.votes.on_floor(agent, inc, time_ns, None, slot - 1, None, None)
 
     def on_memory_lost(
@@ -126,9 +118,9 @@ class Memberships:
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         if agent in self.votes_from and isinstance(extra, dict):
-            self._must_know(agent, time_ns, extra.get("commit"))
+            self._check_caught_up(agent, time_ns, extra.get("commit"))
 
-    def _must_know(self, agent: int, time_ns: int, learned: int | None) -> None:
+    def _check_caught_up(self, agent: int, time_ns: int, learned: int | None) -> None:
         slot = self.votes_from[agent]
         if learned is not None and learned < slot - 1:
             what = f"votes again from slot {slot} on, but has learned only up to slot {learned}"
@@ -145,9 +137,9 @@ class Memberships:
             self.sink.blame("members/old-slot", agent, what, time_ns, slot, (value,), ballot=ballot)
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        if not self.electorate.last_change or slot < self.renewed_at:
+        if not self.electorate.last_change or slot < self.readmitted_at:
             return
-        counted, promised = self.promises.counted.get(ballot), self.promises.at.get(ballot, 0)
+        counted, promised = self.promises.counted.get(ballot), self.promises.promised_by.get(ballot, 0)
         if counted is not None:
             promised &= counted
         if not self.electorate.is_quorum(slot, promised):

@@ -1,17 +1,17 @@
 """Open slots: a leader has a bounded number of slots in flight.
 
 Rule
-* proposal/window: a leader starts a new slot only if fewer than ``window`` are in flight, and at most ``window`` slots after
-  the first of them (Paxos Made Simple 3: a leader may be alpha commands ahead).
+* proposal/window: a leader starts a new slot only if fewer than ``window`` are in flight, and at most ``window`` slots
+  after the first of them (Paxos Made Simple 3: a leader may be alpha commands ahead).
 
 Assumptions about the events
-* The proposer and a learner are in one agent (collapsed deployment), so ``chosen`` comes there before the leader begins
-  another slot. The events come in the exact order in which they happened.
+* The proposer and a learner are in one agent (co-located roles), so ``chosen`` is reported before the leader begins another
+  slot. The events come in the exact order in which they happened.
 * A slot that the leader's learner knows as chosen already, or that its snapshot covers, does not count if the leader
   proposes in it again, since no further event will come for it.
-* ``leader`` has the first slot that is the leader's own. Slots below were open before, and may be more than the window.
+* ``leader`` carries the leader's first new slot. Lower slots are inherited, and may outnumber the window.
 
-Slots taken over from earlier leaders are not checked, nor are classic proposers.
+Slots taken over from earlier leaders are not checked, nor are proposers that run as separate processes.
 """
 
 from __future__ import annotations
@@ -29,21 +29,21 @@ class OpenSlots:
     def __init__(self, sink: Sink, window: int, decisions: Decisions) -> None:
         self.sink = sink
         self.window = window
-        self.standing = decisions.standing
-        self.first_own: dict[int, int] = {}
+        self.progress = decisions.progress
+        self.first_new: dict[int, int] = {}
         self.handlers = handlers_of(self, step_down=self.on_end)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        self.standing(agent).open = set()
-        self.first_own[agent] = slot
+        self.progress(agent).open = set()
+        self.first_new[agent] = slot
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        standing = self.standing(agent)
-        open_slots = standing.open
-        if open_slots is None or slot <= standing.covered or slot in standing.chosen:
+        progress = self.progress(agent)
+        open_slots = progress.open
+        if open_slots is None or slot <= progress.covered or slot in progress.chosen:
             return
         open_slots.add(slot)
-        if slot < self.first_own[agent]:
+        if slot < self.first_new[agent]:
             return
         first = min(open_slots)
         if len(open_slots) > self.window or slot - first >= self.window:
@@ -54,4 +54,4 @@ class OpenSlots:
             self.sink.blame("proposal/window", agent, what, time_ns, slot, (value,), ballot=ballot)
 
     def on_end(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        self.standing(agent).open = None
+        self.progress(agent).open = None

@@ -7,7 +7,8 @@ Rules
   on the old members.
 
 Assumptions about the events
-* Without ``heard_change`` and ``told_change`` nothing is checked. Their ``extra`` is (client, seq).
+* Nothing is checked unless the operator's requests (``heard_change``) and the replies (``told_change``) are reported. Their
+  ``extra`` is (client, seq).
 * Members are in force when any agent has applied every slot before their first one.
 """
 
@@ -26,7 +27,7 @@ class OperatorAnswers:
         self.sink = sink
         self.electorate = electorate
         self.open_slot = 1
-        self.wishes: dict[tuple[int, int], tuple[int, int, int]] = {}
+        self.requests: dict[tuple[int, int], tuple[int, int, int]] = {}
         """(client, seq) -> (node to add, node to remove, first open slot when the request first arrived)."""
         self.applied = applied
         self.handlers = handlers_of(self)
@@ -36,7 +37,7 @@ class OperatorAnswers:
     ) -> None:
         self.open_slot = max(self.open_slot, slot + 1)
 
-    def _is_known(self, term: Term) -> bool:
+    def _is_caught_up(self, term: Term) -> bool:
         return sum(self.applied.get(one, 0) >= term.first - 1 for one in term.agents) >= term.quorum
 
     def on_heard_change(
@@ -44,22 +45,22 @@ class OperatorAnswers:
     ) -> None:
         """``value``: (node to add, node to remove); -1 means none."""
         add, remove = value
-        self.wishes.setdefault(extra, (add, remove, self.open_slot))
+        self.requests.setdefault(extra, (add, remove, self.open_slot))
 
     def on_told_change(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         """``value``: the status."""
-        if value != "ok" or extra not in self.wishes:
+        if value != "ok" or extra not in self.requests:
             return
-        add, remove, since = self.wishes[extra]
+        add, remove, since = self.requests[extra]
         terms = [
             self.electorate.at(since),
             *(one for one in self.electorate.terms if since < one.first <= self.open_slot),
         ]
         wanted = [term for term in terms if (add < 0 or add in term.agents) and remove not in term.agents]
         if wanted:
-            if not any(map(self._is_known, wanted)):
+            if not any(map(self._is_caught_up, wanted)):
                 what = (
                     f"tells an operator ok before a quorum of the new members has applied slot {wanted[-1].first - 1}"
                 )

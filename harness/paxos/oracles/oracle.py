@@ -1,4 +1,4 @@
-"""The parts of an oracle: a handler for each kind of step, and a sink for the violations that it finds."""
+"""The parts of an oracle: a handler for each kind of event, and a sink for the violations that it finds."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ MOST_VIOLATIONS = 50
 
 class Oracle(Protocol):
     handlers: dict[str, Handler]
-    """Kind of step -> handler."""
+    """Kind of event -> handler."""
 
 
 class Sink:
@@ -71,7 +71,7 @@ class Sink:
 
 
 def handlers_of(oracle: object, **shared: Handler) -> dict[str, Handler]:
-    """Each method ``on_KIND`` handles that kind of step. ``shared`` adds kinds whose method has another name."""
+    """Each method ``on_KIND`` handles that kind of event. ``shared`` adds kinds whose method has another name."""
     return {name.removeprefix("on_"): getattr(oracle, name) for name in dir(oracle) if name.startswith("on_")} | shared
 
 
@@ -80,21 +80,21 @@ def show(ballot: Ballot | None) -> str:
 
 
 def ignore(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-    """Does nothing."""
+    """A handler that does nothing."""
 
 
 def in_turn(handlers: Sequence[Handler]) -> Handler:
     """Combine handlers into one that calls them in order."""
     if len(handlers) == 1:
         return handlers[0]
-    first, then, *_ = all_ = tuple(handlers)
+    first, then, *_ = every = tuple(handlers)
 
-    def both(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def call_two(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         first(agent, inc, time_ns, ballot, slot, value, extra)
         then(agent, inc, time_ns, ballot, slot, value, extra)
 
-    def each(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        for handler in all_:
+    def call_all(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        for handler in every:
             handler(agent, inc, time_ns, ballot, slot, value, extra)
 
-    return both if len(all_) == 2 else each
+    return call_two if len(every) == 2 else call_all

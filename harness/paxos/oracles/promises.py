@@ -3,13 +3,13 @@
 Rules
 * promise/lowered, promise/broken: a promise never gets lower, and nobody votes below its promise (P1a, Paxos Made Simple
   2.2).
-* promise/no-quorum, promise/forgotten: a leader has a quorum of promises, and they survive restarts (PMS 2.2, 2.5). If it
-  says whose promises it counted, these must exist.
+* promise/no-quorum, promise/forgotten: a leader has a quorum of promises, and they survive restarts (PMS 2.2, 2.5). If the
+  leader lists the promises that it counted, these must exist.
 
 Assumptions about the events
-* That a promise has left its acceptor follows from what others did with it: a leader had a quorum of durable promises, and
-  each one that it says it counted had left its acceptor. If it does not say whose they were, the rule on forgetting applies
-  to the quorum, not to a single acceptor. (If outgoing messages are seen, ``AcceptorMemory`` checks each one.)
+* That a promise was sent is inferred from its use: a leader had a quorum of durable promises, including each one that it
+  lists as counted. If it lists none, promise/forgotten applies to the quorum, not to a single acceptor. (If outgoing
+  messages are reported, ``AcceptorMemory`` checks each one.)
 * A vote is a promise too: ``Votes`` reports each vote that was cast in another ballot than the promised one.
 
 Whether a promise reports all votes is checked by ``AcceptorMemory``.
@@ -45,7 +45,7 @@ class Promises:
         self.promise: dict[int, Ballot] = {}
         """Each acceptor's current promise. It is missing between a restart and ``recovered``."""
         self.incarnation: dict[int, int] = {}
-        self.at: dict[Ballot, int] = {}
+        self.promised_by: dict[Ballot, int] = {}
         """Ballot -> the acceptors (bits) that promised exactly this ballot and have not forgotten it."""
         self.led: list[Ballot] = []
         self.counted: dict[Ballot, int] = {}
@@ -62,7 +62,7 @@ class Promises:
         if ballot < held:
             what = f"promises {show(ballot)} after {show(held)}"
             self.sink.blame("promise/lowered", agent, what, time_ns, ballot=ballot, held=held)
-        self._holds(agent, ballot)
+        self._record(agent, ballot)
 
     def voted(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any) -> None:
         """A vote is a promise too. ``Votes`` calls this, unless the vote was cast in the ballot that is promised."""
@@ -76,7 +76,7 @@ class Promises:
             what = f"votes at {show(ballot)} in slot {slot} though it has promised {show(held)}"
             self.sink.blame("promise/broken", agent, what, time_ns, slot, (value,), ballot=ballot, promised=held)
             return
-        self._holds(agent, ballot)
+        self._record(agent, ballot)
 
     def on_recovered(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any, extra: Any
@@ -85,10 +85,10 @@ class Promises:
         held = ballot or NO_BALLOT
         bit = 1 << agent
         for led in self.led:
-            mask = self.at.get(led, 0)
+            mask = self.promised_by.get(led, 0)
             if led > held and mask & bit:
-                self.at[led] = mask & ~bit
-                if not self._may_lead(led, mask & ~bit):
+                self.promised_by[led] = mask & ~bit
+                if not self._is_quorum(led, mask & ~bit):
                     left = (mask & ~bit).bit_count()
                     what = f"the quorum that let {self.sink.name(led[1])} lead {show(led)} has shrunk to {left}"
                 elif self.counted.get(led, 0) & bit:
@@ -97,25 +97,25 @@ class Promises:
                     continue
                 sentence = f"restarts with a promise of {show(held)}; {what}"
                 self.sink.blame("promise/forgotten", agent, sentence, time_ns, other=led[1], ballot=led, recovered=held)
-        for promised, mask in self.at.items():
+        for promised, mask in self.promised_by.items():
             if promised > held and mask & bit:
-                self.at[promised] = mask & ~bit
+                self.promised_by[promised] = mask & ~bit
         self.promise[agent] = NO_BALLOT
-        self._holds(agent, held)
+        self._record(agent, held)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        promised = self.at.get(ballot, 0)
+        promised = self.promised_by.get(ballot, 0)
         if extra is not None:
             self.counted[ballot] = counted = sum(1 << int(one) for one in set(extra))
             promised &= counted
-        if not self._may_lead(ballot, promised):
+        if not self._is_quorum(ballot, promised):
             members = self.electorate.at(self.ballots.first_slot.get(ballot, 0))
             have = (promised & members.bits).bit_count()
             what = f"became leader of {show(ballot)} with only {have} promises; a quorum is {members.quorum}"
             self.sink.blame("promise/no-quorum", agent, what, time_ns, ballot=ballot)
         self.led.append(ballot)
 
-    def _may_lead(self, ballot: Ballot, promised: int) -> bool:
+    def _is_quorum(self, ballot: Ballot, promised: int) -> bool:
         """Whether these promises are a quorum in the first slot of phase 1. Later slots are checked by members/not-promised."""
         return self.electorate.is_quorum(self.ballots.first_slot.get(ballot, 0), promised)
 
@@ -124,9 +124,9 @@ class Promises:
         self.incarnation[agent] = inc
         self.promise.pop(agent, None)
 
-    def _holds(self, agent: int, ballot: Ballot) -> None:
+    def _record(self, agent: int, ballot: Ballot) -> None:
         self.promise[agent] = ballot
         if agent in self.voters:
-            self.at[ballot] = self.at.get(ballot, 0) | 1 << agent
+            self.promised_by[ballot] = self.promised_by.get(ballot, 0) | 1 << agent
         if ballot[1] != agent:
-            self.ballots.show(ballot)
+            self.ballots.mark_seen(ballot)

@@ -5,12 +5,12 @@ Rules
   node that had applied it may have answered its client before the read began.
 * read/inherited: it contains every slot that the leader's phase 1 found open. An earlier leader may have acknowledged them.
 * read/not-confirmed: without a lease, a quorum has answered a heartbeat or voted at the leader's ballot after the read
-  came. A node that lost its disk does not count, even after its readmission if the leader is still in earlier slots.
+  arrived. A node that lost its disk does not count, even after its readmission if the leader is still in earlier slots.
 
 Assumptions about the events
 * ``request`` reports each command that reaches an agent, ``read`` each read that a leader answers from its state. A read
   that is retried while it waits is checked against its first copy. Messages are reported before any of their batch is
-  handled, so a copy that comes in the instant of the answer may be the one that is answered next.
+  handled, so a copy that arrives at the same instant as the answer may be answered separately.
 * ``told_snapshot`` reports each answer to a heartbeat that leaves an agent. The leader's messages to itself are not seen.
 """
 
@@ -35,45 +35,45 @@ class Reads:
         self.answers = answers
         self.applied = 0
         """Some agent has applied every slot up to this."""
-        self.came: dict[int, dict[Key, tuple[int, int]]] = {}
+        self.arrived: dict[int, dict[Key, tuple[int, int]]] = {}
         """Leader -> command -> (``applied``, time) when its first copy arrived."""
         self.latest: dict[tuple[int, Key], tuple[int, int]] = {}
         """The same for the latest copy."""
-        self.first_own: dict[int, int] = {}
-        self.followed: dict[Ballot, dict[tuple[int, int], int]] = {}
+        self.first_new: dict[int, int] = {}
+        self.confirmed: dict[Ballot, dict[tuple[int, int], int]] = {}
         """Ballot -> (acceptor, its first slot as that member) -> when it last confirmed the ballot."""
         self.handlers = handlers_of(self, told_snapshot=self.on_followed, told_vote=self.on_followed)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        self.came[agent] = {}
-        self.first_own[agent] = slot
+        self.arrived[agent] = {}
+        self.first_new[agent] = slot
 
     def on_followed(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
         if agent not in self.members.lost.lost:
-            self.followed.setdefault(ballot, {})[agent, self.members.votes_from.get(agent, 0)] = time_ns
+            self.confirmed.setdefault(ballot, {})[agent, self.members.votes_from.get(agent, 0)] = time_ns
 
     def on_request(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         """``extra``: (client, seq)."""
-        self.applied = max(self.applied, *(one.slot for one in self.decisions.standings.values()))
-        self.came.setdefault(agent, {}).setdefault(extra, (self.applied, time_ns))
+        self.applied = max(self.applied, *(one.slot for one in self.decisions.progress_of.values()))
+        self.arrived.setdefault(agent, {}).setdefault(extra, (self.applied, time_ns))
         self.latest[agent, extra] = (self.applied, time_ns)
 
     def on_read(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         """``slot``: the applied slot; ``extra``: [client, seq, "index" or "lease", read index]."""
         client, seq, proof, index = extra
         self.answers.executed.add((client, seq))
-        applied, came_ns = self.came.get(agent, {}).pop((client, seq), (0, 0))
+        applied, arrived_ns = self.arrived.get(agent, {}).pop((client, seq), (0, 0))
         latest = self.latest.pop((agent, (client, seq)), None)
-        if latest is not None and came_ns < latest[1] == time_ns:
-            self.came[agent][client, seq] = latest
-        last_open = self.first_own.get(agent, 1) - 1
+        if latest is not None and arrived_ns < latest[1] == time_ns:
+            self.arrived[agent][client, seq] = latest
+        last_open = self.first_new.get(agent, 1) - 1
         if slot < applied:
             rule, why = "read/old", f"when the read arrived, slot {applied} had already been applied"
         elif slot < last_open:
             rule, why = "read/inherited", f"its phase 1 found slots up to {last_open}"
-        elif proof != "lease" and not self._is_confirmed(agent, ballot, max(index, slot) + 1, came_ns):
+        elif proof != "lease" and not self._is_confirmed(agent, ballot, max(index, slot) + 1, arrived_ns):
             rule, why = "read/not-confirmed", "no quorum has confirmed that ballot since the read arrived"
         else:
             return
@@ -83,7 +83,7 @@ class Reads:
 
     def _is_confirmed(self, leader: int, ballot: Ballot, slot: int, since_ns: int) -> bool:
         followers = 1 << leader
-        for (acceptor, first_slot), at_ns in self.followed.get(ballot, {}).items():
+        for (acceptor, first_slot), at_ns in self.confirmed.get(ballot, {}).items():
             if at_ns >= since_ns and first_slot <= slot:
                 followers |= 1 << acceptor
         return self.members.electorate.is_quorum(slot, followers)

@@ -17,12 +17,12 @@ from harness.paxos.oracles.decisions import Decisions
 Step = tuple[str, Any, int, Any, Any]
 """(kind, ballot, slot, value, extra) of a step of an agent."""
 
-HEARD = frozenset({"started", "recovered", "recovered_round", "restored", "chosen", "applied"})
-"""Kinds of steps that show what an agent knows."""
+RECOVERY_KINDS = frozenset({"started", "recovered", "recovered_round", "restored", "chosen", "applied"})
+"""The kinds of step that show what an agent recovered."""
 
 
 class Recall:
-    """Compares the first steps after a restart with what is known of the agent and of what is chosen."""
+    """Compares the first steps after a restart with the messages that the agent has sent and the values that are chosen."""
 
     def __init__(self, ballots: Ballots, decisions: Decisions, memory: AcceptorMemory) -> None:
         self.ballots = ballots
@@ -30,7 +30,8 @@ class Recall:
         self.memory = memory
 
     def would_forget(self, agent: int, steps: Iterable[Step]) -> bool:
-        """``steps``: the agent's steps while it reads what a power cut would leave, of the kinds in ``HEARD``."""
+        """``steps``: the agent's steps while it recovers from the disk that a power cut would leave, of the kinds in
+        ``RECOVERY_KINDS``."""
         return any(self._is_wrong(agent, *step) for step in steps)
 
     def _is_wrong(self, agent: int, kind: str, ballot: Any, slot: int, value: Any, extra: Any) -> bool:
@@ -40,7 +41,7 @@ class Recall:
             case "recovered":
                 return self.memory.is_missing(agent, ballot, slot, dict(extra or ()))
             case "recovered_round":
-                return bool(ballot[0] < self.ballots.highest_shown.get(agent, -1))
+                return bool(ballot[0] < self.ballots.highest_seen.get(agent, -1))
             case "chosen" | "applied":
                 known = self.decisions.chosen.get(slot)
                 return known is not None and value is not None and known[0] is not value and known[0] != value

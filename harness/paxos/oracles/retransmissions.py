@@ -2,16 +2,16 @@
 
 Rule
 * proposal/not-repeated: a leader repeats its Accept of the lowest open slot to every acceptor that has not answered, as
-  long as it leads (Paxos Made Simple 2.2: messages may be lost, so progress requires resending them). Omitting
-  one is wrong, since the others may be down permanently. All later slots wait for this one.
+  long as it leads (Paxos Made Simple 2.2: messages may be lost, so progress requires resending them). Omitting one is
+  wrong, since the others may be down permanently. All later slots wait for this one.
 
 Assumptions about the events
-* Without ``told_heartbeat``, ``told_accept`` and ``heard_vote`` nothing is checked. ``told_accept`` is reported only
-  while ``wanted`` has it.
-* ``told_heartbeat`` has the commit index. It has None instead of the acceptors that were heard if a clock fault, a stop
-  or a slow disk may delay what the leader does; such a time does not count.
-* A leader looks for what to repeat once in a retransmission interval, and repeats what it sent an interval before. If
-  it waits for a sync, it looks when the sync has ended.
+* Nothing is checked unless sent heartbeats and Accepts (``told_*``) and received votes (``heard_vote``) are reported.
+  ``told_accept`` is reported only while it is in ``wanted``.
+* ``told_heartbeat`` carries the commit index and the reachable acceptors. The latter is None if a clock fault, a pause or a
+  slow disk may delay the leader; such periods do not count.
+* Once per retransmission interval, a leader resends the Accepts that are at least an interval old. A pending sync postpones
+  this.
 * ``CountedVotes`` and ``Decisions`` handle each event first.
 """
 
@@ -29,14 +29,14 @@ PATIENCE_INTERVALS = 3
 in turn may take one more for each."""
 
 
-class _Watch:
+class _OpenSlot:
     """The lowest open slot of a leader."""
 
-    __slots__ = ("asked", "since_ns", "slot", "told_ns")
+    __slots__ = ("asked", "sent_ns", "since_ns", "slot")
 
     def __init__(self, slot: int, time_ns: int) -> None:
         self.slot = slot
-        self.since_ns = self.told_ns = time_ns
+        self.since_ns = self.sent_ns = time_ns
         """When this slot became the lowest open one, and when its Accept was last sent."""
         self.asked: dict[int, int] = {}
         """Acceptor -> when the Accept was last sent to it."""
@@ -58,12 +58,12 @@ class Retransmissions:
         self.counted = counted
         self.votes = counted.votes
         self.decisions = decisions
-        self.patience_ns = PATIENCE_INTERVALS * retransmit_ns + blocked_ns if retransmit_ns else 0
+        self.deadline_ns = PATIENCE_INTERVALS * retransmit_ns + blocked_ns if retransmit_ns else 0
         self.turns_ns = len(self.votes.voters) * retransmit_ns
         self.wanted = wanted
         self.open: dict[int, dict[int, int]] = {}
         """Leader -> slot -> when it was proposed. Chosen slots are removed lazily."""
-        self.watched: dict[int, _Watch] = {}
+        self.watched: dict[int, _OpenSlot] = {}
         self.handlers = handlers_of(self, step_down=self.on_end, started=self.on_end)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
@@ -85,34 +85,34 @@ class Retransmissions:
         """``extra``: (recipient, commit index)."""
         watched = self.watched.get(agent)
         if watched is not None and watched.slot == slot:
-            watched.told_ns = watched.asked[extra[0]] = time_ns
+            watched.sent_ns = watched.asked[extra[0]] = time_ns
 
     def on_told_heartbeat(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
         """``slot``: the commit index."""
         open_slots = self.open.get(agent)
-        if not open_slots or not self.patience_ns:
+        if not open_slots or not self.deadline_ns:
             return
         oldest = self._oldest(agent, ballot, slot, open_slots)
         watched = self.watched.get(agent)
         _, heard = extra
-        if heard is None or oldest is None or time_ns - open_slots[oldest] <= self.patience_ns:
+        if heard is None or oldest is None or time_ns - open_slots[oldest] <= self.deadline_ns:
             self.watched.pop(agent, None)
         elif watched is None or watched.slot != oldest:
-            self.watched[agent] = _Watch(oldest, time_ns)
+            self.watched[agent] = _OpenSlot(oldest, time_ns)
             self.wanted.add("told_accept")
-        elif time_ns - watched.told_ns > self.patience_ns:
+        elif time_ns - watched.sent_ns > self.deadline_ns:
             self._not_repeated(
-                agent, time_ns, ballot, oldest, watched.told_ns, "an acceptor", "acceptors have not answered"
+                agent, time_ns, ballot, oldest, watched.sent_ns, "an acceptor", "acceptors have not answered"
             )
         else:
-            self._must_ask_all(agent, time_ns, ballot, watched)
+            self._check_all_asked(agent, time_ns, ballot, watched)
 
-    def _must_ask_all(self, agent: int, time_ns: int, ballot: Ballot, watched: _Watch) -> None:
+    def _check_all_asked(self, agent: int, time_ns: int, ballot: Ballot, watched: _OpenSlot) -> None:
         for acceptor in self._silent(agent, ballot, watched.slot):
             asked_ns = watched.asked.get(acceptor, watched.since_ns)
-            if time_ns - asked_ns > self.patience_ns + self.turns_ns:
+            if time_ns - asked_ns > self.deadline_ns + self.turns_ns:
                 who = self.sink.name(acceptor)
                 self._not_repeated(agent, time_ns, ballot, watched.slot, asked_ns, who, f"{who} has not answered")
                 return
@@ -127,8 +127,8 @@ class Retransmissions:
 
     def _is_chosen(self, agent: int, ballot: Ballot, slot: int) -> bool:
         """Whether the leader can know that the slot is chosen."""
-        standing = self.decisions.standings.get(agent)
-        if standing is not None and (slot in standing.chosen or slot <= standing.covered):
+        progress = self.decisions.progress_of.get(agent)
+        if progress is not None and (slot in progress.chosen or slot <= progress.covered):
             return True
         return self.votes.electorate.is_quorum(slot, self._heard(agent, ballot, slot))
 
@@ -149,4 +149,4 @@ class Retransmissions:
             f"{(time_ns - since_ns) / 1e9:.3f} s, though {why}"
         )
         self.sink.blame("proposal/not-repeated", agent, what, time_ns, slot, ballot=ballot)
-        self.watched[agent] = _Watch(slot, time_ns)
+        self.watched[agent] = _OpenSlot(slot, time_ns)

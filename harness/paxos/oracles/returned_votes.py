@@ -1,20 +1,19 @@
 """Returned votes: a vote that was missing after one restart does not reappear after a later one.
 
 Rule
-* vote/returned: every vote or promise that an acceptor recovers is one that it had after its previous restart, or gave
+* vote/returned: every vote or promise that an acceptor recovers is one that it had after its previous restart, or made
   since.
 
-An acceptor knows what it read from its log and what it did since (Part-Time Parliament 2.2, the ledger; Paxos Made Live
-5.1). A record that was truncated during a restart was never sent to anybody. If it comes back after records that were
-written at its place, the log contradicts itself: an old vote follows a new one, or a commit index confirms votes that are
-gone.
+An acceptor's state is its recovered log plus what it has done since (Part-Time Parliament 2.2; Paxos Made Live 5.1). A
+record that was truncated during a restart was never sent. If it reappears after newer records were written in its place,
+the log contradicts itself: an old vote follows a new one, or a commit index confirms votes that are gone.
 
 Assumptions about the events
-* Without ``sync_begun`` nothing is checked: only where syncs are seen is every vote and promise reported before the process
-  ends.
+* Nothing is checked without ``sync_begun``: only backends that report syncs also report every vote and promise before a
+  crash.
 * ``Promises`` and ``Votes`` handle ``recovered`` afterwards: they still know what the acceptor had before the restart.
-* An *older* vote or promise may come back if the newer one was not durable, and so may one in a slot that was taken for cut
-  if the checkpoint was not durable.
+* An *older* vote or promise may come back if the newer one was not durable, and so may one in a slot that was compacted, if
+  the checkpoint was not durable.
 """
 
 from __future__ import annotations
@@ -49,10 +48,10 @@ class ReturnedVotes:
         if promised is not None and ballot is not None and ballot > promised:
             self._returned(agent, time_ns, ballot, None, f"a promise of {show(ballot)}")
             return
-        had, floor = self.votes.latest[agent], self.votes.floor[agent]
+        previous, floor = self.votes.latest[agent], self.votes.floor[agent]
         for at, voted in extra or ():
             vote = int(voted[0]), int(voted[1])
-            if at > floor and (at not in had or had[at] < vote):
+            if at > floor and (at not in previous or previous[at] < vote):
                 self._returned(agent, time_ns, vote, int(at), f"a vote at {show(vote)} in slot {at}")
                 return
 

@@ -47,33 +47,33 @@ class Situations:
         self.votes = durable.votes
         self._decisions = decisions
         self._durable = durable
-        self._prepares: dict[int, Ballot] = {}
+        self._candidates: dict[int, Ballot] = {}
         """Agent -> the ballot of its phase 1, until it leads or gives up."""
         self._gave_up: set[int] = set()
         """Agents whose last phase 1 did not make them leader."""
-        self._prepared: dict[int, int] = {}
+        self._first_to_use_round: dict[int, int] = {}
         """Round -> the node that first ran phase 1 with it."""
         self._leads: dict[int, tuple[Ballot, int]] = {}
-        """Agent -> the ballot in which it leads, and its first own slot."""
-        self._alone: set[int] = set()
-        """Classic proposers, which apply nothing."""
+        """Agent -> the ballot in which it leads, and its first new slot."""
+        self._separate_proposers: set[int] = set()
+        """Proposers that run as separate processes, which apply nothing."""
         self._led_last = -1
         self._highest_led: Ballot = NO_BALLOT
-        self._told: tuple[Ballot, dict[int, Ballot]] = (NO_BALLOT, {})
+        self._reported: tuple[Ballot, dict[int, Ballot]] = (NO_BALLOT, {})
         """The highest ballot promised, and slot -> ballot of a vote that its promises report."""
         self.handlers = handlers_of(self)
 
     # -- who leads ------------------------------------------------------------------------------------------------------
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        if agent in self._prepares or agent in self._gave_up:
+        if agent in self._candidates or agent in self._gave_up:
             self.reached.add("phase 1 lost")
-        self._prepares[agent] = ballot
-        if self._prepared.setdefault(ballot[0], agent) != agent:
+        self._candidates[agent] = ballot
+        if self._first_to_use_round.setdefault(ballot[0], agent) != agent:
             self.reached.add("same round")
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        self._prepares.pop(agent, None)
+        self._candidates.pop(agent, None)
         self._gave_up.discard(agent)
         self._leads[agent] = ballot, slot
         self._highest_led = max(ballot, self._highest_led)
@@ -83,14 +83,14 @@ class Situations:
 
     def on_step_down(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self._leads.pop(agent, None)
-        if self._prepares.pop(agent, None) is not None:
+        if self._candidates.pop(agent, None) is not None:
             self._gave_up.add(agent)
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self._gave_up.discard(agent)
         if isinstance(extra, dict) and extra.get("role") == "proposer":
-            self._alone.add(agent)
-        if self._prepares.pop(agent, None) is not None:
+            self._separate_proposers.add(agent)
+        if self._candidates.pop(agent, None) is not None:
             self.reached.add("candidate restarts")
         if self._leads.pop(agent, None) is not None:
             self.reached.add("leader restarts")
@@ -100,16 +100,16 @@ class Situations:
     def on_told_promise(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        promised, told = self._told
+        promised, reported = self._reported
         if ballot > promised:
-            self._told = (ballot, told) = (ballot, {})
+            self._reported = (ballot, reported) = (ballot, {})
         elif ballot < promised:
             return
         for at, (round_, node), chosen in extra[1] if extra else ():
             voted = (round_, node)
             # A repeated Prepare is also answered with votes of its own ballot.
-            if not chosen and voted < ballot and told.setdefault(at, voted) != voted:
-                self._two_ballots_reported(at, told[at], voted)
+            if not chosen and voted < ballot and reported.setdefault(at, voted) != voted:
+                self._two_ballots_reported(at, reported[at], voted)
 
     def _two_ballots_reported(self, slot: int, one: Ballot, other: Ballot) -> None:
         self.reached.add("two ballots told")
@@ -143,15 +143,19 @@ class Situations:
 
     def on_installed(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.reached.add("snapshot installed")
-        standing = self._decisions.standings.get(agent)
+        progress = self._decisions.progress_of.get(agent)
         for at in self.votes.latest.get(agent, ()):
-            if at <= slot and standing is not None and at > standing.covered and at not in standing.chosen:
+            if at <= slot and progress is not None and at > progress.covered and at not in progress.chosen:
                 self.reached.add("installed over a vote")
 
     def on_heard_cut(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        led, first_own = self._leads.get(agent, (NO_BALLOT, 0))
-        standing = self._decisions.standings.get(agent)
-        known = first_own - 1 if agent in self._alone or standing is None else max(standing.covered, standing.slot)
+        led, first_new = self._leads.get(agent, (NO_BALLOT, 0))
+        progress = self._decisions.progress_of.get(agent)
+        known = (
+            first_new - 1
+            if agent in self._separate_proposers or progress is None
+            else max(progress.covered, progress.slot)
+        )
         if led == ballot and slot > known:
             self.reached.add("leader behind a cut")
 

@@ -11,17 +11,17 @@ Rules
 * decision/no-quorum: a value that a learner considers chosen was voted for by a quorum in one ballot (PMS 2.3).
 
 Assumptions about the events
-* That a vote has left its acceptor follows from what others did with it: a chosen value had a quorum of durable votes. The
-  rule on forgetting applies to that quorum, not to a single acceptor. (If outgoing messages are seen, ``AcceptorMemory``
-  checks each one.)
-* Slots that an acceptor has cut, or that its installed snapshot or recovered commit index covers, are known as chosen
-  there. A missing vote in them means nothing.
+* That a vote was sent is inferred from its use: a chosen value had a quorum of durable votes. So vote/forgotten applies to
+  that quorum, not to a single acceptor. (If outgoing messages are reported, ``AcceptorMemory`` checks each one.)
+* An acceptor's *floor* is the last slot that it has compacted, or that its snapshot or recovered commit index covers. Votes
+  up to the floor may be missing.
 * ``Promises`` handles every event first: it knows who has promised what. ``Decisions`` reports each value that is learned
   for the first time in its slot.
 """
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Any
 
 from harness.checkers.case import brief
@@ -30,17 +30,17 @@ from harness.paxos.oracles.promises import Promises
 from harness.record.rows import Ballot
 
 
+@dataclass(slots=True, eq=False)
 class Tally:
-    __slots__ = ("durable", "ever", "held", "value")
+    """The votes of one ballot in one slot. Sets of acceptors are bit masks."""
 
-    def __init__(self, value: Any) -> None:
-        self.value = value
-        self.ever = 0
-        """Acceptors (bits) that cast this vote."""
-        self.held = 0
-        """The acceptors (bits) that still hold it."""
-        self.durable = 0
-        """The acceptors (bits) whose vote is synced. Maintained by ``DurableVotes``."""
+    value: Any
+    ever: int = 0
+    """The acceptors that have ever cast this vote."""
+    held: int = 0
+    """The acceptors that still hold it."""
+    durable: int = 0
+    """The acceptors that have synced it. Maintained by ``DurableVotes``."""
 
 
 class Votes:
@@ -50,7 +50,7 @@ class Votes:
         self.sink = sink
         self.voters = voters
         self.quorum = quorum
-        """The founders' quorum size. ``electorate`` has that of each slot."""
+        """The initial quorum size. ``electorate`` has that of each slot."""
         self.electorate = promises.electorate
         self.promises = promises
         self.slots: dict[int, dict[Ballot, Tally]] = {}
@@ -71,11 +71,11 @@ class Votes:
         tally = tallies.get(ballot)
         if tally is not None:
             if tally.value is not value and tally.value != value:
-                self._two_values(agent, time_ns, ballot, slot, tally.value, value)
+                self._report_two_values(agent, time_ns, ballot, slot, tally.value, value)
             return
         if tallies:
-            self._contradicts(tallies, agent, time_ns, ballot, slot, value, "proposes")
-            self._unsafe(tallies, agent, time_ns, ballot, slot, value)
+            self._check_against_quorums(tallies, agent, time_ns, ballot, slot, value, "proposes")
+            self._check_value_is_safe(tallies, agent, time_ns, ballot, slot, value)
         tallies[ballot] = Tally(value)
 
     def on_accepted(
@@ -89,10 +89,10 @@ class Votes:
             tallies = self.slots[slot] = {}
         tally = tallies.get(ballot)
         if tally is None:
-            self._contradicts(tallies, agent, time_ns, ballot, slot, value, "votes for")
+            self._check_against_quorums(tallies, agent, time_ns, ballot, slot, value, "votes for")
             tally = tallies[ballot] = Tally(value)
         elif tally.value is not value and tally.value != value:
-            self._two_values(agent, time_ns, ballot, slot, tally.value, value)
+            self._report_two_values(agent, time_ns, ballot, slot, tally.value, value)
             return
         bit = 1 << agent
         latest = self.latest.get(agent)
@@ -102,10 +102,10 @@ class Votes:
         tally.held |= bit
         latest[slot] = ballot
         self.written[agent].append(tally)
-        if len(tallies) > 1 and self._completes(slot, tally.held, bit):
-            self._quorum_now(tallies, agent, time_ns, ballot, slot, value)
+        if len(tallies) > 1 and self._completes_quorum(slot, tally.held, bit):
+            self._check_new_quorum(tallies, agent, time_ns, ballot, slot, value)
 
-    def _completes(self, slot: int, held: int, bit: int) -> bool:
+    def _completes_quorum(self, slot: int, held: int, bit: int) -> bool:
         is_quorum = self.electorate.is_quorum
         return is_quorum(slot, held) and not is_quorum(slot, held & ~bit)
 
@@ -144,26 +144,26 @@ class Votes:
         if agent not in self.voters:
             return
         # The floor may drop: compacted slots return if the checkpoint was not durable.
-        cut_before, self.floor[agent] = self.floor[agent], 0
+        old_floor, self.floor[agent] = self.floor[agent], 0
         self.on_floor(agent, inc, time_ns, None, slot, None, None)
         bit = 1 << agent
-        back: dict[int, Ballot] = {at: (round_, node) for at, (round_, node) in extra or ()}
-        for at in range(self.floor[agent] + 1, cut_before + 1):
+        recovered: dict[int, Ballot] = {at: (round_, node) for at, (round_, node) in extra or ()}
+        for at in range(self.floor[agent] + 1, old_floor + 1):
             for cast_at, gone in self.slots.get(at, {}).items():
-                if cast_at > back.get(at, NO_BALLOT):
+                if cast_at > recovered.get(at, NO_BALLOT):
                     gone.held &= ~bit
         before = self.latest[agent]
-        for at in sorted([at for at, held in before.items() if back.get(at, NO_BALLOT) < held]):
-            self._forgets(agent, bit, at, back.get(at, NO_BALLOT), time_ns)
-        for at, now in back.items():
+        for at in sorted([at for at, held in before.items() if recovered.get(at, NO_BALLOT) < held]):
+            self._check_lost_vote(agent, bit, at, recovered.get(at, NO_BALLOT), time_ns)
+        for at, now in recovered.items():
             if before.get(at) != now:
                 tally = self.slots.get(at, {}).get(now)
                 if tally is not None:
                     tally.ever |= bit
                     tally.held |= bit
-        self.latest[agent] = {at: now for at, now in back.items() if at > self.floor[agent]}
+        self.latest[agent] = {at: now for at, now in recovered.items() if at > self.floor[agent]}
 
-    def _forgets(self, agent: int, bit: int, slot: int, now: Ballot, time_ns: int) -> None:
+    def _check_lost_vote(self, agent: int, bit: int, slot: int, now: Ballot, time_ns: int) -> None:
         """The acceptor has lost its votes in this slot at ballots above ``now``."""
         tallies = self.slots[slot]
         for ballot, tally in tallies.items():
@@ -179,35 +179,28 @@ class Votes:
         ]
         if not choosing or now >= min(choosing):
             return
-        keepers = 0
+        holders = 0
         for ballot, tally in tallies.items():
             if ballot >= min(choosing):
-                keepers |= tally.held
+                holders |= tally.held
         for other in self.voters:
             if self.floor[other] >= slot:
-                keepers |= 1 << other
-        if not self.electorate.is_quorum(slot, keepers):
+                holders |= 1 << other
+        if not self.electorate.is_quorum(slot, holders):
             what = (
                 f"restarts without its vote in slot {slot}; of the votes that chose {brief(value)} at "
-                f"{show(min(choosing))} only {keepers.bit_count()} are left"
+                f"{show(min(choosing))} only {holders.bit_count()} are left"
             )
             self.sink.blame("vote/forgotten", agent, what, time_ns, slot, (value,), ballot=min(choosing))
 
     # -- violations ----------------------------------------------------------------------------------------------------
 
-    def _two_values(self, agent: int, time_ns: int, ballot: Ballot, slot: int, known: Any, value: Any) -> None:
-        self.sink.add(
-            "vote/two-values",
-            f"slot {slot}, {show(ballot)}: {self.sink.name(agent)} has {brief(value)}, "
-            f"but the ballot's value is {brief(known)}",
-            time_ns,
-            (agent,),
-            slot,
-            (known, value),
-            ballot=ballot,
-        )
+    def _report_two_values(self, agent: int, time_ns: int, ballot: Ballot, slot: int, known: Any, value: Any) -> None:
+        what = f"{self.sink.name(agent)} has {brief(value)}, but the ballot's value is {brief(known)}"
+        sentence = f"slot {slot}, {show(ballot)}: {what}"
+        self.sink.add("vote/two-values", sentence, time_ns, (agent,), slot, (known, value), ballot=ballot)
 
-    def _contradicts(
+    def _check_against_quorums(
         self,
         tallies: dict[Ballot, Tally],
         agent: int,
@@ -228,19 +221,16 @@ class Votes:
                     f"{what} {brief(value)} in slot {slot} at {show(ballot)}, though a quorum voted for "
                     f"{brief(tally.value)} at {show(lower)}"
                 )
-                self.sink.blame(
-                    "vote/contradicts-quorum",
-                    agent,
-                    sentence,
-                    time_ns,
-                    slot,
-                    (tally.value, value),
-                    ballot=ballot,
-                    chosen_at=lower,
-                )
+                self._report_contradiction(agent, sentence, time_ns, slot, (tally.value, value), ballot, lower)
                 return
 
-    def _quorum_now(
+    def _report_contradiction(
+        self, agent: int, what: str, time_ns: int, slot: int, values: tuple[Any, Any], ballot: Ballot, chosen_at: Ballot
+    ) -> None:
+        rule = "vote/contradicts-quorum"
+        self.sink.blame(rule, agent, what, time_ns, slot, values, ballot=ballot, chosen_at=chosen_at)
+
+    def _check_new_quorum(
         self, tallies: dict[Ballot, Tally], agent: int, time_ns: int, ballot: Ballot, slot: int, value: Any
     ) -> None:
         for higher, tally in tallies.items():
@@ -249,19 +239,10 @@ class Votes:
                     f"completes a quorum for {brief(value)} in slot {slot} at {show(ballot)}, though "
                     f"{brief(tally.value)} was already proposed at {show(higher)}"
                 )
-                self.sink.blame(
-                    "vote/contradicts-quorum",
-                    agent,
-                    what,
-                    time_ns,
-                    slot,
-                    (value, tally.value),
-                    ballot=higher,
-                    chosen_at=ballot,
-                )
+                self._report_contradiction(agent, what, time_ns, slot, (value, tally.value), higher, ballot)
                 return
 
-    def _unsafe(
+    def _check_value_is_safe(
         self, tallies: dict[Ballot, Tally], agent: int, time_ns: int, ballot: Ballot, slot: int, value: Any
     ) -> None:
         """Report a violation unless some quorum of promises allows this value in phase 1 of this ballot.
@@ -272,7 +253,7 @@ class Votes:
         """
         if slot in self.chosen and (self.chosen[slot] is value or self.chosen[slot] == value):
             return
-        promised = self.promises.at.get(ballot, 0)
+        promised = self.promises.promised_by.get(ballot, 0)
         counted, members = self.promises.counted.get(ballot), self.electorate.at(slot)
         highest: list[tuple[Ballot, Any]] = []
         others: list[tuple[Ballot, Any]] = []

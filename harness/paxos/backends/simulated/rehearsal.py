@@ -15,7 +15,7 @@ from typing import Any
 from harness.errors import NOT_THE_TESTED_CODE
 from harness.paxos.backends.simulated.process import SimulatedProcess
 from harness.paxos.oracles.oracle import Handler
-from harness.paxos.oracles.recall import HEARD, Recall, Step
+from harness.paxos.oracles.recall import RECOVERY_KINDS, Recall, Step
 from paxos_impl.node import Node
 
 BEHIND = {"installed": 3, "restored": 1}
@@ -66,7 +66,7 @@ class Rehearsals:
         steps: list[Step] = []
 
         def trace(kind: str, ballot: Any = None, slot: int = 0, value: Any = None, extra: Any = None, /) -> None:
-            if kind in HEARD:
+            if kind in RECOVERY_KINDS:
                 steps.append((kind, ballot, slot, value, extra))
 
         draw: Callable[[], float] = Random(f"{self.seed}/rehearsals/{self.made}").random

@@ -48,7 +48,7 @@ def test_ok_before_execution_is_a_violation(trace: Trace) -> None:
     assert trace.rules == ["answer/not-executed"]
 
 
-def test_a_request_is_refused_though_it_was_proposed(trace: Trace) -> None:
+def test_refusing_a_proposed_request_is_a_violation(trace: Trace) -> None:
     ask(trace)
     trace.propose((1, 0), 1, X)
     trace(0, "step_down", (1, 0))
@@ -56,7 +56,7 @@ def test_a_request_is_refused_though_it_was_proposed(trace: Trace) -> None:
     assert trace.rules == ["answer/refused"]
 
 
-def test_a_request_is_proposed_though_it_was_refused(trace: Trace) -> None:
+def test_proposing_a_refused_request_is_a_violation(trace: Trace) -> None:
     ask(trace)
     answer(trace, "busy")
     trace.propose((1, 0), 1, X)

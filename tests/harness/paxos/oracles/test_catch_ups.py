@@ -109,7 +109,7 @@ def test_only_peer_may_be_asked_repeatedly() -> None:
     assert ask_in_turn(Trace(learners=(0, 1)), *([1] * 20)) == []
 
 
-def test_classic_proposer_must_not_be_asked_forever() -> None:
+def test_learner_must_not_ask_a_separate_proposer_forever() -> None:
     assert ask_in_turn(Trace(learners=(0, 1)), *([4] * 6)) == ["catch-up/one-peer"]
 
 

@@ -30,7 +30,7 @@ def events() -> Events:
     return Events()
 
 
-def test_damage_that_is_noticed_and_repaired(events: Events) -> None:
+def test_noticed_and_repaired_state_damage_passes(events: Events) -> None:
     events(1, "state_rotted", 4)
     events(1, "checksum", 5)
     events(1, "state_damaged", 5)
@@ -73,14 +73,14 @@ def test_overdue_checksum_is_a_violation(events: Events) -> None:
     assert events.rules == ["checksum/overdue"]
 
 
-def test_without_checksums_damage_stays() -> None:
+def test_state_damage_goes_unnoticed_without_checksums() -> None:
     events = Events(every=0)
     events(1, "state_rotted", 4)
     events(1, "state_rotten", 5)
     assert events.rules == ["checksum/unnoticed"]
 
 
-def test_a_restart_ends_damage_and_doubt(events: Events) -> None:
+def test_restart_clears_state_damage(events: Events) -> None:
     events(1, "state_rotted", 4)
     events(1, "state_doubted", 5)
     events(1, "started")

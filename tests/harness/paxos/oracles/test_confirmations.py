@@ -6,7 +6,7 @@ from tests.harness.checkers.conftest import Trace
 
 
 @pytest.mark.parametrize(("leader", "rules"), [((2, 0), ["leader/confirmed-deposed"]), ((2, 1), []), ((3, 0), [])])
-def test_no_leader_below_the_promise_is_confirmed(leader, rules):
+def test_confirming_a_leader_below_the_promise_is_a_violation(leader, rules):
     trace = Trace(learners=(0, 1, 2))
     trace(2, "told_promise", (2, 1))
     trace(2, "told_confirmation", leader)

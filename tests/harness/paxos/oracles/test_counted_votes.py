@@ -130,7 +130,7 @@ def test_catch_up_needs_no_counted_votes(durable: Trace) -> None:
     assert choose(durable, 2, ballot=None) == []
 
 
-def test_classic_learner_needs_a_quorum_of_votes() -> None:
+def test_separate_learner_needs_a_quorum_of_votes() -> None:
     trace = Trace(voters=3, learners=(3, 4))
     for agent in range(5):
         trace(agent, "started", None, 0, None, {"role": "any", "commit": 0})

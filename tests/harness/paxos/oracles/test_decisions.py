@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.harness.checkers.conftest import Trace, X, Y
 
 
-def test_learners_disagree(trace: Trace) -> None:
+def test_learners_that_disagree_are_a_violation(trace: Trace) -> None:
     for ballot, value in (((1, 0), X), ((2, 1), Y)):
         trace.lead(ballot, 0, 1)
         trace.propose(ballot, 1, value)
@@ -26,7 +26,7 @@ def test_applying_unchosen_or_out_of_order_is_a_violation(trace: Trace) -> None:
     assert trace.rules == ["decision/not-chosen", "decision/order"]
 
 
-def test_outcomes_and_states_of_one_slot_differ(trace: Trace) -> None:
+def test_differing_outcomes_or_states_of_a_slot_are_a_violation(trace: Trace) -> None:
     trace(0, "applied", None, 1, None, [1, []])
     trace(1, "applied", None, 1, None, [2, []])
     trace(0, "snapshot", None, 1, None, "a")

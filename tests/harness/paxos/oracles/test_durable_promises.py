@@ -64,7 +64,7 @@ def test_durable_promise_may_be_sent_while_a_higher_one_is_unsynced(trace: Trace
     assert tell(trace, 1, (1, 0)) == []
 
 
-def test_a_vote_is_a_promise_too(trace: Trace) -> None:
+def test_vote_implies_a_promise(trace: Trace) -> None:
     trace.lead((1, 0), 0, 2)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 1)

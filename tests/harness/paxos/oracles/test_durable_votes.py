@@ -52,7 +52,7 @@ class Story:
         return [one.rule for one in self.oracles.violations if one.rule == "decision/not-durable"]
 
 
-def test_a_quorum_of_durable_votes_chooses() -> None:
+def test_quorum_of_durable_votes_chooses_a_value() -> None:
     story = Story()
     for agent in (0, 1):
         story.vote(agent)
@@ -127,7 +127,7 @@ def test_catch_up_needs_no_durable_votes() -> None:
     assert not [one for one in story.oracles.violations if one.rule == "decision/not-durable"]
 
 
-def test_a_leader_that_counts_its_own_vote_before_its_sync_is_seen_without_a_power_cut() -> None:
+def test_counting_an_unsynced_own_vote_is_a_violation_without_power_loss() -> None:
     class OwnVoteAtOnce(Gate):
         def may_leave(self, message: AnyMessage, offset: int) -> bool:
             return type(message) is Accepted or super().may_leave(message, offset)

@@ -29,7 +29,7 @@ def grant(trace: Trace, voter: int, ballot: tuple[int, int], led_by: Any = None)
     trace(voter, "told_grant", ballot, 0, None, led_by)
 
 
-def test_phase_1_after_a_pre_vote_that_a_quorum_granted(trace: Trace) -> None:
+def test_phase_1_after_a_granted_pre_vote_passes(trace: Trace) -> None:
     poll(trace, (1, 0))
     grant(trace, 1, (1, 0))
     trace(0, "prepare", (1, 0), 1)

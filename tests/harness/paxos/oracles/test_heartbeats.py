@@ -52,7 +52,7 @@ def test_stable_slot_held_by_one_learner_is_a_violation(trace: Trace) -> None:
     assert trace.rules == ["stable/not-durable"]
 
 
-def test_classic_acceptors_compact_only_stable_slots(trace: Trace) -> None:
+def test_separate_acceptors_compact_only_stable_slots(trace: Trace) -> None:
     trace(3, "told_snapshot", (1, PROPOSER), 9)
     trace(4, "told_snapshot", (1, PROPOSER), 5)
     trace(3, "cut", None, 9)
@@ -76,13 +76,13 @@ def test_leader_without_a_quorum_must_step_down(trace: Trace) -> None:
     assert trace.rules == ["leader/deaf"]
 
 
-def test_delayed_heartbeat_does_not_make_a_leader_deaf(trace: Trace) -> None:
+def test_delayed_heartbeat_is_not_checked_for_quorum_contact(trace: Trace) -> None:
     trace.time += 5 * TIMEOUT
     beat(trace, heard=None)
     assert trace.rules == []
 
 
-def test_new_leader_is_not_deaf_yet(trace: Trace) -> None:
+def test_new_leader_has_time_to_reach_a_quorum(trace: Trace) -> None:
     trace.time += 5 * TIMEOUT
     trace.lead((2, PROPOSER), 0, 1, 2)
     trace(PROPOSER, "told_heartbeat", (2, PROPOSER), 0, None, [0, []])

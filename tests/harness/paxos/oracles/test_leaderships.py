@@ -84,7 +84,7 @@ def test_restarted_agent_knows_only_what_it_recovered(trace: Trace) -> None:
     assert trace.rules == ["phase-1/uncovered"]
 
 
-def test_classic_proposer_may_skip_stable_slots(apart: Trace) -> None:
+def test_separate_proposer_may_skip_stable_slots(apart: Trace) -> None:
     apart(3, "told_snapshot", (1, PROPOSER), 7)
     apart.prepare((1, PROPOSER), 1)
     apart(4, "told_snapshot", (1, PROPOSER), 5)
@@ -94,7 +94,7 @@ def test_classic_proposer_may_skip_stable_slots(apart: Trace) -> None:
     assert apart.rules == ["phase-1/uncovered"]
 
 
-def test_classic_proposer_is_unchecked_without_snapshot_reports(apart: Trace) -> None:
+def test_separate_proposer_is_unchecked_without_snapshot_reports(apart: Trace) -> None:
     apart.prepare((1, PROPOSER), 9)
     assert apart.rules == []
 

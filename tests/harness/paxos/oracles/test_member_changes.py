@@ -79,7 +79,7 @@ def test_removed_leader_may_send_one_last_heartbeat(changing: Trace) -> None:
 @pytest.mark.parametrize(
     ("before", "heard", "rules"), [([], [1, 2], []), ([], [2], ["members/no-quorum-left"]), ([1], [2], [])]
 )
-def test_a_change_needs_a_quorum_that_the_leader_hears(
+def test_membership_change_needs_a_reachable_quorum(
     changing: Trace, before: list[int], heard: list[int], rules: list[str]
 ) -> None:
     """Who was heard last between the two heartbeats is in one of their lists."""
@@ -100,7 +100,7 @@ def test_removed_node_must_not_ask_for_pre_votes(changing: Trace) -> None:
     assert changing.rules == ["members/disturbs"]
 
 
-def test_two_decrees_in_one_slot(changing: Trace) -> None:
+def test_addition_and_readmission_may_share_a_slot(changing: Trace) -> None:
     """Agent 2 had lost its memory, and is a new member from the same slot on as agent 3."""
     renewed = Command(0, 9, 0, "member", "2", "9")
     decide(changing, 1, (*decree("+3"), renewed))

@@ -20,10 +20,10 @@ ADD, REMOVE = (3, -1), (-1, 3)
         (REMOVE, 12, 20, "ok", False),
     ],
 )
-def test_ok_needs_the_requested_members_in_force_since_the_request(wish, asked_after, answered_after, status, is_wrong):
+def test_operator_reply_needs_the_requested_members_in_force(wish, asked_after, answered_after, status, is_wrong):
     """Agent 3 is a member from slot 14 on."""
     sink, electorate = Sink(None), Electorate(frozenset((0, 1, 2)), 2, window=4)
-    assert electorate.obey(10, Change(3, 0, -1, 0).decree(7, 1))
+    assert electorate.apply_decree(10, Change(3, 0, -1, 0).decree(7, 1))
     answers = OperatorAnswers(sink, electorate, dict.fromkeys(range(3), answered_after))
     for slot in (asked_after, answered_after):
         answers.on_first_applied(0, 1, 0, None, slot, (), None)
@@ -33,9 +33,9 @@ def test_ok_needs_the_requested_members_in_force_since_the_request(wish, asked_a
 
 
 @pytest.mark.parametrize(("knowing", "rules"), [((0, 1, 4), ["members/answered-early"]), ((0, 1, 3), [])])
-def test_ok_needs_a_caught_up_quorum_of_new_members(knowing, rules):
+def test_operator_reply_needs_a_caught_up_quorum_of_new_members(knowing, rules):
     sink, electorate = Sink(None), Electorate(frozenset((0, 1, 2)), 2, window=4)
-    electorate.obey(10, Change(3, 0, -1, 0).decree(7, 1))
+    electorate.apply_decree(10, Change(3, 0, -1, 0).decree(7, 1))
     answers = OperatorAnswers(sink, electorate, {agent: 13 if agent in knowing else 12 for agent in range(5)})
     answers.on_heard_change(0, 1, 0, None, 0, ADD, (8, 1))
     answers.on_first_applied(0, 1, 0, None, 13, (), None)

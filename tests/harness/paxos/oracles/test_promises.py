@@ -31,7 +31,7 @@ def test_a_vote_raises_the_promise(trace: Trace) -> None:
     assert trace.rules == ["promise/broken"]
 
 
-def test_leading_without_a_quorum_of_promises(trace: Trace) -> None:
+def test_leading_without_a_quorum_of_promises_is_a_violation(trace: Trace) -> None:
     trace.lead((1, 0), 0)
     assert trace.rules == ["promise/no-quorum"]
 
@@ -53,14 +53,14 @@ def test_uncounted_promise_may_be_forgotten(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_others_that_vote_do_not_make_up_for_a_counted_promise(trace: Trace) -> None:
+def test_votes_of_others_do_not_excuse_a_forgotten_promise(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1, 2, counted=[0, 2])
     trace.restart(2, None, [])
     assert trace.rules == ["promise/forgotten"]
     assert "counted its promise of ballot 1.0" in trace.oracles.violations[0].sentence
 
 
-def test_a_promise_that_made_a_leader_is_forgotten(trace: Trace) -> None:
+def test_forgetting_a_promise_that_elected_a_leader_is_a_violation(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1)
     trace.restart(1, (-1, -1), [])
     assert trace.rules == ["promise/forgotten"]

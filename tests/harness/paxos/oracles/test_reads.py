@@ -30,7 +30,7 @@ def apply(trace: Trace, ballot: tuple[int, int], slot: int, value: object, *lear
         trace(learner, "applied", None, slot, value, [slot, []])
 
 
-def test_a_deposed_leader_answers_from_its_old_state(trace: Trace) -> None:
+def test_stale_read_from_a_deposed_leader_is_a_violation(trace: Trace) -> None:
     trace(0, "request", extra=READ)
     trace(0, "read", (1, 0), 1, extra=[*READ, "index", 1])
     assert trace.rules == ["read/old"]

@@ -139,7 +139,7 @@ def test_committed_slot_needs_no_retransmission(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_one_answer_is_not_enough(trace: Trace) -> None:
+def test_accept_is_retransmitted_until_a_quorum_answers(trace: Trace) -> None:
     trace(0, "heard_vote", B, 1, None, 1)
     beat(trace, 100)
     assert set(trace.rules) == {"proposal/not-repeated"}
@@ -185,7 +185,7 @@ def test_new_leadership_has_nothing_to_retransmit(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_classic_leader_that_never_retransmits_is_a_violation() -> None:
+def test_separate_proposer_that_never_retransmits_is_a_violation() -> None:
     trace = Trace(learners=(5, 6), retransmit_ns=RETRANSMIT_NS)
     ballot = (1, 4)
     trace(4, "told_pre_vote", ballot)

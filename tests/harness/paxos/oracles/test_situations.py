@@ -44,21 +44,21 @@ def reached(trace: Trace) -> set[str]:
     return set(found)
 
 
-def test_a_calm_run_reaches_nothing(trace: Trace) -> None:
+def test_fault_free_run_reaches_no_coverage_point(trace: Trace) -> None:
     trace.vote(LOW, 1, X, *ALL)
     for agent in ALL:
         choose(trace, 1, X, agent)
     assert reached(trace) == set()
 
 
-def test_phase_1_is_tried_again(trace: Trace) -> None:
+def test_repeated_phase_1_is_covered(trace: Trace) -> None:
     trace.prepare((2, 1), 1)
     assert reached(trace) == set()
     trace.prepare((3, 1), 1)
     assert reached(trace) == {"phase 1 lost"}
 
 
-def test_a_candidate_gives_up_and_tries_again_or_restarts(trace: Trace) -> None:
+def test_candidate_that_gives_up_is_covered_on_retry_but_not_on_restart(trace: Trace) -> None:
     trace.prepare((2, 1), 1)
     trace(1, "step_down", (2, 1))
     start(trace, 1)
@@ -70,13 +70,13 @@ def test_a_candidate_gives_up_and_tries_again_or_restarts(trace: Trace) -> None:
     assert reached(trace) == {"phase 1 lost"}
 
 
-def test_two_nodes_run_phase_1_of_one_round(trace: Trace) -> None:
+def test_two_candidates_in_one_round_are_covered(trace: Trace) -> None:
     trace.prepare((2, 1), 1)
     trace.prepare((2, 2), 1)
     assert reached(trace) == {"same round"}
 
 
-def test_a_candidate_restarts(trace: Trace) -> None:
+def test_candidate_restart_is_covered(trace: Trace) -> None:
     trace.prepare((2, 1), 1)
     start(trace, 2)
     assert reached(trace) == set()
@@ -84,19 +84,19 @@ def test_a_candidate_restarts(trace: Trace) -> None:
     assert reached(trace) == {"candidate restarts"}
 
 
-def test_a_leader_restarts_and_leads_again(trace: Trace) -> None:
+def test_leader_restart_and_reelection_are_covered(trace: Trace) -> None:
     start(trace, 0)
     lead(trace, (2, 0))
     assert reached(trace) == {"leader restarts", "leader follows itself"}
 
 
-def test_a_leader_that_stepped_down_restarts(trace: Trace) -> None:
+def test_restart_after_stepping_down_is_not_a_leader_restart(trace: Trace) -> None:
     trace(0, "step_down", LOW)
     start(trace, 0)
     assert reached(trace) == set()
 
 
-def test_deposed_leader_proposes(trace: Trace) -> None:
+def test_proposal_by_a_deposed_leader_is_covered(trace: Trace) -> None:
     lead(trace, HIGH)
     trace.propose(HIGH, 1, X)
     assert reached(trace) == set()
@@ -118,14 +118,14 @@ def divided(trace: Trace) -> Trace:
     return trace
 
 
-def test_one_phase_1_finds_two_values(divided: Trace) -> None:
+def test_phase_1_reporting_two_values_is_covered(divided: Trace) -> None:
     tell(divided, 0, LOW, (3, 2))
     assert reached(divided) == set()
     tell(divided, 1, HIGH, (3, 2))
     assert reached(divided) == {"two ballots told", "two values told"}
 
 
-def test_two_phase_1_runs_find_one_value_each(divided: Trace) -> None:
+def test_values_reported_to_different_ballots_are_not_a_conflict(divided: Trace) -> None:
     tell(divided, 0, LOW, (3, 2))
     tell(divided, 1, HIGH, (4, 2))
     tell(divided, 0, LOW, (3, 2))
@@ -144,7 +144,7 @@ def test_answer_to_a_repeated_prepare_is_not_a_second_vote(divided: Trace) -> No
     assert reached(divided) == set()
 
 
-def test_one_value_in_two_ballots(trace: Trace) -> None:
+def test_one_value_reported_in_two_ballots_is_covered(trace: Trace) -> None:
     trace.vote(LOW, 1, X, 0)
     lead(trace, HIGH)
     trace.propose(HIGH, 1, X)
@@ -162,14 +162,14 @@ def test_slots_below_the_first_new_one_are_inherited(trace: Trace) -> None:
     assert reached(trace) == {"value inherited", "gap filled"}
 
 
-def test_vote_for_a_value_that_is_not_chosen(divided: Trace) -> None:
+def test_vote_for_an_unchosen_value_is_covered(divided: Trace) -> None:
     divided.vote(HIGH, 1, Y, 2)
     assert reached(divided) == set()
     choose(divided, 1, Y)
     assert reached(divided) == {"vote in vain"}
 
 
-def test_a_value_chosen_in_two_ballots(trace: Trace) -> None:
+def test_value_chosen_in_two_ballots_is_covered(trace: Trace) -> None:
     trace.vote(LOW, 1, X, 0, 1)
     choose(trace, 1, X)
     lead(trace, HIGH)
@@ -181,7 +181,7 @@ def test_a_value_chosen_in_two_ballots(trace: Trace) -> None:
 
 
 @pytest.mark.parametrize("begun", [False, True])
-def test_a_vote_that_waits_for_its_sync_when_the_power_fails(trace: Trace, begun: bool) -> None:
+def test_power_loss_during_a_vote_sync_is_covered(trace: Trace, begun: bool) -> None:
     trace.vote(LOW, 1, X, 1)
     if begun:
         trace(1, "sync_begun")
@@ -189,7 +189,7 @@ def test_a_vote_that_waits_for_its_sync_when_the_power_fails(trace: Trace, begun
     assert reached(trace) == {"vote cut off"}
 
 
-def test_a_durable_vote_when_the_power_fails(trace: Trace) -> None:
+def test_power_loss_after_the_sync_loses_no_vote(trace: Trace) -> None:
     trace.vote(LOW, 1, X, 1)
     trace(1, "sync_begun")
     trace(1, "sync_ended")
@@ -197,7 +197,7 @@ def test_a_durable_vote_when_the_power_fails(trace: Trace) -> None:
     assert reached(trace) == set()
 
 
-def test_a_cut_is_undone(trace: Trace) -> None:
+def test_undone_compaction_is_covered(trace: Trace) -> None:
     trace(1, "cut", None, 5)
     trace.restart(1, LOW, [], floor=5)
     assert reached(trace) == set()
@@ -206,7 +206,7 @@ def test_a_cut_is_undone(trace: Trace) -> None:
     assert reached(trace) == {"cut undone"}
 
 
-def test_a_stale_vote_comes_back(divided: Trace) -> None:
+def test_recovered_stale_vote_is_covered(divided: Trace) -> None:
     divided.vote(HIGH, 1, Y, 2)
     choose(divided, 1, Y)
     divided.restart(1, HIGH, [[1, HIGH]])
@@ -222,20 +222,20 @@ def test_snapshot_restore_and_install_are_reached(trace: Trace) -> None:
     assert reached(trace) == {"snapshot restored", "snapshot installed"}
 
 
-def test_a_snapshot_over_an_open_vote(trace: Trace) -> None:
+def test_snapshot_installed_over_an_open_vote_is_covered(trace: Trace) -> None:
     trace.vote(LOW, 1, X, 2)
     trace(2, "installed", None, 1, None, 11)
     assert reached(trace) == {"snapshot installed", "installed over a vote"}
 
 
-def test_a_snapshot_over_what_was_known_chosen(trace: Trace) -> None:
+def test_snapshot_over_known_chosen_slots_replaces_no_open_vote(trace: Trace) -> None:
     trace.vote(LOW, 1, X, *ALL)
     choose(trace, 1, X, 2)
     trace(2, "installed", None, 1, None, 11)
     assert reached(trace) == {"snapshot installed"}
 
 
-def test_a_leader_hears_of_a_cut(trace: Trace) -> None:
+def test_leader_behind_a_compaction_is_covered(trace: Trace) -> None:
     trace.vote(LOW, 1, X, *ALL)
     choose(trace, 1, X)
     trace(0, "heard_cut", LOW, 1)
@@ -250,7 +250,7 @@ def test_late_truncation_notice_for_an_old_ballot_is_ignored(trace: Trace) -> No
     assert reached(trace) == set()
 
 
-def test_classic_leader_hears_of_a_compaction() -> None:
+def test_separate_proposer_behind_a_compaction_is_covered() -> None:
     trace, ballot = Trace(learners=(5, 6)), (1, 4)
     trace(4, "started", None, 0, None, {"role": "proposer", "commit": 0})
     trace.prepare(ballot, 1)

@@ -43,7 +43,7 @@ def test_a_leader_may_not_have_heard_of_the_only_vote(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_the_highest_vote_decides(trace: Trace) -> None:
+def test_leader_must_propose_the_highest_voted_value(trace: Trace) -> None:
     def proposing(value: Any) -> list[str]:
         trace = Trace()
         trace.lead((1, 0), 0, 1)
@@ -70,7 +70,7 @@ def test_a_vote_cast_above_the_ballot_afterwards_does_not_count(trace: Trace) ->
     assert trace.rules == []
 
 
-def test_a_chosen_value_contradicted_at_a_higher_ballot(trace: Trace) -> None:
+def test_contradicting_a_chosen_value_is_a_violation(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0, 1)
@@ -91,7 +91,7 @@ def test_unsynced_vote_lost_in_a_power_cut_is_not_binding(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_a_vote_recovered_though_its_trace_was_lost(trace: Trace) -> None:
+def test_recovered_vote_counts_even_if_it_was_not_traced(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0)
@@ -100,7 +100,7 @@ def test_a_vote_recovered_though_its_trace_was_lost(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_votes_that_chose_a_value_are_forgotten(trace: Trace) -> None:
+def test_forgetting_votes_that_chose_a_value_is_a_violation(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0, 1)
@@ -120,7 +120,7 @@ def test_compacted_votes_are_not_missing(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_a_spare_vote_may_be_lost(trace: Trace) -> None:
+def test_vote_beyond_the_quorum_may_be_lost(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1, 2)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0, 1, 2)
@@ -130,7 +130,7 @@ def test_a_spare_vote_may_be_lost(trace: Trace) -> None:
 
 
 @pytest.mark.parametrize("ballot", [(1, 0), None])
-def test_chosen_without_a_quorum_of_votes(trace: Trace, ballot: Any) -> None:
+def test_learning_without_a_quorum_is_a_violation(trace: Trace, ballot: Any) -> None:
     trace.lead((1, 0), 0, 1)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0)

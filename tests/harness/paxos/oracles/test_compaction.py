@@ -1,9 +1,10 @@
-"""A dead learner does not hold up the cut."""
+"""Promised floors are covered by snapshots, and a dead learner does not block compaction."""
 
 import pytest
 
-from harness.paxos.oracles.gone_learners import GoneLearners
+from harness.paxos.oracles.compaction import GoneLearners
 from harness.paxos.oracles.oracle import Sink
+from tests.harness.checkers.conftest import Trace
 
 
 @pytest.mark.parametrize(
@@ -17,3 +18,11 @@ def test_snapshot_of_the_only_reachable_learner_must_become_stable(heard, stable
         gone.on_told_heartbeat(0, 1, time_ns, (1, 0), 30, None, [stable, heard])
         gone.on_heard_snapshot(0, 1, time_ns, None, 20, None, 5)
     assert {one.rule for one in sink.violations} == ({"stable/held-up"} if is_wrong else set())
+
+
+@pytest.mark.parametrize(("floor", "wrong"), [(5, False), (6, True)])
+def test_promised_floor_must_be_covered_by_a_snapshot(floor, wrong):
+    trace = Trace(learners=(0, 1, 2))
+    trace(2, "snapshot", slot=5)
+    trace(2, "told_floor", (1, 0), floor)
+    assert ("promise/floor" in trace.rules) == wrong

@@ -1,0 +1,147 @@
+"""Checksum quorums: a learner relies on a snapshot only when a majority of the members has the same state.
+
+Rules (Paxos Made Live 6.2)
+* checksum/unconfirmed: where states are compared, a snapshot counts only when a majority has computed the same checksum
+  after its slot. So damaged memory reaches neither a disk nor a peer.
+* checksum/not-heard: the snapshot's learner must also have received that checksum from a majority of the members.
+* checksum/still-doubts: a learner that has received its latest checksum from such a majority trusts its state again.
+
+Assumptions about the events
+* ``checksum`` means that a checksum was computed, and ``snapshot`` that a snapshot is in use.
+* The last two rules need ``heard_checksum`` (a checksum was received). Its ``extra`` is (sender, checksum), and its
+  ``value`` says whether the sender is still in the same incarnation.
+* A learner may lag behind a membership change. So a snapshot needs a majority of any membership that the learner may know,
+  and checksum/still-doubts needs a majority of each.
+* A node that has lost its memory takes unconfirmed snapshots until its next restart as a member.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from typing import Any
+
+import msgspec
+
+from harness.paxos.oracles.electorate import Electorate, Term
+from harness.paxos.oracles.oracle import Sink, handlers_of
+
+
+class _LearnerView(msgspec.Struct):
+    own: dict[int, int] = {}
+    """Slot -> its checksum."""
+    received: dict[tuple[int, int | None], int] = {}
+    """(slot, checksum) -> its senders (bits)."""
+    latest: int = 0
+    """The highest slot with a checksum. The learner may have dropped the checksums of earlier slots."""
+    agree: int = 0
+    """The senders (bits) of a matching checksum for ``latest``, since the learner computed its own."""
+    doubts: bool = False
+    confirmed: tuple[int, int] | None = None
+    """(time, slot) at which its doubt should have ended."""
+    lost_memory: bool = False
+
+
+class Comparisons:
+    def __init__(self, sink: Sink, electorate: Electorate, learners: Sequence[int]) -> None:
+        self.sink = sink
+        self.electorate = electorate
+        self.learners = Term(0, sum(1 << one for one in learners), len(learners) // 2 + 1)
+        self.views: defaultdict[tuple[int, int], _LearnerView] = defaultdict(_LearnerView)
+        """By agent and incarnation."""
+        self.sees_messages = False
+        self.handlers = handlers_of(
+            self, state_trusted=self.on_doubt_over, state_damaged=self.on_doubt_over, installed=self.on_doubt_over
+        )
+
+    def _majorities(self, slot: int, agents: int) -> list[bool]:
+        """For each membership that a learner may know after that slot: whether ``agents`` (bits) are a majority of it."""
+        oldest = self.electorate.at(slot + self.electorate.window)
+        colocated = oldest.bits & self.learners.bits
+        terms = [one for one in self.electorate.terms if one.first >= oldest.first] if colocated else [self.learners]
+        return [(agents & term.bits).bit_count() >= term.quorum for term in terms]
+
+    def on_memory_lost(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.views[agent, inc].lost_memory = True
+
+    def on_checksum(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        view = self.views[agent, inc]
+        self._check_doubt_ended(agent, time_ns, view)
+        view.own[slot] = extra
+        view.latest, view.agree = max(slot, view.latest), 1 << agent if slot >= view.latest else 0
+
+    def on_heard_checksum(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.sees_messages = True
+        view, (sender, checksum) = self.views[agent, inc], extra
+        self._check_doubt_ended(agent, time_ns, view)
+        view.received[slot, checksum] = view.received.get((slot, checksum), 0) | 1 << sender
+        if slot > view.latest:
+            view.latest, view.agree = slot, 0
+        elif view.agree and value and slot == view.latest and checksum == view.own[slot]:
+            view.agree |= 1 << sender
+            if view.doubts and all(self._majorities(slot, view.agree)):
+                view.confirmed = time_ns, slot
+
+    def on_state_doubted(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.views[agent, inc].doubts = True
+
+    def on_doubt_over(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        view = self.views[agent, inc]
+        view.doubts, view.confirmed, view.agree = False, None, 0
+
+    def _check_doubt_ended(self, agent: int, time_ns: int, view: _LearnerView) -> None:
+        if view.confirmed is not None and time_ns > view.confirmed[0]:
+            (_, slot), view.confirmed = view.confirmed, None
+            what = (
+                "still treats its state as unverified, though a majority has sent it the same checksum after slot "
+                f"{slot}"
+            )
+            self.sink.blame("checksum/still-doubts", agent, what, time_ns, slot)
+
+    def on_snapshot(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        view = self.views[agent, inc]
+        matching = view.received.get((slot, view.own.get(slot)), 0) | 1 << agent
+        if self.sees_messages and not view.lost_memory and not any(self._majorities(slot, matching)):
+            what = (
+                f"relies on its snapshot of slot {slot}, but no majority of the members has sent it the same checksum"
+            )
+            self.sink.blame("checksum/not-heard", agent, what, time_ns, slot)
+
+
+class ConfirmedSnapshots:
+    def __init__(self, sink: Sink, electorate: Electorate, learners: Sequence[int]) -> None:
+        self.sink = sink
+        self.electorate = electorate
+        self.learners = learners
+        self.own: dict[tuple[int, int], int] = {}
+        """(slot, learner) -> its checksum."""
+        self.matching: dict[tuple[int, int | None], set[int]] = {}
+        """(slot, checksum) -> the learners that computed it."""
+        self.excused: set[tuple[int, int]] = set()
+        """(agent, incarnation) of those that lost their memory."""
+        self.handlers = handlers_of(self)
+
+    def on_memory_lost(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.excused.add((agent, inc))
+
+    def on_checksum(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.own[slot, agent] = extra
+        self.matching.setdefault((slot, extra), set()).add(agent)
+
+    def on_snapshot(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        matching = len(self.matching.get((slot, self.own.get((slot, agent))), ()))
+        needed = min(len(self.learners) // 2 + 1, *(term.quorum for term in self.electorate.terms))
+        if matching < needed and (agent, inc) not in self.excused:
+            what = (
+                f"relies on its snapshot of slot {slot}, whose checksum only {matching} learners have computed; a "
+                f"majority is {needed}"
+            )
+            self.sink.blame("checksum/unconfirmed", agent, what, time_ns, slot)

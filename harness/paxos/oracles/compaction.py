@@ -1,0 +1,98 @@
+"""Compaction: a promise reports only slots that are really compacted, and a dead learner does not block compaction.
+
+Rules (Paxos Made Live 5.5)
+* promise/floor: the *floor* in a promise, up to which the leader treats all slots as chosen, never exceeds the acceptor's
+  compacted log or snapshot. Otherwise the leader would wait for a value that no node has.
+* stable/held-up: a leader that has lost contact with a learner declares slots stable (safe to compact) once all other
+  learners have reported durable snapshots of them. Otherwise the logs of separate acceptors grow for as long as that
+  learner is away.
+
+Assumptions about the events
+* Nothing is checked without the events for sent floors (``told_floor``) and received snapshot reports (``heard_snapshot``,
+  whose ``extra`` is the sender).
+* ``told_heartbeat`` is as in ``heartbeats.py``. A heartbeat that does not list the reachable agents resets all timers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+import msgspec
+
+from harness.paxos.oracles.oracle import Sink, handlers_of, show
+from harness.record.rows import Ballot
+
+GONE_TIMEOUTS = 10
+"""A learner is gone this many election timeouts after the last heartbeat that lists it as heard."""
+
+
+class _LeaderView(msgspec.Struct):
+    """What one leader knows about the learners."""
+
+    ballot: Ballot
+    heard_ns: dict[int, int]
+    """Learner -> when it was last heard."""
+    durable: dict[int, int] = {}
+    """Learner -> the slot of its snapshot."""
+    due: tuple[int, int] = (0, 0)
+    """(time, the slot that must be stable from then on)"""
+
+
+class GoneLearners:
+    def __init__(self, sink: Sink, learners: Sequence[int], election_timeout_ns: int) -> None:
+        self.sink = sink
+        self.learners = learners
+        self.timeout_ns = election_timeout_ns
+        self.views: dict[int, _LeaderView] = {}
+        self.handlers = handlers_of(self)
+
+    def on_heard_snapshot(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        if agent in self.views:
+            self.views[agent].durable[extra] = slot
+
+    def on_told_heartbeat(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        (stable, heard), view = extra, self.views.get(agent)
+        if view is None or view.ballot != ballot or heard is None:
+            self.views[agent] = _LeaderView(ballot, dict.fromkeys(self.learners, time_ns))
+            return
+        for learner in self.learners:
+            if learner in heard:
+                view.heard_ns[learner] = time_ns
+        if time_ns >= view.due[0]:
+            if stable < view.due[1]:
+                what = (
+                    f"reports slot {stable} as stable, but the reachable learners have snapshots of slot {view.due[1]}"
+                )
+                self.sink.blame("stable/held-up", agent, what, time_ns, stable, ballot=ballot)
+            view.due = time_ns + self.timeout_ns, self._covered_by_reachable(view, time_ns)
+
+    def _covered_by_reachable(self, view: _LeaderView, time_ns: int) -> int:
+        """The slot that all reachable learners have snapshotted; 0 if none is gone, or none is heard now."""
+        reachable = [one for one, at_ns in view.heard_ns.items() if time_ns - at_ns <= GONE_TIMEOUTS * self.timeout_ns]
+        if len(reachable) == len(self.learners) or time_ns not in view.heard_ns.values():
+            return 0
+        return min(view.durable.get(one, 0) for one in reachable)
+
+
+class Floors:
+    def __init__(self, sink: Sink) -> None:
+        self.sink = sink
+        self.covered: dict[int, int] = {}
+        self.handlers = handlers_of(self, cut=self.on_covered, snapshot=self.on_covered, installed=self.on_covered)
+
+    def on_covered(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.covered[agent] = max(slot, self.covered.get(agent, 0))
+
+    def on_told_floor(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        covered = self.covered.get(agent, 0)
+        if slot > covered:
+            what = (
+                f"promises {show(ballot)} and reports its log as compacted up to slot {slot}, but its compactions and "
+                f"snapshots cover only slot {covered}"
+            )
+            self.sink.blame("promise/floor", agent, what, time_ns, slot, ballot=ballot)
