@@ -6,6 +6,7 @@ import math
 import re
 from collections.abc import Iterable, Iterator
 
+from harness.plugins.registry import plugin_for
 from nemesis.aliases import bound, in_order
 from nemesis.dates import date_ns
 from nemesis.faults import ALL_CLIENTS, KINDS, KINDS_ON_PROCESS, TARGETS, Fault, Parameter, ParameterSpec
@@ -13,9 +14,9 @@ from nemesis.plan_data import Plan
 from nemesis.sites import PREFIXES
 from nemesis.suggest import did_you_mean
 from nemesis.triggers import (
+    BLACK_BOX_ONLY,
     FAILOVER,
     FAULT,
-    NOT_BUILT_IN,
     ROLES,
     SAID,
     SEEN_FROM_OUTSIDE,
@@ -117,16 +118,17 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
     for name, share in (("bound", plan.workload.bound), ("malformed", plan.workload.malformed)):
         if not 0 <= share <= 1:
             yield f"workload.{name}: must be between 0 and 1, not {share}"
-    if plan.workload.malformed and not plan.built_in:
+    plugin = plugin_for(plan)
+    if plan.workload.malformed and not plugin.sends_malformed_requests:
         yield "workload.malformed: only clients of the built-in Paxos send such requests; leave it out"
     yield from _costs(plan)
     yield from _virtual(plan)
     yield from _mix(plan.workload.mix, list(functions))
     if plan.mutant is not None and not plan.mutant.id:
         yield "mutant.id: must name a planted bug"
-    if plan.built_in != (plan.cluster.deployment not in ("system", "maelstrom")):
+    if plan.cluster.deployment not in plugin.deployments:
         yield 'system: needs cluster.deployment "system" or "maelstrom"; set both, or neither for the built-in Paxos'
-    elif not plan.built_in and plan.mutant is not None:
+    elif plan.mutant is not None and not plugin.has_planted_bugs:
         yield "mutant: planted bugs belong to the built-in Paxos, and this plan names another system"
     yield from _names(plan)
     yield from _members(plan)
@@ -136,7 +138,7 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
         yield from _chained(f"faults[{index}]", fault, plan, members)
         own_roles = plan.cluster.deployment == "system"
         yield from _fault(f"faults[{index}]", _without_aliases(fault, members), plan.duration_ns, members, own_roles)
-        yield from _seen_there(f"faults[{index}].trigger", fault.trigger, not plan.built_in)
+        yield from _seen_there(f"faults[{index}].trigger", fault.trigger, not plugin.traces_protocol)
         if fault.params.get("peer") == ALL_CLIENTS and not plan.client_links_faulty:
             yield (
                 f"faults[{index}].params.peer: faults do not affect the clients' links by default; set "
@@ -172,7 +174,7 @@ def _without_aliases(fault: Fault, members: list[tuple[str, str]]) -> Fault:
 
 def _chained(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]]) -> Iterator[str]:
     """The fields of ``chained_scheduler``."""
-    if plan.built_in and (fault.until is not None or fault.from_ns is not None):
+    if (fault.until is not None or fault.from_ns is not None) and not plugin_for(plan).chained_faults:
         yield (
             f"{where}: until and from_ns need a plan with a system; for the built-in Paxos, use a trigger on one of "
             "its protocol steps"
@@ -198,7 +200,7 @@ def _chained(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]
     if not fault.duration_ns:
         yield f"{where}.duration_ns: a fault with until needs a limit, or -1 (until the final heal)"
     yield from _trigger(f"{where}.until", _without_aliases(fault, members).until or "", members)
-    yield from _seen_there(f"{where}.until", fault.until, not plan.built_in)
+    yield from _seen_there(f"{where}.until", fault.until, not plugin_for(plan).traces_protocol)
 
 
 def _names(plan: Plan) -> Iterator[str]:
@@ -383,7 +385,7 @@ def _seen_there(where: str, text: str | None, foreign: bool) -> Iterator[str]:
         yield f"{where}: {kind!r} cannot be observed in a --system; observable events are: {seen}"
     elif not foreign and kind == FAILOVER:
         yield f"{where}: {kind!r} needs a plan with a system; for the built-in Paxos, use '2nd leader'"
-    elif (not foreign and kind in NOT_BUILT_IN) or (not foreign and kind.startswith((FAULT, *PREFIXES))):
+    elif (not foreign and kind in BLACK_BOX_ONLY) or (not foreign and kind.startswith((FAULT, *PREFIXES))):
         yield f"{where}: {kind!r} needs a plan with a system; the built-in Paxos names its steps, such as 'sent_accept'"
     elif not foreign and kind.startswith(SAID):
         yield f"{where}: {kind!r} waits for a log line of a --system, but this plan runs the built-in Paxos"

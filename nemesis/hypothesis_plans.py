@@ -18,7 +18,7 @@ from nemesis.faults import KINDS, TARGETS, Fault, Parameter, ParameterSpec
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, members
 from nemesis.strategies.frame import cluster_of
 from nemesis.strategies.moves import KINDS_AND_WEIGHTS, unit
-from nemesis.triggers import NOT_BUILT_IN, WATCHABLE, ordinal
+from nemesis.triggers import BLACK_BOX_ONLY, WATCHABLE, ordinal
 
 
 @st.composite
@@ -82,7 +82,7 @@ def trigger_texts(cluster: Cluster, most: int = 100) -> st.SearchStrategy[str]:
         lambda number, whom, what: f"{ordinal(number)} {whom} {what}",
         st.integers(1, most),
         who,
-        st.sampled_from([kind for kind in WATCHABLE if kind not in NOT_BUILT_IN]),
+        st.sampled_from([kind for kind in WATCHABLE if kind not in BLACK_BOX_ONLY]),
     )
 
 

@@ -291,11 +291,6 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     durable_first_boot: bool = False
     """With `system`: sync the nodes' disks before the load begins, so that no power cut loses files from their first start."""
 
-    @property
-    def built_in(self) -> bool:
-        """The plan tests the built-in Paxos. What follows from that is in ``harness/systems/resolve.py``."""
-        return self.system is None
-
 
 def members(cluster: Cluster) -> list[tuple[str, str]]:
     """(name, role) of every node, in the order of their ids."""

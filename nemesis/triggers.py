@@ -88,9 +88,9 @@ FAULT = "fault:"
 """``fault:NAME``: a fault with that ``name`` has begun. The event belongs to the node that the fault hit."""
 FAILOVER, SERVED = "failover", "served"
 """Events that the scheduler derives: the leader has changed; a write has succeeded (only as ``until``)."""
-NOT_BUILT_IN = frozenset({"created", "renamed", "sent"})
+BLACK_BOX_ONLY = frozenset({"created", "renamed", "sent"})
 """Events that only the nodes of a system file report."""
-SEEN_FROM_OUTSIDE = frozenset({"started", "leader", "appended", "synced"}) | NOT_BUILT_IN
+SEEN_FROM_OUTSIDE = frozenset({"started", "leader", "appended", "synced"}) | BLACK_BOX_ONLY
 """The events above that black-box systems report too. For them, ``appended`` is a write to the disk, and ``synced`` a sync."""
 
 _IN_A_LIFE = ["in", "a", "life"]

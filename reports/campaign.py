@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path, PurePath
-from pkgutil import resolve_name
 
 import msgspec
 
+from harness.plugins.registry import DEFAULT
 from harness.record.campaign_verdict import campaign_sentence, campaign_verdict
 from nemesis.faults import KINDS, TARGET_CLASSES
 from nemesis.faults.verify import VERIFY
@@ -189,10 +189,8 @@ def _count(one: Strategy, row: Row) -> None:
 def situations(campaign: Campaign) -> list[tuple[str, str, int]]:
     """(name, description, number of runs that reached it) of each coverage point, the rarest first."""
     about = campaign.coverage_points
-    if (
-        not campaign.system and not about
-    ):  # stored by an earlier release, whose campaigns were all of the built-in Paxos
-        about = resolve_name("harness.paxos.oracles.situations:SITUATIONS")
+    if not campaign.system and not about:  # earlier releases stored neither, and searched only the default system
+        about = DEFAULT.coverage_points()
     return [
         (name, about.get(name, ""), runs) for name, runs in sorted(campaign.situations.items(), key=lambda one: one[1])
     ]

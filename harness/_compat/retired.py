@@ -14,7 +14,7 @@ from harness.checkers.transactions.dependencies import Dependencies
 from harness.checkers.transactions.witness import order_writes
 from harness.clients.context import open_system
 from harness.histories.events import TYPES, FormatError
-from harness.paxos.planning import with_planted_bug
+from harness.paxos.planning import with_options
 from harness.systems.system import System
 from nemesis.faults.messages import Tally
 from nemesis.links import _ON_MESSAGES, evidence_of
@@ -61,7 +61,7 @@ def deployment_for(reads: str | None, deployment: str | None) -> str | None:
 
 def note_changes(plan: Plan) -> None:
     """Print a note if a file of planted bugs has changed since the plan was made."""
-    with_planted_bug(plan, None, Listener().note)
+    with_options(plan, {}, Listener().note)
 
 
 def checked_type(type_: str, path: Path | str, line: int) -> str:

@@ -6,7 +6,6 @@ import os
 import shlex
 from collections.abc import Callable
 from pathlib import Path
-from pkgutil import resolve_name
 from typing import Any
 
 import msgspec
@@ -16,17 +15,17 @@ from harness.api.listener import Listener
 from harness.api.options import SystemLike, flags
 from harness.backends.registry import BACKENDS
 from harness.errors import UserError
+from harness.plugins.registry import plugin_for, plugin_named
 from harness.runs.plan_file import complete_plan, read_plan, stale_copy_note
 from harness.runs.system_plan import Asked, plan_for, system_used
 from harness.search.tasks import Task
 from harness.search.time_limit import loading
 from harness.systems.find import OURS
 from harness.systems.in_plan import stored
-from harness.systems.resolve import system_words
 from harness.systems.system import System
 from nemesis.plan import Plan, SystemUsed
 
-BUILT_IN = "harness.paxos.planning"
+SET_BY_PLAN = "the plan already sets this; change it in the plan, or leave out --plan"
 PAXOS_ONLY = ("deployment", "reads", "mutant", "value_bytes", "disk")
 
 TaskMaker = Callable[[int | None], Task]
@@ -46,11 +45,11 @@ def task_maker(
     if "plan" in given or "faults" in given:
         plan = given_plan(system, given, listener)
         return lambda seed: _task(plan if seed is None else replace(plan, seed=seed), generated=False)
-    if not named:
-        _refuse(given, ("settings",), "this option needs --system")
-        maker: TaskMaker = resolve_name(f"{BUILT_IN}:{'simulated_tasks' if simulated else 'real_time_tasks'}")(given)
-        return maker
-    _refuse(given, PAXOS_ONLY, "this option applies only to the built-in Paxos; remove it, or remove --system")
+    return plugin_named(named).tasks(named, given, backend, simulated)
+
+
+def black_box_tasks(named: str | SystemUsed, given: dict[str, Any], backend: str | None, simulated: bool) -> TaskMaker:
+    refuse(given, PAXOS_ONLY, "this option applies only to the built-in Paxos; remove it, or remove --system")
     asked = _asked(named, given)
     virtual = simulated or (backend is not None and backend in BACKENDS and BACKENDS[backend].deterministic)
     asked = replace(asked, system=system_used(asked), settings=(), virtual=virtual)
@@ -68,7 +67,7 @@ def given_plan(system: SystemLike, given: dict[str, Any], listener: Listener) ->
     """The plan of the option ``plan`` or ``faults``, completed from the system and the other options."""
     named, source = _named(system), given.get("plan")
     decided = ("strategy", "kinds", "settle_ns", *(() if source is None else ("faults",)))
-    _refuse(given, decided, "the plan already sets this; change it in the plan, or leave out --plan")
+    refuse(given, decided, SET_BY_PLAN)
     asked = _asked(named, given)
     with loading("the system file"):
         if source is None:
@@ -77,22 +76,16 @@ def given_plan(system: SystemLike, given: dict[str, Any], listener: Listener) ->
             plan = complete_plan(msgspec.json.encode(_what_it_says(source, named)), "the plan", asked)
         else:
             plan = read_plan(Path(source), asked)
-    if not plan.built_in:
-        if system == OURS:
-            raise UserError(f"this plan runs another system, so --system {OURS} cannot run it")
-        _refuse(given, PAXOS_ONLY, "this option applies only to the built-in Paxos, but the plan runs another system")
-        if note := stale_copy_note(plan):
-            listener.note(note)
-        return plan
-    _refuse(given, ("settings",), "this option needs --system")
-    free = ("plan", "faults", "mutant", *(("duration_ns", "seed") if source is None else ()))
-    _refuse(
-        given,
-        [name for name in given if name not in free],
-        "the plan already sets this; change it in the plan, or leave out --plan",
-    )
-    planted: Plan = resolve_name(f"{BUILT_IN}:with_planted_bug")(plan, given.get("mutant"), listener.note)
-    return planted
+    plugin = plugin_for(plan)
+    if system == OURS and plugin.system(plan).name != OURS:
+        raise UserError(f"this plan runs another system, so --system {OURS} cannot run it")
+    return plugin.with_options(plan, given, listener.note)
+
+
+def check_black_box_options(plan: Plan, given: dict[str, Any], note: Callable[[str], None]) -> None:
+    refuse(given, PAXOS_ONLY, "this option applies only to the built-in Paxos, but the plan runs another system")
+    if text := stale_copy_note(plan):
+        note(text)
 
 
 def _faults_alone(given: dict[str, Any], named: object) -> dict[str, Any]:
@@ -105,7 +98,7 @@ def _faults_alone(given: dict[str, Any], named: object) -> dict[str, Any]:
 def _what_it_says(plan: Plan, named: object) -> dict[str, Any]:
     """In a ``Plan`` that is to be run on a system that it does not name, defaults give way to the system's."""
     fields: dict[str, Any] = msgspec.to_builtins(plan)
-    return _without(fields, msgspec.to_builtins(Plan())) if named and plan.built_in else fields
+    return _without(fields, msgspec.to_builtins(Plan())) if named and not fields.get("system") else fields
 
 
 def _without(fields: dict[str, Any], defaults: dict[str, Any]) -> dict[str, Any]:
@@ -137,11 +130,6 @@ def _task(plan: Plan, *, generated: bool) -> Task:
     return Task(plan.strategy or "given", plan.seed, plan=plan, generated=generated)
 
 
-def _refuse(given: dict[str, Any], names: Any, why: str) -> None:
+def refuse(given: dict[str, Any], names: Any, why: str) -> None:
     if refused := [name for name in names if name in given]:
         raise UserError(f"{flags(refused)}: {why}")
-
-
-def system_label(plan: Plan) -> str:
-    """The system as the user would name it."""
-    return OURS if plan.built_in else system_words(plan)

@@ -13,9 +13,10 @@ import msgspec
 
 from harness.api.listener import Interrupted, Listener
 from harness.api.options import Duration, Options, PathLike, SystemLike, must_be_count, nanoseconds, normalized
-from harness.api.planning import TaskMaker, system_label, task_maker
+from harness.api.planning import TaskMaker, task_maker
 from harness.backends.registry import find_backend
 from harness.errors import UserError
+from harness.plugins.registry import plugin_for
 from harness.runs.checking import index_store, render, render_campaign
 from harness.runs.execute import execute
 from harness.runs.result import RunResult
@@ -29,8 +30,6 @@ from harness.search.reruns import explain_first_failure, find_causes
 from harness.search.runner import HANG_S, runner_for
 from harness.search.tally import CampaignResult
 from harness.search.tasks import Task
-from harness.systems.hooks import near_misses
-from harness.systems.resolve import system_of
 from nemesis.plan import Plan, scaled
 
 RUNS, IN_MEMORY_RUNS = 100, 1000
@@ -219,9 +218,10 @@ def _campaign(
     must_be_count("runs", runs)
     must_be_count("jobs", jobs)
     runner, first = runner_for(backend), make(seed).make_plan()
-    name = "" if first.system is None else Path(first.system.name).name
+    system = plugin_for(first).system(first)
+    name = Path(system.name).name
     if memory.search.name not in ("", name):
-        raise UserError(f"--continue: that campaign searched {memory.search.name}, not {name or 'the built-in Paxos'}")
+        raise UserError(f"--continue: that campaign searched {memory.search.name}, not {name}")
     memory.search.name = name
     note_limits(first, backend, listener)
     if jobs is None:
@@ -238,7 +238,7 @@ def _campaign(
             make_executor=None if cluster is None else lambda: DaskExecutor(cluster),
             progress=listener.campaign_progress,
             runner=runner,
-            system=system_label(first),
+            system=" ".join((system.name, *system.arguments)),
             repeat_all=repeat_all,
             fail_fast=fail_fast,
             memory=memory,
@@ -265,7 +265,7 @@ def usable_cores() -> int:
 def note_limits(plan: Plan, backend: str, listener: Listener) -> None:
     """Before anything runs: misspelt hooks, faults that cannot be injected here, and a settle time that is raised."""
     entry = find_backend(plan, backend)
-    for remark in () if plan.built_in else near_misses(system_of(plan)):
+    for remark in plugin_for(plan).warnings(plan):
         listener.note(remark)
     planned = {*(fault.kind for fault in plan.faults), *((plan.storm.kinds or ["power"]) if plan.storm else ())}
     kinds_by_reason: dict[str, list[str]] = {}

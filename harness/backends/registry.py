@@ -3,55 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from pkgutil import resolve_name
 from typing import Any
 
-import msgspec
-
-from harness.backends.contract import Backend
+from harness.backends.entry import BackendEntry
 from harness.errors import UserError
+from harness.plugins.registry import PLUGINS
 from nemesis.plan import Plan
 from nemesis.suggest import did_you_mean
 
 BOXED = "boxed"
-_PAXOS = ("collapsed", "classic")
-
-
-ONLY_FOR_PROGRAMS = {"io_error": "the built-in Paxos's simulated disk has no such fault; use sync_error or disk_full"}
-
-
-class BackendEntry(msgspec.Struct, frozen=True):
-    name: str
-    about: str
-    code: str
-    """``module:Class`` of a ``contract.Backend``."""
-    deployments: tuple[str, ...]
-    """The values of ``plan.cluster.deployment`` that it runs."""
-    deterministic: bool = False
-    """The same plan gives the same run, and ``digest`` in env.json proves it."""
-    own_loop: bool = False
-    """``code`` is a function ``(plan, directory) -> Results`` that runs the plan in its own event loop and records it."""
-    wraps: str = ""
-    """``code`` is a function that runs this other backend in virtual time, as ``runs.nested.run_nested`` does."""
-    old_name: str = ""
-    first_difference: str = ""
-    """``module:function`` that takes two run directories and says where the runs diverge."""
-
-    @property
-    def world(self) -> str:
-        """The value of ``world`` in env.json and results.json."""
-        return self.old_name or self.name
-
-    def load(self) -> type[Backend]:
-        if self.wraps:
-            return BACKENDS[self.wraps].load()
-        assert not self.own_loop, f"{self.name} has no Backend class"
-        backend: type[Backend] = resolve_name(self.code)
-        return backend
-
-    def unsupported_kinds(self) -> Mapping[str, str]:
-        """Fault kind -> why this backend cannot inject it on this machine."""
-        return ONLY_FOR_PROGRAMS if self.own_loop else self.load().unsupported_kinds()
+MAELSTROM = "harness.backends.maelstrom.backend:MaelstromBackend"
 
 
 BACKENDS = {
@@ -75,43 +36,20 @@ BACKENDS = {
         BackendEntry(
             "maelstrom",
             "a program that speaks the Maelstrom protocol, in real time",
-            "harness.backends.maelstrom.backend:MaelstromBackend",
+            MAELSTROM,
             ("maelstrom",),
             old_name=BOXED,
         ),
         BackendEntry(
             "virtual-maelstrom",
             "a program that speaks the Maelstrom protocol, in virtual time",
-            "harness.runs.nested:run_nested",
+            MAELSTROM,
             ("maelstrom",),
             deterministic=True,
-            wraps="maelstrom",
+            wraps="harness.runs.nested:run_nested",
             old_name="virtual",
         ),
-        BackendEntry(
-            "processes",
-            "the built-in Paxos as processes, in real time",
-            "harness.paxos.backends.real.cluster:RealWorld",
-            _PAXOS,
-            old_name="free",
-        ),
-        BackendEntry(
-            "simulator",
-            "the built-in Paxos in one process, in virtual time",
-            "harness.paxos.simulated_run:write_simulated_run",
-            _PAXOS,
-            deterministic=True,
-            own_loop=True,
-            old_name="simulated",
-        ),
-        BackendEntry(
-            "lockstep",
-            "the built-in Paxos as processes driven by the simulator",
-            "harness.paxos.simulated_run:write_lockstep_run",
-            _PAXOS,
-            deterministic=True,
-            own_loop=True,
-        ),
+        *(entry for plugin in PLUGINS for entry in plugin.backends()),
     )
 }
 

@@ -11,17 +11,16 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
-from pkgutil import resolve_name
 from typing import Any, Literal, get_args
 
 import msgspec
 
 from harness.checkers.model import EFFECTS, KNOWN, LOCAL_READ, KeyValueModel, Outcome, shown
 from harness.checkers.roster import Roster, roster_of
+from harness.plugins.registry import plugin_for
 from harness.record.log_lines import Logs
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.rows import AgentEvent, Ballot, Command, FaultEvent, Operation, RecordedRun, client_name
-from harness.systems.resolve import profile_of
 from nemesis.plan import Plan
 
 Part = Literal["end", "history", "decided", "trace", "faults"]
@@ -347,8 +346,7 @@ class Case:
     @cached_property
     def misled(self) -> frozenset[int]:
         """Indexes of the calls whose wrong results are fully explained by an entry that a fault corrupted."""
-        excused = profile_of(self.plan).excused
-        return frozenset(resolve_name(excused)(self) if excused else ())
+        return plugin_for(self.plan).excused_calls(self)
 
     @cached_property
     def replay(self) -> Replay:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import traceback
 from collections.abc import Callable, Iterable
-from pkgutil import resolve_name
 from types import ModuleType
 from typing import TypeVar
 
@@ -30,9 +29,9 @@ from harness.checkers.case import Case
 from harness.checkers.recorded import (
     availability,
 )
+from harness.plugins.registry import plugin_for
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import RecordedRun
-from harness.systems.resolve import profile_of
 from nemesis.plan import Plan
 
 Check = Callable[[Case], CheckResult]
@@ -62,7 +61,7 @@ def judge(run: RecordedRun, plan: Plan) -> tuple[CheckResult, ...]:
 
 
 def check_case(case: Case) -> tuple[CheckResult, ...]:
-    return tuple(resolve_name(profile_of(case.plan).checks)(case))
+    return tuple(plugin_for(case.plan).check(case))
 
 
 def check_black_box(case: Case) -> tuple[CheckResult, ...]:

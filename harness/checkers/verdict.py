@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from pkgutil import resolve_name
 from typing import Any
 
 import msgspec
@@ -20,6 +19,7 @@ from harness.checkers.recorded import evidence
 from harness.checkers.recorded.availability import NAME as AVAILABILITY
 from harness.checkers.recorded.availability import availability_of
 from harness.checkers.registry import check_case, guarded
+from harness.plugins.registry import plugin_for
 from harness.record.availability import Availability
 from harness.record.results import (
     EXIT_CODES,
@@ -33,7 +33,6 @@ from harness.record.results import (
     worst,
 )
 from harness.record.rows import RecordedRun
-from harness.systems.resolve import profile_of, system_name
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
 
@@ -100,7 +99,7 @@ def assemble(
         interrupted=interrupted,
         seed=plan.seed,
         world=world,
-        deployment=system_name(plan),
+        deployment=plugin_for(plan).title(plan),
         mutant=None if plan.mutant is None else plan.mutant.id,
         started_ns=started,
         duration_ns=case.ended_ns - started,
@@ -184,8 +183,7 @@ def counts(case: Case) -> dict[str, Any]:
         "errors": dict(Counter(call.error for call in calls if call.error).most_common(10)),
         "clients": len({call.process for call in calls}),
     }
-    more = profile_of(case.plan).counts
-    return {**seen_by_clients, **(resolve_name(more)(case) if more else {}), "torn_files": len(case.run.torn)}
+    return {**seen_by_clients, **plugin_for(case.plan).counts(case), "torn_files": len(case.run.torn)}
 
 
 def metrics(

@@ -59,9 +59,10 @@ class Terminal(Listener):
             click.echo(text, err=True)
 
     def run_started(self, plan: Plan) -> None:
-        from harness.systems.resolve import system_words
+        from harness.plugins.registry import plugin_for
 
-        what = system_words(plan)
+        plugin = plugin_for(plan)
+        what = " ".join((plugin.title(plan), *plugin.system(plan).arguments))
         faults = "faults are generated during the run" if plan.storm else counted(len(plan.faults), "fault")
         bug = f", planted bug {plan.mutant.id}" if plan.mutant else ""
         self.step(f"torture: {what}, {faults}, {plan.duration_ns / 1e9:g} s, seed {plan.seed}{bug}")

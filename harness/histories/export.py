@@ -14,7 +14,7 @@ from harness.checkers.case import Case
 from harness.checkers.model import LOCAL_READ
 from harness.errors import UserError
 from harness.histories.native import NativeEvent
-from harness.histories.own_exports import BUILT_IN
+from harness.plugins.registry import plugin_for
 from harness.record.rows import Operation, RecordedRun
 from nemesis.plan import load_plan
 
@@ -104,8 +104,8 @@ def export_run(directory: Path, target: Path) -> None:
         for op in case.operations
         if op.f != LOCAL_READ
     ]
-    workload, about = note(case, "workload"), dict[str, Any](model=BUILT_IN)
-    if not case.plan.built_in:
+    workload, about = note(case, "workload"), dict[str, Any](model=plugin_for(case.plan).history_model)
+    if about["model"] is None:
         about = {"model": workload.get("model"), "level": workload.get("level"), "final_reads_ns": final_reads_ns(case)}
     writers = {".edn": write_edn, ".jsonl": write_native}
     writer = writers.get(target.suffix)

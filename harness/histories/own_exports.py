@@ -22,7 +22,7 @@ from harness.histories.native import NativeEvent
 from harness.histories.source import Part
 from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, Operation
 
-BUILT_IN = "multi-paxos"
+PAXOS_MODEL = "multi-paxos"
 """In place of a model: the history is of the built-in Paxos, whose operations belong to several models."""
 _START = re.compile(rb'\{"type":"invoke","process":\d{13}|\{:type :invoke, :f :\S+, :value \[".*, :process \d{13}')
 
@@ -55,10 +55,10 @@ def read_export(part: Part) -> Export | None:
     first = events[0]
     swaps = (call for call in calls.values() if call.f == "cas" and call.type == "ok")
     functions = {call.f for call in calls.values()}
-    built_in = functions <= {*KNOWN, "multi"} and (
+    looks_like_paxos = functions <= {*KNOWN, "multi"} and (
         not functions <= {"read", "write", "cas"} or any(call.result == call.value for call in swaps)
     )
-    if first.model == BUILT_IN or (first.model is None and built_in):
+    if first.model == PAXOS_MODEL or (first.model is None and looks_like_paxos):
         return Export(list(histories_of(calls.values())), None, None)
     history = history_of(rows)
     history.final_from = first.final_reads_ns

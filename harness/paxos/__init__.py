@@ -1,1 +1,1 @@
-"""Everything that knows the built-in Paxos. Generic code reaches it only by name, through the registries."""
+"""Everything that knows the built-in Paxos. Generic code reaches it only through ``plugin.py``."""

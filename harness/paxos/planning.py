@@ -10,6 +10,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from harness.api.planning import SET_BY_PLAN, TaskMaker, refuse
 from harness.errors import UserError
 from harness.search.tasks import Task
 from harness.search.time_limit import loading
@@ -27,7 +28,12 @@ LOAD = ("rate", "clients", "keys", "value_bytes")
 Given = dict[str, Any]
 
 
-def simulated_tasks(given: Given) -> Callable[[int | None], Task]:
+def tasks(given: Given, simulated: bool) -> TaskMaker:
+    refuse(given, ("settings",), "this option needs --system")
+    return simulated_tasks(given) if simulated else real_time_tasks(given)
+
+
+def simulated_tasks(given: Given) -> TaskMaker:
     """Short plans. The workers generate them, and choose at random whatever is not given."""
     if "kinds" in given:
         raise UserError("--faults needs --system; for the built-in Paxos, choose the faults with --strategy")
@@ -44,7 +50,7 @@ def simulated_tasks(given: Given) -> Callable[[int | None], Task]:
     return lambda seed: Task(given.get("strategy", "portfolio"), seed or 0, frame)
 
 
-def real_time_tasks(given: Given) -> Callable[[int | None], Task]:
+def real_time_tasks(given: Given) -> TaskMaker:
     strategy, nodes = given.get("strategy", "torture"), given.get("nodes", 3)
     deployment, load = _deployment(given) or "collapsed", _load(given)
     base = replace(_base(given), workload=load or Workload(), cluster=Cluster(deployment, nodes, acceptors=nodes))
@@ -156,10 +162,13 @@ def plant_of(mutant: str | None) -> Plant | None:
         return Plant(mutant, hash_of(find(mutant)), files_of(mutant))
 
 
-def with_planted_bug(plan: Plan, mutant: str | None, note: Callable[[str], None]) -> Plan:
-    """The plan with ``mutant`` planted. Without one, notes if the file of the plan's own bug has changed."""
-    if mutant is not None:
-        return replace(plan, mutant=plant_of(mutant))
+def with_options(plan: Plan, given: Given, note: Callable[[str], None]) -> Plan:
+    """Plant the bug that the options name in a user's plan. Without one, warn if the file of the plan's own bug has changed."""
+    refuse(given, ("settings",), "this option needs --system")
+    allowed = ("plan", "faults", "mutant", *(("duration_ns", "seed") if given.get("plan") is None else ()))
+    refuse(given, [name for name in given if name not in allowed], SET_BY_PLAN)
+    if given.get("mutant") is not None:
+        return replace(plan, mutant=plant_of(given["mutant"]))
     for path, text in () if plan.mutant is None else plan.mutant.texts.items():
         with contextlib.suppress(OSError, UnicodeDecodeError):
             if plan.mutant is not None and Path(path).read_text() != text:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -14,7 +15,7 @@ from harness.record.results import Verdict
 from harness.record.store import environment, write_environment, write_plan
 from harness.search.recorded_runner import RecordedRunner
 from harness.search.replay import Try, runner
-from harness.search.runner import HANG_S, Attempt, Tactics, first_of_each_rule
+from harness.search.runner import HANG_S, Attempt, Runner, Tactics, first_of_each_rule
 from harness.search.tasks import Task, run_alone
 from harness.search.time_limit import Hang, time_limit
 from nemesis.plan import MILLISECOND, Plan
@@ -98,6 +99,13 @@ class ProcessRunner(RecordedRunner):
 
     def same_failure(self, rule: str, other: str) -> bool:
         return rule == other
+
+
+RUNNERS: dict[str, Callable[[str], Runner]] = {
+    "simulator": SimulatorRunner,
+    "lockstep": LockstepRunner,
+    "processes": ProcessRunner,
+}
 
 
 def _attempt_of(run: SimulatedRun) -> Attempt:

@@ -19,6 +19,7 @@ from typing import Any
 import msgspec
 
 from harness.errors import HarnessFault, UserError
+from harness.plugins.registry import plugin_for
 from harness.record.figures import Figures, pooled
 from harness.record.store import new_run_directory, write_plan
 from harness.regression.decision import Broken, Comparison, GateResult, compare_virtual
@@ -165,7 +166,7 @@ def measure_all(
             for place, plan in enumerate(plans):
                 finish(place, run_plan(plan, tuple(salts)))
         else:
-            limit = WORKER_BYTES if all(plan.built_in for plan in plans) else None
+            limit = WORKER_BYTES if all(plugin_for(plan).has_simulator for plan in plans) else None
             with Pool[int](partial(local_executor, jobs, limit)) as pool:
                 run = partial(run_plan, salts=tuple(salts))
                 for place, result in pool.run(((place, run, plan) for place, plan in enumerate(plans)), jobs):

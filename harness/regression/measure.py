@@ -12,18 +12,17 @@ from bisect import bisect_right
 from collections.abc import Sequence
 from itertools import pairwise
 from pathlib import Path
-from pkgutil import resolve_name
 
 import msgspec
 from msgspec.structs import replace
 
 from harness.errors import HarnessFault
+from harness.plugins.registry import plugin_for
 from harness.record.figures import Figures
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent, Operation, RecordedRun
 from harness.runs.execute import execute
 from harness.search.backend_choice import deterministic_backend
-from harness.systems.resolve import profile_of
 from nemesis.plan import Plan
 
 HANG_S = 60.0
@@ -39,9 +38,10 @@ class Measured(msgspec.Struct, frozen=True):
 
 def measure(plan: Plan) -> Measured:
     """Run and check ``plan``. Raises HarnessFault if the run ends in ERROR."""
-    if own := profile_of(plan).measure:
-        measured: Measured = resolve_name(own)(plan)
-        return measured
+    return plugin_for(plan).measure(plan)
+
+
+def measure_recorded(plan: Plan) -> Measured:
     with tempfile.TemporaryDirectory(prefix="torture-gate-") as store:
         done = execute(plan, Path(store), backend=deterministic_backend(plan), report=False)
         record, results = RecordedRun(done.directory), done.results

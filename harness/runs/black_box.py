@@ -15,6 +15,7 @@ from harness.backends.contract import BackendError, BlackBoxBackend, HasDisks
 from harness.backends.output import FIRST_BYTES
 from harness.backends.set_up import SetUp
 from harness.consistency_levels import WEAK, level_of
+from harness.errors import UserError
 from harness.record.rows import NOT_TESTED
 from harness.runs.run import Run
 from harness.runs.scheduling import must_know_targets, unavailable_kinds
@@ -28,6 +29,7 @@ from nemesis.faults.clients import ClientHost
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import DEFAULT_MIX, SECOND, Plan, Workload
 from nemesis.port import Evidence
+from nemesis.suggest import did_you_mean
 
 CLIENTS_START_NS = 30 * SECOND
 LISTEN_NS = 10 * SECOND
@@ -71,7 +73,15 @@ class BlackBoxProcedure:
 
     @staticmethod
     def validate(plan: Plan) -> None:
-        image_digests(system_used(plan), system_of(plan))
+        system = system_of(plan)
+        image_digests(system_used(plan), system)
+        for index, fault in enumerate(plan.faults):
+            name, actions = str(fault.params.get("name", "")), system.actions
+            if fault.kind == "action" and name not in actions:
+                known = f"it has {', '.join(actions)}" if actions else "it declares none"
+                raise UserError(
+                    f"faults[{index}]: the system has no action {name!r}{did_you_mean(name, actions)}; {known}"
+                )
 
     def keeps(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
         if self._run.phase == "start" and kind in ("exit", "background"):

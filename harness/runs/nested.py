@@ -20,11 +20,12 @@ from harness.backends.virtual.messages import BOOT_NS, Setup
 from harness.backends.virtual.nodes import inherited_environment
 from harness.backends.virtual.support import must_be_supported
 from harness.ipc.seq_queue import SeqQueue
+from harness.plugins.registry import plugin_for
 from harness.record import assertions
 from harness.record.rows import RowWriter
 from harness.record.store import write_plan
 from harness.systems.programs import search_path
-from harness.systems.resolve import profile_of, system_used
+from harness.systems.resolve import system_used
 from nemesis.plan import SECOND, Plan, decode_plan, encode_plan, load_plan
 
 PRELOADED = (__name__, "harness.runs.black_box", "harness.backends.maelstrom.host")
@@ -50,7 +51,7 @@ def _run_once(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tupl
         (directory / name).mkdir(exist_ok=True)
     environment = inherited_environment() | {"PATH": search_path()}
     near, far = SeqQueue.pair()
-    tracer = Tracer((*PRELOADED, BACKENDS[backend].code.partition(":")[0]))
+    tracer = Tracer((*PRELOADED, BACKENDS[backend].load().__module__))
     try:
         tracer.begin(Setup(plan.seed, str(directory), str(Path.cwd()), (), {}, environment, ()))
         call = pickle.dumps((_carry_out, (encode_plan(plan), backend, str(directory), adaptive)))
@@ -74,7 +75,7 @@ def _run_once(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tupl
 def _carry_out(line: SeqQueue, plan_text: bytes, backend: str, place: str, adaptive: bool) -> None:
     plan, directory = decode_plan(plan_text), Path(place)
     faults = RowWriter(directory / "faults" / "nemesis.rows")
-    procedure = resolve_name(profile_of(plan).procedure)
+    procedure = plugin_for(plan).procedure()
     run = resolve_name(RUN_CLASS)(
         plan, BACKENDS[backend], procedure, directory, directory / "data", faults, None, adaptive
     )

@@ -23,16 +23,17 @@ from typing import Protocol
 import msgspec
 
 from harness.backends.contract import CannotRun, MeasuresCoverage
+from harness.backends.entry import BackendEntry
 from harness.backends.linux import must_be_linux
 from harness.backends.memory import memory_directory
-from harness.backends.registry import BackendEntry, find_backend
+from harness.backends.registry import find_backend
 from harness.errors import HarnessFault, UserError
+from harness.plugins.registry import plugin_for
 from harness.record.rows import FaultEvent, RowWriter
 from harness.record.store import environment, link_latest, new_run_directory, write_environment, write_plan
 from harness.runs.progress import Progress, ServedDuringFaults, Status
 from harness.runs.scheduling import must_be_possible, scheduler_for
 from harness.runs.watchdog import Aborted, Watchdog
-from harness.systems.resolve import profile_of
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan, scaled, validate
 from nemesis.port import Evidence
@@ -108,7 +109,7 @@ def record_run(
     """
     validate(plan)
     entry = find_backend(plan, backend)
-    procedure: type[Procedure] = resolve_name(profile_of(plan).procedure)
+    procedure = plugin_for(plan).procedure()
     procedure.validate(plan)
     must_be_possible(plan, entry.unsupported_kinds())
     if not entry.own_loop:
@@ -128,12 +129,13 @@ def record_run(
             f"cannot record in {directory}: {error.strerror}; choose another directory with --store"
         ) from error
     if entry.wraps:
-        errors, more = resolve_name(entry.code)(plan, entry.wraps, directory, adaptive)
+        errors, more = resolve_name(entry.wraps)(plan, entry.name, directory, adaptive)
         write_environment(directory, facts | more)
         return RunOutcome(directory, False, errors)
-    if faults is None:
-        resolve_name(entry.code)(plan, directory)
+    if entry.own_loop:
+        entry.own_loop(plan, directory)
         return RunOutcome(directory, False, ())
+    assert faults is not None
     try:
         with _data_directory(plan, directory) as data:
             if prepare is not None:

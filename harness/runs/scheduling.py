@@ -57,19 +57,12 @@ def scheduler_for(
 
 
 def must_be_possible(plan: Plan, unsupported: Mapping[str, str]) -> None:
-    """Raises UserError if the plan names an unknown action, or asks the storm for kinds of which none can be injected."""
+    """Raise UserError if the backend cannot see one of the plan's triggers, or can inject none of the storm's kinds."""
     for index, fault in enumerate(plan.faults):
         for kind in (event_of(fault.trigger), event_of(fault.until)):
             if kind.startswith(CODE) and "stall" in unsupported:
                 raise UserError(
                     f"faults[{index}]: only virtual time can wait for {kind}; use torture simulate --system"
-                )
-        if fault.kind == "action" and not plan.built_in:
-            name, actions = str(fault.params.get("name", "")), system_of(plan).actions
-            if name not in actions:
-                known = f"it has {', '.join(actions)}" if actions else "it declares none"
-                raise UserError(
-                    f"faults[{index}]: the system has no action {name!r}{did_you_mean(name, actions)}; {known}"
                 )
     if plan.storm is None:
         return

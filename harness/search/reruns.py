@@ -36,7 +36,7 @@ def find_causes(runner: Runner, directory: Path, announce: Callable[[str], None]
         return None
     plan, results = load_plan(directory / "plan.json"), read_results(directory)
     failure = runner.read(results, directory)
-    if not failure.rule or results.interrupted or plan.built_in or any(fault.scenario for fault in plan.faults):
+    if not failure.rule or results.interrupted or any(fault.scenario for fault in plan.faults):
         return None
     candidates = {
         fault.index: replace(plan, faults=plan.faults[: fault.index] + plan.faults[fault.index + 1 :])

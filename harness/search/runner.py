@@ -1,28 +1,23 @@
 """Runners: how campaigns, replay and shrinking run a plan on one backend.
 
 Any registered backend is served by ``RecordedRunner``, which records a run and checks the record. A backend that can do
-better, such as a simulator that checks in memory, names its own runner in ``OWN_RUNNERS``.
+better, such as a simulator that checks in memory, gets its own runner from its plug-in.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
-from pkgutil import resolve_name
 from typing import Protocol
 
 import msgspec
 
+from harness.backends.registry import BACKENDS
+from harness.plugins.registry import plugin_deployed_as
 from harness.record.results import Results, Verdict, Violation
 from nemesis.draws import Draw
 from nemesis.plan import Plan
 
-OWN_RUNNERS = {
-    "simulator": "harness.paxos.runners:SimulatorRunner",
-    "lockstep": "harness.paxos.runners:LockstepRunner",
-    "processes": "harness.paxos.runners:ProcessRunner",
-}
-DEFAULT_RUNNER = "harness.search.recorded_runner:RecordedRunner"
 HANG_S = 60.0
 """An in-memory run that takes longer than this in real time is considered hung."""
 Wanted = Callable[[Results, Path], Sequence[Violation]]
@@ -155,8 +150,7 @@ class Tactics(Protocol):
 
 
 def runner_for(backend: str) -> Runner:
-    runner: Runner = resolve_name(OWN_RUNNERS.get(backend, DEFAULT_RUNNER))(backend)
-    return runner
+    return plugin_deployed_as(BACKENDS[backend].deployments[0]).runner(backend)
 
 
 def first_of_each_rule(violations: Iterable[Violation]) -> tuple[Violation, ...]:

@@ -23,6 +23,7 @@ from collections.abc import Callable
 
 import msgspec
 
+from harness.plugins.registry import plugin_for
 from nemesis.aliases import LEADER
 from nemesis.draws import Draw, between, choice, sample, stream
 from nemesis.faults import Fault, Parameter
@@ -119,7 +120,7 @@ def blackout(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
 
 def outcast(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
     alone_ns, dead_ns = _ms(draw, 800, 2000), _ms(draw, 1500, 3000)
-    same, since_ns = ("leader", None) if plan.built_in else (f"agent:{LEADER}", at_ns)
+    same, since_ns = (f"agent:{LEADER}", at_ns) if plugin_for(plan).chained_faults else ("leader", None)
     alone = {"shape": "isolate"}
     return [
         Fault("partition", same, at_ns, duration_ns=alone_ns + 100 * MILLISECOND, params={**alone}, from_ns=since_ns),

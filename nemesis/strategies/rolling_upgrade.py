@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from harness.plugins.registry import plugin_for
 from nemesis.plan import Plan, Storm
 from nemesis.strategies import storm
 from nemesis.strategies.frame import Frame
@@ -11,4 +12,4 @@ from nemesis.strategies.frame import Frame
 
 def generate(seed: int, frame: Frame) -> Plan:
     plan = replace(storm.generate(seed, frame), strategy="rolling_upgrade")
-    return plan if plan.built_in else replace(plan, storm=Storm(rolling_upgrade=True))
+    return replace(plan, storm=Storm(rolling_upgrade=True)) if plugin_for(plan).chained_faults else plan

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from harness.plugins.registry import plugin_for
 from nemesis.draws import choice, stream
 from nemesis.plan import Plan, Storm, Workload
 from nemesis.strategies import outside
@@ -23,7 +24,7 @@ def varied_load(seed: int, virtual: bool, surges: bool = False) -> Workload:
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    if frame.base.built_in:  # the built-in Paxos has a known pace, and its simulator needs all faults in advance
+    if not plugin_for(frame.base).chained_faults:
         return replace(outside.generate(seed, frame), strategy="storm")
     plan = outside.without_faults(seed, "storm", frame)
     return replace(plan, storm=Storm(), workload=replace(plan.workload, pinned=plan.workload.clients > 1))

@@ -6,6 +6,7 @@ import ast
 import functools
 import graphlib
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -40,10 +41,13 @@ LAYERS = (
     {"harness.errors", "harness.consistency_levels"},
     {"nemesis", "paxos_impl"},
     {"harness.ipc"},
+    {"harness.plugins"},
 )
 """From the top down. Packages in one layer do not import each other."""
 LAYER_OF = {package: layer for layer, packages in enumerate(LAYERS) for package in packages}
 PAXOS = ("harness.paxos", "paxos_impl")
+PAXOS_PLUGIN = {"harness.paxos", "harness.paxos.plugin", "harness.paxos.strategy_table"}
+"""All that a process loads of the built-in Paxos until it runs it."""
 KERNEL_TYPES = {
     f"harness.backends.virtual.{module}": {f"harness.backends.virtual.{name}" for name in names.split()}
     for module, names in (
@@ -66,16 +70,20 @@ def package_of(module: str) -> str:
     return ".".join(names[: 2 if names[0] == "harness" else 1])
 
 
+def sources() -> dict[str, Path]:
+    return {
+        ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__"): path
+        for package in ("harness", "reports", "nemesis", "paxos_impl")
+        for path in (ROOT / package).rglob("*.py")
+    }
+
+
 @functools.cache
 def imports() -> dict[str, set[str]]:
     """Module -> the project's modules that it imports, also inside functions and for types only. The public API in
     ``harness/__init__.py`` is left out: it imports everything, on first use. So is the import hook in
     ``harness/_compat/__init__.py``, which each top-level package installs."""
-    paths = {
-        ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__"): path
-        for package in ("harness", "reports", "nemesis", "paxos_impl")
-        for path in (ROOT / package).rglob("*.py")
-    }
+    paths = sources()
     found: dict[str, set[str]] = {}
     for module, path in paths.items():
         named = set()
@@ -91,7 +99,9 @@ def imports() -> dict[str, set[str]]:
 
 
 def edges() -> list[tuple[str, str]]:
-    return [(module, imported) for module, all_imported in imports().items() for imported in all_imported]
+    """Omits what the plug-ins import: they connect the layers, and import them only when they are called."""
+    generic = {module: named for module, named in imports().items() if package_of(module) != "harness.plugins"}
+    return [(module, imported) for module, named in generic.items() for imported in named]
 
 
 def test_every_package_has_its_layer() -> None:
@@ -108,14 +118,44 @@ def test_nothing_is_imported_from_a_layer_above() -> None:
 
 
 def test_no_files_import_each_other_in_a_cycle() -> None:
-    graphlib.TopologicalSorter(
-        {module: named - KERNEL_TYPES.get(module, set()) for module, named in imports().items()}
-    ).prepare()
+    order = graphlib.TopologicalSorter()
+    for module, imported in edges():
+        if imported not in KERNEL_TYPES.get(module, ()):
+            order.add(module, imported)
+    order.prepare()
 
 
 def test_generic_code_does_not_import_the_built_in_paxos() -> None:
     allowed = (*PAXOS, "harness.commands", "harness.devtools", "harness.devtools.documents", "harness._compat")
     assert [edge for edge in edges() if package_of(edge[1]) in PAXOS and package_of(edge[0]) not in allowed] == []
+
+
+def test_only_the_registry_imports_the_paxos_plugin() -> None:
+    plugins = {module: named for module, named in imports().items() if package_of(module) == "harness.plugins"}
+    found = [(module, one) for module, named in plugins.items() for one in named if package_of(one) in PAXOS]
+    assert found == [("harness.plugins.registry", "harness.paxos.plugin")]
+
+
+def test_loading_the_plugins_loads_nothing_else() -> None:
+    code = "import sys, harness.plugins.registry; print(*sys.modules)"
+    loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
+    own = {module for module in loaded if package_of(module) in LAYER_OF}
+    assert {
+        module for module in own if package_of(module) not in ("harness.plugins", "harness._compat")
+    } == PAXOS_PLUGIN
+
+
+def test_generic_code_never_asks_which_system_it_has() -> None:
+    question = re.compile(r"\.built_in\b|\.system is (not )?None|[\"']harness\.paxos|\bPaxosPlugin\b")
+    exempt = (*PAXOS, "harness.plugins", "harness.devtools", "harness._compat")
+    found = [
+        f"{module}: {line.strip()}"
+        for module, path in sources().items()
+        if not module.startswith(exempt)
+        for line in path.read_text().splitlines()
+        if question.search(line)
+    ]
+    assert found == [], "add a capability or a method to harness/plugins/contract.py"
 
 
 @pytest.mark.slow
@@ -132,4 +172,4 @@ def test_running_a_users_system_loads_nothing_of_the_built_in_paxos(tmp_path: Pa
     printed = done.stderr + "".join(path.read_text() for path in (tmp_path / "latest" / "logs").glob("*.log"))
     loaded = {line.rpartition("|")[2].strip() for line in printed.splitlines() if "import time:" in line}
     assert {"reports.page", "harness.backends.boxes.switch", "harness.clients.last_reads"} <= loaded
-    assert [module for module in loaded if package_of(module) in PAXOS] == []
+    assert [module for module in loaded if package_of(module) in PAXOS and module not in PAXOS_PLUGIN] == []

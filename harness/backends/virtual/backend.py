@@ -51,7 +51,7 @@ from nemesis.sites import Sighting
 GRID_NS = 50 * MILLISECOND
 REPLACE_S = 10.0
 """How long a system is asked again to replace a node."""
-ONLY_BUILT_IN = "only the built-in Paxos has this fault"
+NO_SUCH_FAULT = "only the built-in Paxos has this fault"
 
 
 class VirtualBackend(WithLoad):
@@ -90,12 +90,12 @@ class VirtualBackend(WithLoad):
 
     @staticmethod
     def unsupported_kinds() -> Mapping[str, str]:
-        built_in = {kind.name: ONLY_BUILT_IN for kind in KINDS.values() if kind.device in ("memory", "members")}
+        unsupported = {kind.name: NO_SUCH_FAULT for kind in KINDS.values() if kind.device in ("memory", "members")}
         if sys.platform != "linux":
-            return built_in
+            return unsupported
         from harness.backends.virtual.disk import Disk
 
-        return built_in | beyond_disks(dir(Disk))
+        return unsupported | beyond_disks(dir(Disk))
 
     # -- lifecycle ----------------------------------------------------------------------------------------------------
 
@@ -472,10 +472,10 @@ class VirtualBackend(WithLoad):
     heal_clock = unslow
 
     def damage_memory(self, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
-        raise NotSupported(ONLY_BUILT_IN)
+        raise NotSupported(NO_SUCH_FAULT)
 
     def change_members(self, fault: int, changes: list[MemberChange]) -> Evidence:
-        raise NotSupported(ONLY_BUILT_IN)
+        raise NotSupported(NO_SUCH_FAULT)
 
     def end_change(self, fault: int) -> Evidence:
         return {}

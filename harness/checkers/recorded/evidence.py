@@ -19,6 +19,7 @@ from msgspec.structs import replace
 
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
+from harness.plugins.registry import plugin_for
 from harness.record.results import CheckResult, FaultResult, Verdict
 from harness.record.rows import FaultEvent, joint_evidence
 from nemesis.describe import describe
@@ -151,7 +152,7 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
         "landed": sum(fault.landed for fault in faults),
         "ok_inside": sum(fault.operations_ok_inside for fault in faults),
     }
-    if not case.plan.built_in:
+    if not plugin_for(case.plan).traces_protocol:
         stats["by_role"] = _by_role(Recording(case))
     waits = [fault for fault in faults if fault.begin_ns is None and _foresees(case.plan.faults[fault.index])]
     faults = tuple(fault for fault in faults if fault not in waits)

@@ -1,1 +1,1 @@
-"""Strategies that know the protocol of the built-in Paxos. They are registered by name in ``nemesis.strategies``."""
+"""Strategies that know the protocol of the built-in Paxos. They are listed in ``../strategy_table.py``."""

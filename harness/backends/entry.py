@@ -1,0 +1,45 @@
+"""What the registry knows about a backend without importing it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from pkgutil import resolve_name
+
+import msgspec
+
+from harness.backends.contract import Backend
+from nemesis.plan import Plan
+
+NOT_SIMULATED = {"io_error": "the built-in Paxos's simulated disk has no such fault; use sync_error or disk_full"}
+
+
+class BackendEntry(msgspec.Struct, frozen=True):
+    name: str
+    about: str
+    code: str | Callable[[], type[Backend]]
+    """The class of the backend, as ``module:Class`` or as a function that imports it. Empty with ``own_loop``."""
+    deployments: tuple[str, ...]
+    """The values of ``plan.cluster.deployment`` that it runs."""
+    deterministic: bool = False
+    """The same plan gives the same run, and ``digest`` in env.json proves it."""
+    own_loop: Callable[[Plan, Path], object] | None = None
+    """Runs a plan in the backend's own event loop instead of in a ``Run``, and records it in the directory."""
+    wraps: str = ""
+    """``module:function`` that runs the whole backend in virtual time, as ``runs.nested.run_nested`` does."""
+    old_name: str = ""
+    first_difference: str = ""
+    """``module:function`` that takes two run directories and reports where the runs diverge."""
+
+    @property
+    def world(self) -> str:
+        """The value of ``world`` in env.json and results.json."""
+        return self.old_name or self.name
+
+    def load(self) -> type[Backend]:
+        backend: type[Backend] = resolve_name(self.code) if isinstance(self.code, str) else self.code()
+        return backend
+
+    def unsupported_kinds(self) -> Mapping[str, str]:
+        """Fault kind -> why this backend cannot inject it on this machine."""
+        return NOT_SIMULATED if self.own_loop else self.load().unsupported_kinds()
