@@ -64,6 +64,8 @@ MODULES = {
     "harness.cli_reference": "harness.devtools.documents.commands",
     "harness.cluster_setup": "harness.paxos.system",
     "harness.commands.system_plan": "harness._compat.system_plan",
+    "harness.histories.meaning": "harness.histories.interpretation",
+    "harness.histories.unfolded": "harness.histories.flatten",
     "harness.search.shrink_by_trying": "harness._compat.shrink_by_trying",
     "harness.pytest_plugin": "harness._compat.pytest_plugin",
     "harness.moved": "harness._compat.moved",
@@ -146,17 +148,65 @@ NAMES = {
     "harness.commands.simulate": _now_in("harness.api.running", "REPORTS_AT_MOST")
     | _now_in("harness.commands.campaign_output", "SITUATIONS_AT_MOST")
     | _now_in("harness.commands.progress", "PLAIN_EVERY_S"),
+    "harness.histories.answers": {
+        "loose": "nil_reads_as_unknown",
+        "other_steps": "step_mismatch",
+        "take_answer": "apply_completion",
+    },
     "harness.histories.edn": {"events": "harness.histories.jepsen_edn:client_events"}
     | _now_in("harness._compat.retired", "MOST_SHAPES"),
-    "harness.histories.events": _now_in("harness._compat.retired", "checked_type")
-    | _now_in("harness.histories.pairing", "collect of_one_client"),
-    "harness.histories.files": _now_in("harness.histories.keys", "LOOK_AT begin values_bear_keys")
+    "harness.histories.etcd_report": {"tells": "matches"},
+    "harness.histories.events": {
+        "MOST_NOTES": "MAX_NOTES",
+        "NO_CLIENTS": "NEMESIS_NAMES",
+        "of_one_client": "harness.histories.pairing:assign_processes",
+    }
+    | _now_in("harness._compat.retired", "checked_type")
+    | _now_in("harness.histories.pairing", "collect"),
+    "harness.histories.faults": {"told": "summarize"},
+    "harness.histories.fields": {"SPELLED": "ROLE_BY_NAME", "plain": "normalize_name", "told_fields": "infer_fields"},
+    "harness.histories.files": {
+        "LOOK_AT": "harness.histories.keys:SAMPLE_EVENTS",
+        "LOOK_INTO": "harness.histories.source:HEAD",
+        "begin": "harness.histories.keys:first_events",
+        "values_bear_keys": "harness.histories.keys:values_have_keys",
+    }
     | _now_in("harness.histories.reader", "FORMATS read_history sniff")
     | _now_in("harness.histories.source", "GZIP"),
-    "harness.histories.meaning": _now_in(
-        "harness.checkers.linearizability.choice", "ANY guess_model init_of make_model strange_transaction"
-    ),
-    "harness.histories.records": _now_in("harness.histories.outcomes", "MISSING NO NOTHING YES"),
+    "harness.histories.flatten": {"unfolded": "flatten_records"},
+    "harness.histories.interpretation": {
+        "loose_read": "nil_read_as_unknown",
+        "numbers_as_texts": "unify_numbers_and_strings",
+        "other_readings": "legal_interpretations",
+    }
+    | _now_in("harness.checkers.linearizability.choice", "ANY guess_model init_of make_model strange_transaction"),
+    "harness.histories.jepsen_edn": {"event_of": "to_event", "of_file": "read_blocks"},
+    "harness.histories.jepsen_log": {"tells": "matches"},
+    "harness.histories.keys": {
+        "LOOK_AT": "SAMPLE_EVENTS",
+        "begin": "first_events",
+        "values_bear_keys": "values_have_keys",
+    },
+    "harness.histories.long_registers": {"Broken": "IllegalKey", "judge_registers": "check_registers"},
+    "harness.histories.native": {"LOOK_AT": "SAMPLE_LINES"},
+    "harness.histories.order": {"Tally": "OrderTracker", "settled": "choose_order"},
+    "harness.histories.pairing": {"of_one_client": "assign_processes"},
+    "harness.histories.prefixed": {"tells": "matches"},
+    "harness.histories.reader": {
+        "Given": "ReadOptions",
+        "look": "peek",
+        "of_clients": "drop_anonymous_events",
+        "told_format": "detect_format",
+    },
+    "harness.histories.records": {"LOOK_AT": "SAMPLE_RECORDS", "fields_of": "require_fields"}
+    | _now_in("harness.histories.outcomes", "MISSING NO NOTHING YES"),
+    "harness.histories.source": {
+        "Stored": "HistorySource",
+        "chosen": "choose_files",
+        "told_encoding": "detect_encoding",
+    },
+    "harness.histories.table": {"LOOK_AT": "MAX_HEADER_LINE", "tells": "matches"},
+    "harness.histories.task": {"Task": "ReadTask"},
     "harness.paxos.backends.real.cluster": {"WorldError": "harness.backends.contract:BackendError"},
     "harness.paxos.backends.real.orders": _now_in("harness.backends.link_proxy", "SWITCHBOARD_ADDRESS"),
     "harness.paxos.backends.real.switchboard": _now_in("harness.backends.link_proxy", "ANSWER_S Line"),
@@ -218,6 +268,11 @@ NAMES = {
 
 MEMBERS = {
     "harness.checkers.roster": {"Roster.learner_majority": "harness._compat.retired:learner_majority"},
+    "harness.histories.order": {
+        "OrderTracker.lines_hold": "line_order_wins",
+        "OrderTracker.told_for_lines": "line_order_note",
+    },
+    "harness.histories.pairing": {"Block.lined": "numbered_events"},
     "harness.paxos.oracles.ballots": {"Ballots.show": "mark_seen"},
     "harness.paxos.oracles.catch_ups": {"CatchUps.on_turns": "on_new_role"},
     "harness.paxos.oracles.decisions": {"Decisions.standing": "progress"},

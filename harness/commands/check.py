@@ -164,13 +164,13 @@ def _check_stream(path: Path, as_json: bool, options: dict[str, Any]) -> int:
 
 
 def _copy(source: BinaryIO, target: BinaryIO) -> None:
-    from harness.histories.limits import MB, MOST_UNPACKED_BYTES
+    from harness.histories.limits import MAX_UNPACKED_BYTES, MB
 
     while piece := source.read(MB):
         target.write(piece)
-        if target.tell() > MOST_UNPACKED_BYTES:
+        if target.tell() > MAX_UNPACKED_BYTES:
             raise UserError(
-                f"standard input exceeds the limit of {MOST_UNPACKED_BYTES // MB} MB; save the history to a file and "
+                f"standard input exceeds the limit of {MAX_UNPACKED_BYTES // MB} MB; save the history to a file and "
                 "check that"
             )
 
@@ -181,7 +181,7 @@ def _check_file(path: Path, as_json: bool, options: dict[str, Any], name: str = 
 
     from harness.histories.fields import parse_pairs
     from harness.histories.files import check_file
-    from harness.histories.meaning import parse_init
+    from harness.histories.interpretation import parse_init
     from harness.own_files import errors_of
     from harness.record.results import EXIT_CODES
 

@@ -8,12 +8,12 @@ from typing import Any
 
 from harness.histories.events import NEMESIS, Event
 from harness.histories.pairing import Block
-from harness.histories.task import Task
+from harness.histories.task import ReadTask
 
 
-def with_invocations(blocks: Iterable[Block], task: Task) -> Iterator[Block]:
-    """The same events. If there are completions of transactions alone, each gets the earliest possible invocation: right
-    after its client's previous completion."""
+def with_invocations(blocks: Iterable[Block], task: ReadTask) -> Iterator[Block]:
+    """Pass the blocks through. If they hold only completions of transactions, give each the earliest possible invocation:
+    right after its client's previous completion."""
     blocks = iter(blocks)
     for block in blocks:
         first = next((event for event in block.events if event.process != NEMESIS and event.f), None)
@@ -23,8 +23,8 @@ def with_invocations(blocks: Iterable[Block], task: Task) -> Iterator[Block]:
         if first.type == "invoke" or first.f != "txn":
             yield block
             break
-        events = [event for one in itertools.chain([block], blocks) for event in one.lined()]
-        yield Block(_begun(events, task) if _only_completions(events) else events)
+        events = [event for one in itertools.chain([block], blocks) for event in one.numbered_events()]
+        yield Block(_insert_invocations(events, task) if _only_completions(events) else events)
     yield from blocks
 
 
@@ -32,11 +32,11 @@ def _only_completions(events: list[Event]) -> bool:
     return all(event.type != "invoke" and event.f == "txn" for event in events if event.process != NEMESIS)
 
 
-def _begun(events: list[Event], task: Task) -> list[Event]:
-    ended = [event for event in events if event.process != NEMESIS]
-    clients = [event.process for event in ended if event.process is not None]
-    if all(event.time is not None for event in ended):
-        ended.sort(key=lambda event: event.time or 0)
+def _insert_invocations(events: list[Event], task: ReadTask) -> list[Event]:
+    completions = [event for event in events if event.process != NEMESIS]
+    clients = [event.process for event in completions if event.process is not None]
+    if all(event.time is not None for event in completions):
+        completions.sort(key=lambda event: event.time or 0)
     elif 1 < len(list(itertools.groupby(clients))) == len(set(clients)) < len(clients):
         task.clients_unordered = True  # the lines are grouped by client, and need not be in the order of time
     task.only_completions, task.clock = True, "place"
@@ -44,14 +44,16 @@ def _begun(events: list[Event], task: Task) -> list[Event]:
     first: list[Event] = []
     following: dict[int, Event] = {}
     previous: dict[Any, int] = {}
-    for place, event in enumerate(ended):
+    for position, event in enumerate(completions):
         if event.process is None or task.clients_unordered:
-            event.process = f"{'of' if event.process is None else f'{event.process},'} transaction {place + 1}"
+            event.process = f"{'of' if event.process is None else f'{event.process},'} transaction {position + 1}"
         event.time = event.index = None
         invocation = Event("invoke", event.process, "txn", event.value, event.line)
         if event.process in previous:
             following[previous[event.process]] = invocation
         else:
             first.append(invocation)
-        previous[event.process] = place
-    return first + [one for place, event in enumerate(ended) for one in (event, following.get(place)) if one]
+        previous[event.process] = position
+    return first + [
+        one for position, event in enumerate(completions) for one in (event, following.get(position)) if one
+    ]

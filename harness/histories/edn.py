@@ -15,10 +15,10 @@ from pathlib import Path
 from typing import Any, BinaryIO
 
 from harness.checkers.linearizability.history import Truth, freeze
-from harness.histories.events import FormatError
+from harness.histories.events import FormatError, decode_utf8
 
 PIECE = 1 << 20
-_TOKEN = re.compile(r'#\{|#_|[{}\[\]()]|"(?:[^"\\]|\\.)*"?|;[^\n]*|\\.[^\s,{}\[\]()";]*|[^\s,{}\[\]()";\\]+', re.DOTALL)
+TOKEN = re.compile(r'#\{|#_|[{}\[\]()]|"(?:[^"\\]|\\.)*"?|;[^\n]*|\\.[^\s,{}\[\]()";]*|[^\s,{}\[\]()";\\]+', re.DOTALL)
 _CLOSERS = {"{": "}", "[": "]", "(": ")", "#{": "}"}
 _NESTED = frozenset("{[(") | {"#{", "#_"}
 _NUMBER = re.compile(r"([+-]?)(?:(0|[1-9]\d*)|0[xX]([\da-fA-F]+)|0([0-7]+)|(\d\d?)[rR](\w+))N?$")
@@ -26,7 +26,7 @@ _ESCAPE = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
 _ESCAPES = {"n": "\n", "t": "\t", "r": "\r", '"': '"', "\\": "\\", "b": "\b", "f": "\f"}
 
 
-class _Incomplete(Exception):
+class Incomplete(Exception):
     """A form continues in the next chunk. It may carry the index of its first token."""
 
     def __init__(self, at: int = 0) -> None:
@@ -34,7 +34,7 @@ class _Incomplete(Exception):
         self.at = at
 
 
-class _Bad(Exception):
+class ParseError(Exception):
     def __init__(self, token: int, what: str) -> None:
         super().__init__(what)
         self.token = token
@@ -43,20 +43,20 @@ class _Bad(Exception):
 _atoms: dict[str, Any] = {"nil": None, "true": Truth.TRUE, "false": Truth.FALSE}
 
 
-def _atom(token: str) -> Any:
+def parse_atom(token: str) -> Any:
     """The value of a non-bracket token. Short ones are cached."""
     if token in _atoms:
         return _atoms[token]
     first = token[0]
     value: Any = token
     if first == '"':
-        value = _ESCAPE.sub(_escaped, token[1:-1])
+        value = _ESCAPE.sub(_unescape, token[1:-1])
     elif first == "\\":
         value = _character(token[1:])
     elif token in _SPECIAL:
         return float(token[2:])
     elif first in "+-0123456789":
-        value = int(token) if first in "123456789" and token.isdecimal() else _other_number(token)
+        value = int(token) if first in "123456789" and token.isdecimal() else _parse_number(token)
         if type(value) is int:
             return value
     if len(_atoms) < 10_000 and len(token) < 40:
@@ -67,7 +67,7 @@ def _atom(token: str) -> Any:
 _SPECIAL = frozenset({"##Inf", "##-Inf", "##NaN"})
 
 
-def _escaped(found: re.Match[str]) -> str:
+def _unescape(found: re.Match[str]) -> str:
     text = found[1]
     return chr(int(text[1:], 16)) if len(text) == 5 else _ESCAPES.get(text, text)
 
@@ -78,7 +78,7 @@ def _character(name: str) -> str:
     return {"newline": "\n", "space": " ", "tab": "\t", "return": "\r"}.get(name, name)
 
 
-def _other_number(token: str) -> Any:
+def _parse_number(token: str) -> Any:
     """Integers (``-3``, ``12N``, ``0x1F``, ``017``, ``2r101``), ratios, floats, decimals (``1.5M``); all else is a symbol."""
     try:
         if (found := _NUMBER.match(token)) is not None:
@@ -98,7 +98,7 @@ def _other_number(token: str) -> Any:
 def parse(tokens: list[str], at: int) -> tuple[Any, int]:
     """(form, index of the next token). The form is frozen unless it is a map. Raises _Incomplete or _Bad."""
     if at >= len(tokens):
-        raise _Incomplete
+        raise Incomplete
     token = tokens[at]
     if token in _CLOSERS:
         closer = _CLOSERS[token]
@@ -106,7 +106,7 @@ def parse(tokens: list[str], at: int) -> tuple[Any, int]:
         at += 1
         while True:
             if at >= len(tokens):
-                raise _Incomplete
+                raise Incomplete
             if tokens[at] == closer:
                 break
             if tokens[at] == "#_":
@@ -116,16 +116,16 @@ def parse(tokens: list[str], at: int) -> tuple[Any, int]:
             items.append(freeze(item) if type(item) is dict and token != "{" else item)
         if token == "{":
             if len(items) % 2:
-                raise _Bad(at, "a map with an odd number of forms")
-            return dict(zip(map(_frozen, items[0::2]), items[1::2], strict=True)), at + 1
+                raise ParseError(at, "a map with an odd number of forms")
+            return dict(zip(map(freeze_map, items[0::2]), items[1::2], strict=True)), at + 1
         return (frozenset(items) if token == "#{" else tuple(items)), at + 1
     if token in ("}", "]", ")"):
-        raise _Bad(at, f"a {token!r} that closes nothing")
-    before = _before_form(tokens, at)
-    return (_atom(token), at + 1) if before == at else parse(tokens, before)
+        raise ParseError(at, f"a {token!r} that closes nothing")
+    before = _skip_prefixes(tokens, at)
+    return (parse_atom(token), at + 1) if before == at else parse(tokens, before)
 
 
-def _before_form(tokens: list[str], at: int) -> int:
+def _skip_prefixes(tokens: list[str], at: int) -> int:
     """Skip the prefixes of a form: a discarded form, metadata (``^:m``, ``^{…}``), or a tag (including ``#`` of ``#"…"``)."""
     token = tokens[at]
     if token in ("#_", "^"):
@@ -137,24 +137,24 @@ def _before_form(tokens: list[str], at: int) -> int:
 
 def read_value(text: str) -> Any:
     """The single form in a text, or else the text itself."""
-    tokens = _TOKEN.findall(text)
+    tokens = TOKEN.findall(text)
     try:
         value, end = parse(tokens, 0)
-    except (_Bad, _Incomplete):
+    except (ParseError, Incomplete):
         return text
     return value if end == len(tokens) else text
 
 
-def _frozen(value: Any) -> Any:
+def freeze_map(value: Any) -> Any:
     return freeze(value) if type(value) is dict else value
 
 
-def _flat_map(tokens: list[str], at: int, wanted: Container[str]) -> tuple[dict[Any, Any], int]:
+def _parse_flat_map(tokens: list[str], at: int, wanted: Container[str]) -> tuple[dict[Any, Any], int]:
     """Parse a map's ``wanted`` fields. This is fast if it nests only vectors of atoms."""
     try:
         end = tokens.index("}", at)
     except ValueError:
-        raise _Incomplete from None
+        raise Incomplete from None
     found: dict[Any, Any] = {}
     here = at + 1
     while here < end:
@@ -170,7 +170,7 @@ def _flat_map(tokens: list[str], at: int, wanted: Container[str]) -> tuple[dict[
                 continue
             return parse(tokens, at)
         if key in wanted:
-            found[key] = _atoms[token] if token in _atoms else _atom(token)
+            found[key] = _atoms[token] if token in _atoms else parse_atom(token)
         here += 1
     if here != end:
         return parse(tokens, at)
@@ -190,8 +190,8 @@ def forms(
 
     ``carry``: text that was already read, and its line. A form torn at the end of the file is skipped, with a note.
     """
-    left: list[str] = []
-    left_line = 0
+    pending: list[str] = []
+    pending_line = 0
     if line == 1:
         carry += file.read(len(BOM_UTF8)).removeprefix(BOM_UTF8)
     while True:
@@ -205,53 +205,50 @@ def forms(
             piece, carry = piece[:cut], piece[cut:]
         else:
             carry = b""
-        try:
-            text = piece.decode()
-        except UnicodeDecodeError as error:
-            raise FormatError(path, line + piece.count(b"\n", 0, error.start), "expected UTF-8 text") from None
+        text = decode_utf8(piece, path, line)
         start = 0
-        while start < len(text) and not left:
+        while start < len(text) and not pending:
             end = text.find("\n", start) + 1
-            whole = _whole_line(text[start:end], wanted) if end else None
-            if whole is None:
+            maps = maps_on_line(text[start:end], wanted) if end else None
+            if maps is None:
                 break
-            for found in whole:
+            for found in maps:
                 yield found, line
             line += 1
             start = end
         text = text[start:]
-        matches = [match for match in _TOKEN.finditer(text) if match[0][0] != ";"]
-        tokens = left + [match[0] for match in matches]
-        if matches and data and _open_string(tokens[-1]):
+        matches = [match for match in TOKEN.finditer(text) if match[0][0] != ";"]
+        tokens = pending + [match[0] for match in matches]
+        if matches and data and _is_unclosed_string(tokens[-1]):
             carry = tokens.pop().encode() + carry
             text = text[: matches[-1].start()]
-        lines = _Lines(text, line)
-        before = len(left)
+        lines = _LineCounter(text, line)
+        carried = len(pending)
         try:
             for at, found in _maps(tokens, wanted):
-                yield found, lines.of(matches[at - before].start()) if at >= before else left_line
-            left = []
-        except _Incomplete as open_form:
-            if not left or open_form.at >= before:
-                left_line = lines.of(matches[open_form.at - before].start())
-            left = tokens[open_form.at :]
-        except _Bad as bad:
-            where = lines.of(matches[bad.token - before].start()) if bad.token >= before else left_line
+                yield found, lines.line_at(matches[at - carried].start()) if at >= carried else pending_line
+            pending = []
+        except Incomplete as open_form:
+            if not pending or open_form.at >= carried:
+                pending_line = lines.line_at(matches[open_form.at - carried].start())
+            pending = tokens[open_form.at :]
+        except ParseError as bad:
+            where = lines.line_at(matches[bad.token - carried].start()) if bad.token >= carried else pending_line
             raise FormatError(path, where, str(bad)) from None
         line += text.count("\n")
         if not data:
-            if left:
-                notes.append(f"line {left_line}: the last operation is incomplete and was skipped")
+            if pending:
+                notes.append(f"line {pending_line}: the last operation is incomplete and was skipped")
             return
 
 
-class _Lines:
+class _LineCounter:
     """Line numbers of ascending positions in a text."""
 
     def __init__(self, text: str, first: int) -> None:
         self.text, self.line, self.position = text, first, 0
 
-    def of(self, position: int) -> int:
+    def line_at(self, position: int) -> int:
         self.line += self.text.count("\n", self.position, max(position, self.position))
         self.position = max(position, self.position)
         return self.line
@@ -264,31 +261,31 @@ def _maps(tokens: list[str], wanted: Container[str]) -> Iterator[tuple[int, dict
         start, token = at, tokens[at]
         try:
             if token == "{":
-                found, at = _flat_map(tokens, at, wanted)
+                found, at = _parse_flat_map(tokens, at, wanted)
                 yield start, found
             elif token in "[]()":
                 at += 1
-            elif (after := _before_form(tokens, at)) > at:
+            elif (after := _skip_prefixes(tokens, at)) > at:
                 at = after
             else:
                 example = "{:type :invoke, :process 0, :f :read, :value nil}"
-                raise _Bad(at, f"expected a map such as {example}, found {token}")
-        except _Incomplete:
-            raise _Incomplete(start) from None
+                raise ParseError(at, f"expected a map such as {example}, found {token}")
+        except Incomplete:
+            raise Incomplete(start) from None
 
 
-def _whole_line(text: str, wanted: Container[str]) -> list[dict[Any, Any]] | None:
+def maps_on_line(text: str, wanted: Container[str]) -> list[dict[Any, Any]] | None:
     """The maps on a line that has only complete maps, possibly in brackets; otherwise None."""
-    tokens = [token for token in _TOKEN.findall(text) if token[0] != ";"]
-    if "#_" in tokens or any(_open_string(token) for token in tokens):
+    tokens = [token for token in TOKEN.findall(text) if token[0] != ";"]
+    if "#_" in tokens or any(_is_unclosed_string(token) for token in tokens):
         return None
     try:
         return [found for _, found in _maps(tokens, wanted)]
-    except (_Incomplete, _Bad):
+    except (Incomplete, ParseError):
         return None
 
 
-def _open_string(token: str) -> bool:
+def _is_unclosed_string(token: str) -> bool:
     """Whether this is a string token without its closing quote."""
     if token[0] != '"':
         return False

@@ -29,15 +29,15 @@ _TYPES: dict[str, Any] = {
 
 
 class Layout:
-    """The separators and field names of a line."""
+    """The separators and field names of a line. ``exchanges`` lists the text replacements as (EDN, JSON)."""
 
     def __init__(self, exchanges: list[tuple[str, str]], fields: list[str]) -> None:
-        self.exchanges = exchanges
-        rest = [name for name in Event.__struct_fields__ if name not in fields]
+        self.replacements = exchanges
+        absent = [name for name in Event.__struct_fields__ if name not in fields]
         defaults = {"line": 0, "seen": UNKNOWN}
         struct = msgspec.defstruct(
             "EdnEvent",
-            [(name, _TYPES.get(name, Any)) for name in fields] + [(name, Any, defaults.get(name)) for name in rest],
+            [(name, _TYPES.get(name, Any)) for name in fields] + [(name, Any, defaults.get(name)) for name in absent],
             array_like=True,
             gc=False,
         )
@@ -52,24 +52,24 @@ class Layout:
             return None
         names = {f":{name}": name for name in ("type", "f", "process", "value", "time", "index")}
         names[f":{key_field or 'key'}"] = "key"
-        exchanges: list[tuple[str, str]] = []
+        replacements: list[tuple[str, str]] = []
         fields: list[str] = []
         at, quote = 0, ""
         for found in _FIELD.finditer(line):
             between = line[at : found.start(3)]
-            if found.start() - at > 2 or (at and found.start() == at) or between in dict(exchanges):
+            if found.start() - at > 2 or (at and found.start() == at) or between in dict(replacements):
                 return None
-            word = '"' if found[2] else ""
-            exchanges.append((between, f"{quote},{word}" if at else f"[{word}"))
+            opening_quote = '"' if found[2] else ""
+            replacements.append((between, f"{quote},{opening_quote}" if at else f"[{opening_quote}"))
             fields.append(names.get(found[1], f"other_{len(fields)}"))
-            at, quote = found.end(), word
+            at, quote = found.end(), opening_quote
         if line[at:] != "}" or not {"type", "f", "process", "value"} <= set(fields) or len(set(fields)) < len(fields):
             return None
-        if exchanges[fields.index("type")][1][-1] != '"' or exchanges[fields.index("f")][1][-1] != '"':
+        if replacements[fields.index("type")][1][-1] != '"' or replacements[fields.index("f")][1][-1] != '"':
             return None
-        if exchanges[fields.index("value")][1][-1] == '"':
+        if replacements[fields.index("value")][1][-1] == '"':
             return None
-        return cls([*exchanges, ("}\n", f"{quote}]\n")], fields)
+        return cls([*replacements, ("}\n", f"{quote}]\n")], fields)
 
     def events(self, text: str, names: FunctionNames) -> list[Event] | None:
         """The events of complete lines; None if any line has another layout."""
@@ -78,7 +78,7 @@ class Layout:
         lines = text.count("\n")
         if not text.endswith("\n"):
             text, lines = text + "\n", lines + 1
-        for edn, json in self.exchanges:
+        for edn, json in self.replacements:
             text = text.replace(edn, json)
         if "[:" in text:
             for step in _STEPS:
@@ -93,8 +93,8 @@ class Layout:
             return None
         if len(events) != lines:
             return None
-        for written in {event.f for event in events}:
-            if names[written] != written:
+        for function in {event.f for event in events}:
+            if names[function] != function:
                 for event in events:
                     event.f = names[event.f]
                 break

@@ -7,7 +7,6 @@ once the lease is revoked. Range reads and reads at old revisions are skipped.
 
 from __future__ import annotations
 
-import itertools
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, BinaryIO
@@ -15,43 +14,41 @@ from typing import Any, BinaryIO
 from harness.checkers.linearizability.history import UNKNOWN
 from harness.histories import native
 from harness.histories.events import Event
-from harness.histories.pairing import Block
-from harness.histories.task import Task
+from harness.histories.pairing import Block, in_blocks
+from harness.histories.task import ReadTask
 
-_TELLS = re.compile(r'"Input"\s*:\s*\{\s*"Type"\s*:\s*"(txn|range|leaseGrant|leaseRevoke|defragment|compact)"')
-
-
-def tells(head: str) -> bool:
-    return _TELLS.search(head) is not None
+_SIGNATURE = re.compile(r'"Input"\s*:\s*\{\s*"Type"\s*:\s*"(txn|range|leaseGrant|leaseRevoke|defragment|compact)"')
 
 
-def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
+def matches(head: str) -> bool:
+    return _SIGNATURE.search(head) is not None
+
+
+def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
     task.clock = "time"
     rows = list(native.rows_of_text([file.read()], task))
-    reader = _Requests([row for row, _ in rows])
-    left_out = 0
-    found: list[Event] = []
-    for place, (row, line) in enumerate(rows):
+    translator = _Translator([row for row, _ in rows])
+    skipped = 0
+    events: list[Event] = []
+    for position, (row, line) in enumerate(rows):
         output = row.get("Output") or {}
-        lost = bool(output.get("Error") or output.get("ClientError") or output.get("Persisted"))
-        requests = reader.requests(row["Input"], output, lost=lost)
-        left_out += not requests
-        client = row.get("ClientId", row.get("ClientID", place))
-        for number, (f, key, asked, answer, more) in enumerate(requests):
+        indeterminate = bool(output.get("Error") or output.get("ClientError") or output.get("Persisted"))
+        requests = translator.requests(row["Input"], output, indeterminate=indeterminate)
+        skipped += not requests
+        client = row.get("ClientId", row.get("ClientID", position))
+        for number, (f, key, argument, result, details) in enumerate(requests):
             process = f"{client}.{number}" if number else client
-            unknown = lost or more.get("may_happen", False)
-            found.append(Event("invoke", process, f, asked, line, row["Call"], key))
-            seen = more.get("seen", UNKNOWN)
+            unknown = indeterminate or details.get("may_happen", False)
+            events.append(Event("invoke", process, f, argument, line, row["Call"], key))
+            seen = details.get("seen", UNKNOWN)
             type_ = "info" if unknown else "ok"
-            found.append(Event(type_, process, f, answer, line, row["Return"], key, more.get("applied"), seen))
-    if left_out:
-        task.note(f"{left_out} requests were skipped because they do not read or change a single key")
-    events = iter(found)
-    while some := list(itertools.islice(events, 10_000)):
-        yield Block(some)
+            events.append(Event(type_, process, f, result, line, row["Return"], key, details.get("applied"), seen))
+    if skipped:
+        task.note(f"{skipped} requests were skipped because they do not read or change a single key")
+    yield from in_blocks(events)
 
 
-def _text(value: Any) -> Any:
+def _value_or_hash(value: Any) -> Any:
     """A value, or the hash that replaces a long one."""
     if isinstance(value, Mapping):
         return value.get("Value") or (f"#{value['Hash']}" if value.get("Hash") else value.get("Value", ""))
@@ -63,12 +60,16 @@ def _operation(operation: Mapping[str, Any]) -> tuple[str, str, Any]:
     kind = str(operation.get("Type", "")).removesuffix("-operation")
     part = operation.get(kind.capitalize()) or operation
     if kind in ("range", "get"):
-        several = part.get("End") or part.get("WithPrefix")
-        return ("several" if several else "read"), part.get("Start", part.get("Key", "")), None
-    return {"put": "write", "delete": "delete"}.get(kind, "several"), part.get("Key", ""), _text(part.get("Value"))
+        is_range = part.get("End") or part.get("WithPrefix")
+        return ("unsupported" if is_range else "read"), part.get("Start", part.get("Key", "")), None
+    return (
+        {"put": "write", "delete": "delete"}.get(kind, "unsupported"),
+        part.get("Key", ""),
+        _value_or_hash(part.get("Value")),
+    )
 
 
-def _values(rows: list[Mapping[str, Any]]) -> dict[tuple[str, int], Any]:
+def _values_by_revision(rows: list[Mapping[str, Any]]) -> dict[tuple[str, int], Any]:
     """(key, revision) -> the key's value from that revision on, as far as the replies show."""
     found: dict[tuple[str, int], Any] = {}
     for row in rows:
@@ -81,18 +82,18 @@ def _values(rows: list[Mapping[str, Any]]) -> dict[tuple[str, int], Any]:
                 f, key, value = _operation(step)
                 if f == "write":
                     found[key, output["Revision"]] = value
-        for pair in _pairs(output):
-            found[pair["Key"], pair["ModRevision"]] = _text(pair["Value"])
+        for pair in _reply_pairs(output):
+            found[pair["Key"], pair["ModRevision"]] = _value_or_hash(pair["Value"])
     return found
 
 
-def _pairs(output: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
+def _reply_pairs(output: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
     """The key-value pairs in a reply."""
     yield from (output.get("Range") or {}).get("KVs") or ()
-    yield from _told((output.get("Txn") or {}).get("Results") or ())
+    yield from _result_pairs((output.get("Txn") or {}).get("Results") or ())
 
 
-def _told(results: Iterable[Mapping[str, Any]]) -> Iterator[Mapping[str, Any]]:
+def _result_pairs(results: Iterable[Mapping[str, Any]]) -> Iterator[Mapping[str, Any]]:
     for result in results:
         yield from result.get("KVs") or (result.get("RangeResponse") or {}).get("KVs") or ()
 
@@ -101,9 +102,9 @@ Request = tuple[str, str, Any, Any, dict[str, Any]]
 """(function, key, argument, result, details). The details are a cas's ``applied`` and ``seen``, and ``may_happen``."""
 
 
-class _Requests:
+class _Translator:
     def __init__(self, rows: list[Mapping[str, Any]]) -> None:
-        self.values = _values(rows)
+        self.values = _values_by_revision(rows)
         self.leased: dict[Any, dict[str, None]] = {}
         """Lease -> every key that was ever attached to it."""
         for row in rows:
@@ -112,53 +113,53 @@ class _Requests:
                 if put.get("LeaseID"):
                     self.leased.setdefault(put["LeaseID"], {})[put.get("Key", "")] = None
 
-    def requests(self, asked: Mapping[str, Any], output: Mapping[str, Any], *, lost: bool) -> list[Request]:
+    def requests(self, request: Mapping[str, Any], output: Mapping[str, Any], *, indeterminate: bool) -> list[Request]:
         """A request as operations on single keys."""
-        if asked.get("Range"):
-            part = asked["Range"]
+        if request.get("Range"):
+            part = request["Range"]
             if part.get("End") or part.get("Revision"):
                 return []  # a range read, or a read at an old revision
-            return [("read", part["Start"], None, _held(_pairs(output)), {})]
-        if asked.get("LeaseRevoke"):
-            keys = self.leased.get(asked["LeaseRevoke"].get("LeaseID"), {})
+            return [("read", part["Start"], None, _first_value(_reply_pairs(output)), {})]
+        if request.get("LeaseRevoke"):
+            keys = self.leased.get(request["LeaseRevoke"].get("LeaseID"), {})
             return [("delete", key, None, None, {"may_happen": True}) for key in keys]
-        transaction = asked.get("Txn") or {}
+        transaction = request.get("Txn") or {}
         conditions = transaction.get("Conditions") or []
         steps = transaction.get("OperationsOnSuccess") or []
-        otherwise = transaction.get("OperationsOnFailure") or []
+        on_failure = transaction.get("OperationsOnFailure") or []
         answer = output.get("Txn") or {}
         if len(conditions) == 1 and len(steps) == 1:
             f, key, value = _operation(steps[0])
             if conditions[0].get("Key") == key and f in ("write", "delete"):
-                return [self._compare_and_set(key, None if f == "delete" else value, conditions[0], otherwise, answer)]
-        if lost and conditions:
-            return _single((steps + otherwise), [], may_happen=True)
-        return _single(otherwise if answer.get("Failure") else steps, answer.get("Results") or [])
+                return [self._compare_and_set(key, None if f == "delete" else value, conditions[0], on_failure, answer)]
+        if indeterminate and conditions:
+            return _per_key((steps + on_failure), [], may_happen=True)
+        return _per_key(on_failure if answer.get("Failure") else steps, answer.get("Results") or [])
 
     def _compare_and_set(
-        self, key: str, new: Any, condition: Mapping[str, Any], otherwise: list[Any], answer: Mapping[str, Any]
+        self, key: str, new: Any, condition: Mapping[str, Any], on_failure: list[Any], answer: Mapping[str, Any]
     ) -> Request:
         revision = condition.get("ExpectedRevision") or 0
         expected = self.values.get((key, revision), f"revision {revision}") if revision else None
-        more: dict[str, Any] = {"applied": not answer.get("Failure")}
-        if answer.get("Failure") and len(otherwise) == 1 and _operation(otherwise[0])[:2] == ("read", key):
-            more["seen"] = _held(_told(answer.get("Results") or ()))
-        return "cas", key, (expected, new), (expected, new), more
+        details: dict[str, Any] = {"applied": not answer.get("Failure")}
+        if answer.get("Failure") and len(on_failure) == 1 and _operation(on_failure[0])[:2] == ("read", key):
+            details["seen"] = _first_value(_result_pairs(answer.get("Results") or ()))
+        return "cas", key, (expected, new), (expected, new), details
 
 
-def _single(steps: list[Any], results: list[Any], *, may_happen: bool = False) -> list[Request]:
+def _per_key(steps: list[Any], results: list[Any], *, may_happen: bool = False) -> list[Request]:
     """A transaction's effect on each key. The last step that changes a key counts."""
     found: dict[str, Request] = {}
-    for place, step in enumerate(steps):
+    for position, step in enumerate(steps):
         f, key, value = _operation(step)
-        if f == "several" or (f == "read" and (key in found or place >= len(results))):
+        if f == "unsupported" or (f == "read" and (key in found or position >= len(results))):
             continue
-        answer = _held(_told(results[place : place + 1])) if f == "read" else value
+        answer = _first_value(_result_pairs(results[position : position + 1])) if f == "read" else value
         found[key] = f, key, value, answer, {"may_happen": may_happen}
     return list(found.values())
 
 
-def _held(pairs: Iterator[Mapping[str, Any]]) -> Any:
+def _first_value(pairs: Iterator[Mapping[str, Any]]) -> Any:
     """A key's value according to the reply; None if it did not exist."""
     pair = next(pairs, None)
-    return None if pair is None else _text(pair["Value"])
+    return None if pair is None else _value_or_hash(pair["Value"])

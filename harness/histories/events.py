@@ -17,7 +17,7 @@ Fails = Literal["did-not-happen", "differed", "unknown"]
 Nothing = Literal["strict", "unknown"]
 """The meaning of a nil read: the key had no value, or the client does not know it."""
 
-MOST_NOTES = 20
+MAX_NOTES = 20
 
 
 class FormatError(ValueError):
@@ -30,59 +30,59 @@ class FormatError(ValueError):
         self.path, self.line = str(path), line
 
 
+class NeedsGeneralReader(ValueError):
+    """A fast path met a record that it cannot interpret. The file must be read again with ``Task.general_reader``."""
+
+
+def decode_utf8(data: bytes, path: Path | str, line: int = 1, hint: str = "") -> str:
+    """Decode text that starts at this line. Raises FormatError with the line of the first bad byte."""
+    try:
+        return data.decode()
+    except UnicodeDecodeError as error:
+        raise FormatError(path, line + data.count(b"\n", 0, error.start), f"expected UTF-8 text{hint}") from None
+
+
 class Event(msgspec.Struct, gc=False):
-    """One line of a history. ``value`` is frozen already."""
+    """An invocation or a completion. ``value`` is already hashable."""
 
     type: str
     process: Any
     f: str
     value: Any
     line: int = 0
-    """0 if it follows from the ``pairing.Block``."""
+    """0 if the line number follows from the event's position in its ``Block``."""
     time: int | None = None
     key: Any = None
     applied: bool | None = None
     """Whether a completed compare-and-set swapped; None if the file does not say."""
     seen: Any = UNKNOWN
-    """What a failed compare-and-set found, or the length that an append answered."""
+    """The value that a failed compare-and-set found, or the length that an append returned."""
     error: bool = False
     """Whether a failure came with an error. In every format the operation then did not run."""
     index: int | None = None
 
 
 ALIASES = {
-    "r": "read",
-    "w": "write",
-    "compare-and-swap": "cas",
-    "compareandswap": "cas",
-    "broadcast": "add",
-    "del": "delete",
-    "trylock": "acquire",
-    "try-lock": "acquire",
-    "compare-and-set": "cas",
-    "compareandset": "cas",
-    "compare_and_set": "cas",
-    "put": "write",
-    "set": "write",
-    "get": "read",
-    "increment": "inc",
-    "incr": "inc",
-    "decrement": "dec",
-    "decr": "dec",
-    "sub": "dec",
-    "subtract": "dec",
-    "increment-and-get": "inc-and-get",
-    "incr-and-get": "inc-and-get",
-    "add-and-get": "inc-and-get",
-    "decrement-and-get": "dec-and-get",
-    "decr-and-get": "dec-and-get",
-    "lock": "acquire",
-    "unlock": "release",
-    "enq": "enqueue",
-    "deq": "dequeue",
+    alias: function
+    for function, aliases in {
+        "read": "r get",
+        "write": "w put set",
+        "cas": "compare-and-swap compareandswap compare-and-set compareandset compare_and_set",
+        "add": "broadcast",
+        "delete": "del",
+        "acquire": "lock trylock try-lock",
+        "release": "unlock",
+        "inc": "increment incr",
+        "dec": "decrement decr sub subtract",
+        "inc-and-get": "increment-and-get incr-and-get add-and-get",
+        "dec-and-get": "decrement-and-get decr-and-get",
+        "enqueue": "enq",
+        "dequeue": "deq",
+    }.items()
+    for alias in aliases.split()
 }
-NO_CLIENTS = frozenset({":nemesis", "nemesis"})
-"""Processes whose events are left out."""
+NEMESIS_NAMES = frozenset({":nemesis", "nemesis"})
+"""The process names that mean the nemesis."""
 READS = frozenset({":read", ":r", "read", "r"})
 """The names of a transaction's read steps."""
 STEPS = READS | {":w", ":write", ":append", "w", "write", "append"}
@@ -91,13 +91,15 @@ NEMESIS = "nemesis"
 """The process of fault events."""
 
 
-_UNSEEN = re.compile(r"\x1b\[[\d;]*m|[\x00-\x08\x0b-\x1f\x7f\u200b-\u200f\u2060\ufeff]")
+_INVISIBLE = re.compile(r"\x1b\[[\d;]*m|[\x00-\x08\x0b-\x1f\x7f\u200b-\u200f\u2060\ufeff]")
 
 
 def tidy(word: Any) -> str:
     """The word without terminal colours and zero-width characters, and with full-width letters as ASCII."""
     text = str(word)
-    return text.strip() if text.isascii() and text.isprintable() else _UNSEEN.sub("", normalize("NFKC", text)).strip()
+    return (
+        text.strip() if text.isascii() and text.isprintable() else _INVISIBLE.sub("", normalize("NFKC", text)).strip()
+    )
 
 
 IGNORED = "ignore"
@@ -117,8 +119,8 @@ class FunctionNames(dict[Any, str]):
     def __missing__(self, token: Any) -> str:
         written = tidy(token).removeprefix(":")
         name = self.own.get(written, written)
-        small = name.lower().replace("_", "-").replace(" ", "-")
-        known = ALIASES.get(name) or ALIASES.get(small) or (small if small in KNOWN_FUNCTIONS else name)
+        lower = name.lower().replace("_", "-").replace(" ", "-")
+        known = ALIASES.get(name) or ALIASES.get(lower) or (lower if lower in KNOWN_FUNCTIONS else name)
         self[token] = known
         return known
 

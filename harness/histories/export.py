@@ -1,4 +1,4 @@
-"""Histories for other tools: Jepsen's ``history.edn`` and the native JSON lines."""
+"""Export a run's history as Jepsen's ``history.edn`` or as native JSON lines."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from harness.plugins.registry import plugin_for
 from harness.record.rows import Operation, RecordedRun
 from nemesis.plan import load_plan
 
-About = dict[str, Any]
+Metadata = dict[str, Any]
 """Fields for the first event that say how the run was checked: ``model``, ``level`` and ``final_reads_ns``."""
 
 
@@ -38,12 +38,12 @@ def edn_value(value: Any) -> str:
     return "[" + " ".join(edn_value(item) for item in value) + "]"
 
 
-def edn_lines(history: Iterable[Operation], *, keyed: bool = True, about: About | None = None) -> Iterator[str]:
-    """One map a line, as Jepsen's checkers read them.
+def edn_lines(history: Iterable[Operation], *, keyed: bool = True, metadata: Metadata | None = None) -> Iterator[str]:
+    """One EDN map per line, as Jepsen's checkers read them.
 
-    ``keyed``: values are ``[key value]``, as of ``jepsen.independent``; else the key stands in ``:key`` alone. A
-    compare-and-set that found another value is ``:fail``, which for Jepsen means that it had no effect. What
-    Jepsen's format cannot say is added in fields of the namespace ``torture``.
+    With ``keyed``, values are ``[key value]`` as in ``jepsen.independent``; otherwise the key is in ``:key``. A
+    compare-and-set that found another value is ``:fail``, which in Jepsen means that it had no effect. Anything that
+    Jepsen's format cannot express goes into fields of the ``torture`` namespace.
     """
     for index, op in enumerate(history):
         type_, fields = op.type, {} if op.seen is None else {"seen": op.seen}
@@ -52,8 +52,8 @@ def edn_lines(history: Iterable[Operation], *, keyed: bool = True, about: About 
         value = edn_value(op.value)
         shown = f"[{edn_value(op.key)} {value}]" if keyed else value
         extra = "" if keyed else f", :key {edn_value(op.key)}"
-        for name, one in (fields | (about if about and not index else {})).items():
-            extra += f", :torture/{name.replace('_', '-')} {edn_value(one)}"
+        for name, item in (fields | (metadata if metadata and not index else {})).items():
+            extra += f", :torture/{name.replace('_', '-')} {edn_value(item)}"
         error = f", :error {edn_value(op.error)}" if op.error else ""
         yield (
             f"{{:type :{type_}, :f :{op.f}, :value {shown}, :process {op.process}, "
@@ -61,8 +61,8 @@ def edn_lines(history: Iterable[Operation], *, keyed: bool = True, about: About 
         )
 
 
-def native_lines(history: Iterable[Operation], about: About | None = None) -> Iterator[bytes]:
-    """One JSON object a line, with everything the record knows."""
+def native_lines(history: Iterable[Operation], metadata: Metadata | None = None) -> Iterator[bytes]:
+    """One JSON object per line, with all recorded fields."""
     encode = msgspec.json.Encoder().encode
     for index, op in enumerate(history):
         yield encode(
@@ -79,39 +79,45 @@ def native_lines(history: Iterable[Operation], about: About | None = None) -> It
                 node=None if op.node < 0 else op.node,
                 applied=op.applied,
                 seen=msgspec.UNSET if op.seen is None and op.applied is not False else op.seen,
-                **(about if about and not index else {}),
+                **(metadata if metadata and not index else {}),
             )
         )
 
 
-def write_edn(path: Path, history: Iterable[Operation], *, keyed: bool = True, about: About | None = None) -> None:
+def write_edn(
+    path: Path, history: Iterable[Operation], *, keyed: bool = True, metadata: Metadata | None = None
+) -> None:
     with path.open("w", encoding="utf-8") as file:
-        file.writelines(f"{line}\n" for line in edn_lines(history, keyed=keyed, about=about))
+        file.writelines(f"{line}\n" for line in edn_lines(history, keyed=keyed, metadata=metadata))
 
 
-def write_native(path: Path, history: Iterable[Operation], *, about: About | None = None) -> None:
+def write_native(path: Path, history: Iterable[Operation], *, metadata: Metadata | None = None) -> None:
     with path.open("wb") as file:
-        file.writelines(line + b"\n" for line in native_lines(history, about))
+        file.writelines(line + b"\n" for line in native_lines(history, metadata))
 
 
 def export_run(directory: Path, target: Path) -> None:
-    """Write a run's history in the format that the name of the target says. Raises UserError."""
+    """Write a run's history in the format that the target's suffix names. Raises UserError."""
     case = Case(RecordedRun(directory), load_plan(directory / "plan.json"))
-    # Local reads may be old by design, and a result that a damaged entry explains counts as unknown.
+    # Local reads may be stale by design. A result that a corrupted log entry explains counts as indeterminate.
     excused = {(call.process, call.seq) for call in case.calls if call.index in case.misled}
     history = [
         msgspec.structs.replace(op, type="info") if op.type == "ok" and (op.process, op.seq) in excused else op
         for op in case.operations
         if op.f != LOCAL_READ
     ]
-    workload, about = note(case, "workload"), dict[str, Any](model=plugin_for(case.plan).history_model)
-    if about["model"] is None:
-        about = {"model": workload.get("model"), "level": workload.get("level"), "final_reads_ns": final_reads_ns(case)}
+    workload, metadata = note(case, "workload"), dict[str, Any](model=plugin_for(case.plan).history_model)
+    if metadata["model"] is None:
+        metadata = {
+            "model": workload.get("model"),
+            "level": workload.get("level"),
+            "final_reads_ns": final_reads_ns(case),
+        }
     writers = {".edn": write_edn, ".jsonl": write_native}
     writer = writers.get(target.suffix)
     if writer is None:
         raise UserError(f"--export {target}: the name must end in .edn (for Jepsen's tools) or .jsonl (native)")
     try:
-        writer(target, history, about=about)
+        writer(target, history, metadata=metadata)
     except OSError as error:
         raise UserError(f"cannot write {target}: {error.strerror}") from error

@@ -3,12 +3,20 @@
 from __future__ import annotations
 
 import re
+from bisect import bisect_left, bisect_right
 from typing import Any
 
 from harness.checkers.linearizability.history import NEVER, Op
 from harness.histories.events import Event
 
-_ENDS = {"kill": "start", "pause": "resume", "start": "stop", "partition": "heal", "strobe": "reset", "bump": "reset"}
+_ENDING_EVENT = {
+    "kill": "start",
+    "pause": "resume",
+    "start": "stop",
+    "partition": "heal",
+    "strobe": "reset",
+    "bump": "reset",
+}
 """A fault's starting event -> its ending event, unless that is ``stop``."""
 _STOPS = re.compile(r"^(stop|heal|recover|resume|reset|fast|repair|end)(-|$)")
 _HARMLESS = re.compile(r"^(check|read|noop|final|log|sleep|wait|shrink|grow|join|compact|defrag)")
@@ -28,50 +36,41 @@ class Faults:
         """(begin, end, name) of each fault."""
         kills = any(name.startswith("kill") for _, name in self._events)
         found: list[tuple[int, int, str]] = []
-        since: dict[str, int] = {}
+        active: dict[str, int] = {}
         for at, name in self._events:
             if _HARMLESS.match(name):
                 continue
-            ended = self._ended(name, since, kills)
+            ended = self._faults_ended_by(name, active, kills)
             if ended is not None:
-                found += [(since.pop(kind), at, kind) for kind in ended]
+                found += [(active.pop(kind), at, kind) for kind in ended]
                 continue
-            since.setdefault(name, at)
-        found += [(begin, NEVER, kind) for kind, begin in since.items()]
+            active.setdefault(name, at)
+        found += [(begin, NEVER, kind) for kind, begin in active.items()]
         return sorted(found)
 
     @staticmethod
-    def _ended(name: str, since: dict[str, int], kills: bool) -> list[str] | None:
+    def _faults_ended_by(name: str, active: dict[str, int], kills: bool) -> list[str] | None:
         """The faults that this event ends; None if it begins one."""
         if name == "start" and kills:
-            return [kind for kind in since if kind.startswith("kill")]
+            return [kind for kind in active if kind.startswith("kill")]
         stop = _STOPS.match(name)
         if stop is None:
             return None
         rest = name[stop.end(1) :].strip("-")
         if rest:  # stop-partition ends start-partition and partition
-            return [kind for kind in since if kind.endswith(rest)]
-        ends = [kind for kind in since if _ENDS.get(kind.split("-")[0], "stop") == stop[1]]
-        return ends or (list(since) if stop[1] in ("stop", "heal", "recover") else [])
+            return [kind for kind in active if kind.endswith(rest)]
+        ends = [kind for kind in active if _ENDING_EVENT.get(kind.split("-")[0], "stop") == stop[1]]
+        return ends or (list(active) if stop[1] in ("stop", "heal", "recover") else [])
 
 
-def told(windows: list[tuple[int, int, str]], ops: list[Op]) -> dict[str, Any] | None:
-    """How many operations succeeded while a fault was on; None if there was no fault."""
+def summarize(windows: list[tuple[int, int, str]], ops: list[Op]) -> dict[str, Any] | None:
+    """Count the faults, and the operations that succeeded while one was active; None if there was no fault."""
     if not windows:
         return None
     done = sorted(op.ret for op in ops if not op.pending)
-    merged: list[list[int]] = []
-    for begin, end, _ in windows:
-        if merged and begin <= merged[-1][1]:
-            merged[-1][1] = max(merged[-1][1], end)
-        else:
-            merged.append([begin, end])
-    during = 0
-    at = 0
-    for begin, end in merged:
-        while at < len(done) and done[at] < begin:
-            at += 1
-        while at < len(done) and done[at] <= end:
-            at += 1
-            during += 1
+    during = counted = 0
+    for begin, end, _ in windows:  # sorted by their start, and they may overlap
+        first = max(counted, bisect_left(done, begin))
+        counted = max(first, bisect_right(done, end))
+        during += counted - first
     return {"faults": len(windows), "kinds": sorted({kind for _, _, kind in windows}), "succeeded_meanwhile": during}

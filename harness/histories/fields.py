@@ -1,8 +1,9 @@
-"""Which field of a record has which role: ``client``, ``op``, ``start_ms`` and the other names that home-made harnesses use.
+"""Infer the role of each field of a record: ``client``, ``op``, ``start_ms`` and the other names that custom formats use.
 
 A record is either an *event* (an invocation or a completion, distinguished by its ``type``) or a whole *operation* with its
-call and return. Names are compared without case, separators and units. A nested field is named by its path, ``result.error``
-(see ``unfolded``). ``--fields`` names the rest, and ``certainty`` decides whether a field without a role may be ignored.
+call and return. Names are compared without case, separators and units. A nested field is named by its path,
+``result.error`` (see ``flatten``). ``--fields`` names the rest, and ``unknown_fields`` decides whether a field without a
+role may be ignored.
 """
 
 from __future__ import annotations
@@ -22,14 +23,14 @@ _CALL = "start begin invoke invocation call request sent"
 _RETURN = "end finish complete completion stop return response received"
 
 
-def _moments(words: str) -> str:
+def _timestamp_names(words: str) -> str:
     """Timestamp names: ``start`` -> ``startat starttime … start started``. The most ambiguous come last."""
     stems = words.split()
     past = [f"{word}d" if word.endswith("e") else f"{word}ed" for word in stems]
     return " ".join([name + end for end in ("at", "time", "timestamp", "ts", "on", "") for name in [*stems, *past]])
 
 
-_ANSWERS = " ".join(
+_RESULT_NAMES = " ".join(
     ["result output out response res answer returned"]
     + [
         word + end
@@ -45,12 +46,12 @@ ROLES: dict[str, str] = {
     "type": "type event eventtype phase stage kind action",
     "f": "f op operation function func fn method action command cmd kind optype operationtype opname name request verb type "
     "call",
-    "call": f"{_moments(_CALL)} tstart timestart t0 callat invokedat from",
-    "ret": f"{_moments(_RETURN)} ret tend timeend t1 done stopped",
+    "call": f"{_timestamp_names(_CALL)} tstart timestart t0 callat invokedat from",
+    "ret": f"{_timestamp_names(_RETURN)} ret tend timeend t1 done stopped",
     "key": "key k register object item variable var topic account queue lock lockname",
     "value": "value val v arg args argument arguments input in data payload written param params newvalue "
     "txn transaction ops operations steps mops events",
-    "result": f"{_ANSWERS} reply got observed read balances return ret",
+    "result": f"{_RESULT_NAMES} reply got observed read balances return ret",
     "time": "time timestamp ts at timens datetime date clock when @timestamp t",
     "index": "index idx seq sequence position opindex",
     "duration": "duration latency elapsed took durationtime rtt",
@@ -64,23 +65,23 @@ ROLES: dict[str, str] = {
     "id": "id opid operationid requestid callid",
 }
 """Role -> its field names, the least ambiguous first. Next to an ``end``, a ``return`` is the result."""
-SPELLED = {name: role for role, names in ROLES.items() for name in [role, *names.split()]} | {
+ROLE_BY_NAME = {name: role for role, names in ROLES.items() for name in [role, *names.split()]} | {
     "start": "call",
     "found": "found",
     "op": "f",
 }
-"""The roles that ``--fields`` accepts."""
+"""Field name -> role. ``--fields`` accepts each of these names for its role."""
 REPLIES = frozenset(
     {"output", "out", "response", "result", "reply", "resp", "res", "answer", "return", "ret", "outcome"}
 )
 """Names of a nested record that holds the reply."""
 _IN_REPLY = {
-    "result": f"value val v data values {_ANSWERS}",
+    "result": f"value val v data values {_RESULT_NAMES}",
     "ok": f"{ROLES['ok']} type kind",
     "ret": "time timestamp ts at",
 } | {role: ROLES[role] for role in ("error", "applied", "found", "seen", "duration")}
 """The roles that a field inside a reply can have."""
-_SEVERAL = ("result", "ok", "error", "applied")
+_SHARED_ROLES = ("result", "ok", "error", "applied")
 """Roles that several fields can share."""
 _CONTEXT = re.compile(
     r"(mod|create|raft|log|commit|cluster|member)?(node|server|host|hostname|replica|endpoint|addr|address|peer|leader|target|port|url|region|zone|dc|shard|partition"
@@ -95,7 +96,7 @@ _UNIT = re.compile(rf"(?<=[a-z\d])[\s_.(\[-]+({'|'.join(UNITS)})[)\]]?$", re.IGN
 _CAMEL_UNIT = re.compile(r"(?<=[a-z\d])(Ns|Us|Ms|Nanos|Micros|Millis|Seconds|Nanoseconds|Microseconds|Milliseconds)$")
 
 
-_ALSO_ANSWERS = frozenset(
+_AMBIGUOUS_TIME_NAMES = frozenset(
     {"return", "ret", "returned", "received", "response", "request", "requested", "sent", "from", "done"}
 )
 """Timestamp names that may also mean an argument or a result."""
@@ -133,7 +134,7 @@ class Fields(msgspec.Struct):
         return len(self.names.keys() & {"call", "ret", "duration"}) >= 2
 
 
-def plain(name: Any) -> str:
+def normalize_name(name: Any) -> str:
     """``Start Time`` and ``:start-time`` -> ``starttime``"""
     return _plain(str(name))
 
@@ -148,8 +149,8 @@ def without_unit(name: Any) -> tuple[str, int | None]:
     text = str(name).strip()
     found = _UNIT.search(text) or _CAMEL_UNIT.search(text)
     if found is None:
-        return plain(text), None
-    return plain(text[: found.start()]), UNITS[found[1].lower()]
+        return normalize_name(text), None
+    return normalize_name(text[: found.start()]), UNITS[found[1].lower()]
 
 
 @lru_cache(maxsize=4096)
@@ -161,17 +162,17 @@ def leaf(name: Any) -> str:
 def is_context(name: str) -> bool:
     """Whether the name alone shows that a field is neither a value nor an outcome."""
     word = leaf(name)
-    measured = SPELLED.get(word) in (*TIMES, "process", "index", "id") and word not in _ALSO_ANSWERS
+    measured = ROLE_BY_NAME.get(word) in (*TIMES, "process", "index", "id") and word not in _AMBIGUOUS_TIME_NAMES
     return measured or without_unit(name)[1] is not None or _CONTEXT.fullmatch(word) is not None
 
 
-def told_fields(rows: Sequence[Mapping[str, Any]], given: Mapping[str, str] | None = None) -> Fields:
+def infer_fields(rows: Sequence[Mapping[str, Any]], given: Mapping[str, str] | None = None) -> Fields:
     """The roles of the fields of these records, from their names and contents.
 
     ``given``: role -> name, from ``--fields``. Raises ValueError for a role or a field that does not exist.
     """
     columns = list(dict.fromkeys(name for row in rows for name in row))
-    fields = _given(columns, given or {})
+    fields = _explicit_fields(columns, given or {})
     names, units = fields.names, fields.units
     taken = {*names.values(), *(name for more in fields.more.values() for name in more)}
     # A field that holds a status for writes may still hold the value for reads.
@@ -180,36 +181,44 @@ def told_fields(rows: Sequence[Mapping[str, Any]], given: Mapping[str, str] | No
     for role, column in _candidates(columns):
         if column in taken and not (role in ("result", "value") and column in shared and role not in names):
             continue
-        several = role in _SEVERAL or ("." in str(column) and role in ("value", "key"))
-        if (role in names and (not several or (role in chosen and role == "result"))) or not _fits(role, column, rows):
+        shareable = role in _SHARED_ROLES or ("." in str(column) and role in ("value", "key"))
+        if (role in names and (not shareable or (role in chosen and role == "result"))) or not _fits(
+            role, column, rows
+        ):
             continue
         taken.add(column)
         if names.setdefault(role, column) != column:
             fields.more.setdefault(role, []).append(column)
         elif role in TIMES and (unit := without_unit(column)[1]) is not None:
             units[role] = unit
-    if {"call", "ret", "duration"} <= names.keys() and "result" not in names and plain(names["ret"]) in _ALSO_ANSWERS:
+    if (
+        {"call", "ret", "duration"} <= names.keys()
+        and "result" not in names
+        and normalize_name(names["ret"]) in _AMBIGUOUS_TIME_NAMES
+    ):
         names["result"] = names.pop("ret")  # the duration gives the end
         units.pop("ret", None)
     return fields
 
 
-def _given(columns: list[str], given: Mapping[str, str]) -> Fields:
+def _explicit_fields(columns: list[str], given: Mapping[str, str]) -> Fields:
     fields = Fields({}, {})
-    for spelled, listed in given.items():
-        role = IGNORE if spelled == IGNORE else SPELLED.get(without_unit(spelled)[0])
+    for role_name, listed in given.items():
+        role = IGNORE if role_name == IGNORE else ROLE_BY_NAME.get(without_unit(role_name)[0])
         if role is None:
-            raise ValueError(f"--fields {spelled}={listed}: no such role; the roles are {', '.join([*ROLES, IGNORE])}")
+            raise ValueError(
+                f"--fields {role_name}={listed}: no such role; the roles are {', '.join([*ROLES, IGNORE])}"
+            )
         for column in [listed] if listed in columns else listed.split("+"):
-            matches = [name for name in columns if name == column or plain(name) == plain(column)][:1]
+            matches = [name for name in columns if name == column or normalize_name(name) == normalize_name(column)][:1]
             if role == IGNORE:
                 matches += [name for name in columns if str(name).startswith(f"{column}.")]
             if not matches:
-                there = ", ".join(map(str, columns[:40]))
-                raise ValueError(f"--fields {spelled}={column}: no such field; the fields are {there}")
+                available = ", ".join(map(str, columns[:40]))
+                raise ValueError(f"--fields {role_name}={column}: no such field; the fields are {available}")
             if role == IGNORE or fields.names.setdefault(role, matches[0]) != matches[0]:
                 fields.more.setdefault(role, []).extend(matches)
-            unit = without_unit(spelled)[1] or without_unit(matches[0])[1]
+            unit = without_unit(role_name)[1] or without_unit(matches[0])[1]
             if unit is not None:
                 fields.units[role] = unit
     return fields
@@ -221,24 +230,24 @@ def _candidates(columns: list[str]) -> Iterator[tuple[str, str]]:
     in_reply: dict[str, list[str]] = {}
     elsewhere: dict[str, list[str]] = {}
     for name in columns:
-        for word in dict.fromkeys((without_unit(name)[0], plain(name))):
+        for word in dict.fromkeys((without_unit(name)[0], normalize_name(name))):
             whole.setdefault(word, []).append(name)
         outer, dot, _ = str(name).partition(".")
         if dot:
-            (in_reply if plain(outer) in REPLIES else elsewhere).setdefault(leaf(name), []).append(name)
+            (in_reply if normalize_name(outer) in REPLIES else elsewhere).setdefault(leaf(name), []).append(name)
     for named, roles in ((whole, ROLES), (in_reply, _IN_REPLY), (elsewhere, ROLES)):
         for role, spellings in roles.items():
             for spelling in spellings.split():
                 yield from ((role, name) for name in named.get(spelling, ()))
 
 
-_KNOWN_TO_US = frozenset({"node", "intended_ns"})
+_NATIVE_EXTRAS = frozenset({"node", "intended_ns"})
 """Fields of the native format that no verdict needs."""
 
 
 def note_unused(fields: Fields, rows: Iterable[Mapping[str, Any]], note: Callable[[str], None]) -> None:
     """Report the fields that hold something and are ignored."""
-    unused = [str(name) for name in fields.unknown(rows) if name not in _KNOWN_TO_US]
+    unused = [str(name) for name in fields.unknown(rows) if name not in _NATIVE_EXTRAS]
     if unused:
         note(
             f"not used: {', '.join(unused[:8])}{', …' if len(unused) > 8 else ''} (use --fields to say what a field "
@@ -267,15 +276,15 @@ def _fits(role: str, column: str, rows: Sequence[Mapping[str, Any]]) -> bool:
     """Whether a column's content fits the role that its name suggests."""
     values = [row[column] for row in rows if row.get(column) not in (None, "")]
     if role == "type":
-        written = {plain(value) for value in values}
-        return bool(written) and written <= EVENT_TYPES.keys() and "invoke" in {EVENT_TYPES[name] for name in written}
+        words = {normalize_name(value) for value in values}
+        return bool(words) and words <= EVENT_TYPES.keys() and "invoke" in {EVENT_TYPES[name] for name in words}
     if role == "f":
-        if plain(column) == "call" and any(map(is_time, values[:100])):
+        if normalize_name(column) == "call" and any(map(is_time, values[:100])):
             return False
         return bool(values) and all(isinstance(value, (str, int)) for value in values)
     if role in ("call", "ret", "time"):
-        if plain(column) in _ALSO_ANSWERS:
-            empty = not values and plain(column) not in ("return", "ret")
+        if normalize_name(column) in _AMBIGUOUS_TIME_NAMES:
+            empty = not values and normalize_name(column) not in ("return", "ret")
             return not empty and all(is_time(value) for value in values[:100])
         return not any(isinstance(value, (bool, Mapping, list, tuple)) for value in values)
     if role in ("found", "seen"):

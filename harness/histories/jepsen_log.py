@@ -16,34 +16,33 @@ from typing import Any, BinaryIO
 
 import msgspec
 
-from harness.histories.edn import _TOKEN, _Bad, _Incomplete, parse
-from harness.histories.events import NEMESIS, Event, FormatError, frozen
-from harness.histories.limits import MOST_VALUE_BYTES, VALUE_TOO_LARGE
-from harness.histories.pairing import Block
-from harness.histories.task import Task
+from harness.histories.edn import TOKEN, Incomplete, ParseError, parse
+from harness.histories.events import NEMESIS, Event, frozen
+from harness.histories.limits import MAX_VALUE_BYTES, VALUE_TOO_LARGE
+from harness.histories.pairing import Block, client_events_of, in_blocks
+from harness.histories.task import ReadTask
 
 LINE = re.compile(r"(?:^|\s-\s|\s)(\d+|:?nemesis)\s+:(invoke|ok|fail|info)\s+:([\w-]+)(?:[ \t]++(.*\S))?\s*$")
 _ROW = re.compile(r'"?(\d+|:?nemesis)(?:\.0+|E\+0+)?"?([;,\t|])"?:(?:invoke|ok|fail|info)\b')
 _CELL = re.compile(r'\t"(?=[^\t]*"")[^\t]+"\s*(?:\t|$)|^"')
 """A quoted spreadsheet cell, with inner quotes doubled. Jepsen's own strings have only the outer ones."""
 _COLOURS = re.compile(r"\x1b\[[\d;]*m")
-_NOT_WHOLE = re.compile(r"(?:jepsen\.util.*|^[^\t]*[\t;,]\"?):(?:invoke|ok|fail|info)\b")
-"""A line that should be an operation."""
+_LOOKS_LIKE_OPERATION = re.compile(r"(?:jepsen\.util.*|^[^\t]*[\t;,]\"?):(?:invoke|ok|fail|info)\b")
 _HINT = ":hint"
 """Some logs append this to a value. It is not an error."""
 
 
-def tells(head: str) -> bool:
+def matches(head: str) -> bool:
     """Whether the first lines contain an operation, or at least mention Jepsen."""
     lines = [line for line in head.split("\n") if line.strip()]
     if not lines:
         return False
-    if is_json(lines[0]) or any(LINE.search(_plain(line)) for line in lines):
+    if is_json(lines[0]) or any(LINE.search(_original_line(line)) for line in lines):
         return True
     return lines[0][0] not in '{[(#;^"' and "jepsen" in head
 
 
-def _plain(line: str) -> str:
+def _original_line(line: str) -> str:
     """The line as Jepsen wrote it, even if a spreadsheet saved it as a table row."""
     row = _ROW.match(line)
     if row is None or (row[2] == "\t" and not _CELL.search(line)):
@@ -65,49 +64,43 @@ def _message(line: str) -> str:
 
 
 def events(file: BinaryIO, path: Path | str, notes: list[str]) -> Iterator[Event]:
-    """The operations of clients in a log. Raises FormatError for a value that cannot be read."""
-    return (event for event in _events(file, Task(path, notes)) if event.process != NEMESIS)
+    """The client events of a log. Raises FormatError for a value that cannot be read."""
+    return client_events_of(blocks(file, ReadTask(path, notes)))
 
 
-def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
-    found = _events(file, task)
-    while some := list(itertools.islice(found, 10_000)):
-        yield Block(some)
+def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
+    return in_blocks(_events(file, task))
 
 
-def _events(file: BinaryIO, task: Task) -> Iterator[Event]:
+def _events(file: BinaryIO, task: ReadTask) -> Iterator[Event]:
     for number, raw in enumerate(file, 1):
         text = raw.decode(errors="replace")
         if is_json(text):
             text = _message(text)
-        found = LINE.search(_plain(text))
+        found = LINE.search(_original_line(text))
         if found is None:
-            if _NOT_WHOLE.search(text):
-                if raw.endswith(b"\n"):
-                    raise FormatError(
-                        task.path, number, "expected process, type, function and value, separated by tabs"
-                    )
-                task.notes.append(f"line {number}: the last operation is incomplete and was skipped")
+            if _LOOKS_LIKE_OPERATION.search(text):
+                task.skip_if_last_line(raw, number, "expected process, type, function and value, separated by tabs")
             continue
         rest = found[4] or ""
-        if len(rest) > MOST_VALUE_BYTES:
-            raise FormatError(task.path, number, VALUE_TOO_LARGE)
-        for process, type_, f, tokens in _split([found[1], f":{found[2]}", f":{found[3]}", *_TOKEN.findall(rest)]):
+        if len(rest) > MAX_VALUE_BYTES:
+            raise task.error(number, VALUE_TOO_LARGE)
+        for process, type_, f, tokens in _split_events(
+            [found[1], f":{found[2]}", f":{found[3]}", *TOKEN.findall(rest)]
+        ):
             if not process.isdigit():
                 yield Event("info", NEMESIS, f, None, number)
                 continue
             try:
                 value, end = parse(tokens, 0) if tokens else (None, 0)
-            except (_Bad, _Incomplete):
-                if raw.endswith(b"\n"):
-                    raise FormatError(task.path, number, f"cannot read the value {rest[:200]!r}") from None
-                task.notes.append(f"line {number}: the last operation is incomplete and was skipped")
+            except (ParseError, Incomplete):
+                task.skip_if_last_line(raw, number, f"cannot read the value {rest[:200]!r}")
                 continue
             error = type_ == "fail" and end < len(tokens) and tokens[end] != _HINT
             yield Event(type_, int(process), task.names[f], frozen(value), number, error=error)
 
 
-def _split(tokens: list[str]) -> Iterator[tuple[str, str, str, list[str]]]:
+def _split_events(tokens: list[str]) -> Iterator[tuple[str, str, str, list[str]]]:
     """(process, type, function, remaining tokens) of each event on a line; concurrent writers can put several on one."""
     starts, depth = [0], 0
     for at in range(3, len(tokens) - 2):

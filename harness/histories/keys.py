@@ -7,45 +7,45 @@ from collections.abc import Iterator, Sequence
 
 from harness.histories.events import Event
 
-LOOK_AT = 200
-"""The events inspected to detect keyed values; see ``begin``."""
-_ASKING = frozenset({"read", "dequeue", "acquire", "release"})
+SAMPLE_EVENTS = 200
+"""How many events are inspected to detect keyed values; see ``first_events``."""
+_WITHOUT_ARGUMENT = frozenset({"read", "dequeue", "acquire", "release"})
 """Functions that are invoked without a value."""
-_TELLING = _ASKING | {"cas", "txn"}
+_CONCLUSIVE = _WITHOUT_ARGUMENT | {"cas", "txn"}
 """Functions whose invocations reveal whether values are keyed."""
 _NO_VALUE = (None, (None, None))
 
 
-def values_bear_keys(events: Sequence[Event]) -> bool:
+def values_have_keys(events: Sequence[Event]) -> bool:
     """Whether the values must be ``[key value]``: all arguments are pairs, and reads have ``[key nil]``, or
     compare-and-sets have ``[key [expected new]]`` or ``[key expected new]``."""
-    asked = [event for event in events if event.type == "invoke"]
-    if not all(map(_may_bear_key, asked)):
+    invocations = [event for event in events if event.type == "invoke"]
+    if not all(map(_may_have_key, invocations)):
         return False
-    plain = [event.value for event in asked if event.f in _ASKING]
-    if plain:
-        return all(value in _NO_VALUE for _, value in plain)
-    sets = [event.value for event in asked if event.f == "cas"]
-    return bool(sets) and all(
+    without_argument = [event.value for event in invocations if event.f in _WITHOUT_ARGUMENT]
+    if without_argument:
+        return all(value in _NO_VALUE for _, value in without_argument)
+    cas_values = [event.value for event in invocations if event.f == "cas"]
+    return bool(cas_values) and all(
         not isinstance(key, tuple) and (len(rest) == 2 or (isinstance(rest[0], tuple) and len(rest[0]) == 2))
-        for key, *rest in sets
+        for key, *rest in cas_values
     )
 
 
-def _may_bear_key(event: Event) -> bool:
+def _may_have_key(event: Event) -> bool:
     value = event.value
     if not isinstance(value, tuple) or event.key is not None:
         return False
     return (len(value) == 2 or (len(value) == 3 and event.f == "cas")) and value[0] is not None
 
 
-def begin(events: Iterator[Event]) -> list[Event]:
-    """The first events, extended to the first revealing invocation if they could be keyed."""
-    first = list(itertools.islice(events, LOOK_AT))
-    asked = [event for event in first if event.type == "invoke"]
-    if all(_may_bear_key(event) and event.f not in _TELLING for event in asked):
+def first_events(events: Iterator[Event]) -> list[Event]:
+    """The first events. If they could be keyed, continue up to the first invocation that settles it."""
+    first = list(itertools.islice(events, SAMPLE_EVENTS))
+    invocations = [event for event in first if event.type == "invoke"]
+    if all(_may_have_key(event) and event.f not in _CONCLUSIVE for event in invocations):
         for event in events:
             first.append(event)
-            if event.type == "invoke" and (event.f in _TELLING or not _may_bear_key(event)):
+            if event.type == "invoke" and (event.f in _CONCLUSIVE or not _may_have_key(event)):
                 break
     return first

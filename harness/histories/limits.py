@@ -12,23 +12,23 @@ from harness.histories.events import FormatError
 from nemesis.nesting import MOST_DEPTH, Nesting
 
 MB = 1 << 20
-MOST_LINE_BYTES = 128 * MB
-MOST_VALUE_BYTES = 16 * MB
-MOST_UNPACKED_BYTES = 1024 * MB
-MOST_RATIO = 200
-"""Real histories compress about 20 to 1. The ratio applies only above ``FREE_BYTES``."""
-FREE_BYTES = 64 * MB
-VALUE_TOO_LARGE = f"a value is larger than the limit of {MOST_VALUE_BYTES // MB} MB; record a hash of it instead"
+MAX_LINE_BYTES = 128 * MB
+MAX_VALUE_BYTES = 16 * MB
+MAX_UNPACKED_BYTES = 1024 * MB
+MAX_RATIO = 200
+"""Real histories compress about 20 to 1."""
+RATIO_APPLIES_ABOVE_BYTES = 64 * MB
+VALUE_TOO_LARGE = f"a value is larger than the limit of {MAX_VALUE_BYTES // MB} MB; record a hash of it instead"
 TOO_DEEP = f"values are nested more deeply than the limit of {MOST_DEPTH} levels"
 _NOT_BLANK = re.compile(rb"\S")
 
 
 def expect_unpacked_size(name: Path | str, unpacked: int, stored: int) -> None:
     """Raise FormatError if a file of ``stored`` bytes unpacks to too much. Converting an encoding may triple the size."""
-    most = max(3 * stored, min(MOST_UNPACKED_BYTES, max(FREE_BYTES, MOST_RATIO * stored)))
-    if stored and unpacked > most:
-        limit = f"{MOST_UNPACKED_BYTES // MB} MB, and {MOST_RATIO} times the packed size"
-        what = f"it unpacks to more than {most // MB} MB (the limit is {limit}); unpack the history yourself and check that"
+    allowed = max(3 * stored, min(MAX_UNPACKED_BYTES, max(RATIO_APPLIES_ABOVE_BYTES, MAX_RATIO * stored)))
+    if stored and unpacked > allowed:
+        limit = f"{MAX_UNPACKED_BYTES // MB} MB, and {MAX_RATIO} times the packed size"
+        what = f"it unpacks to more than {allowed // MB} MB (the limit is {limit}); unpack the history yourself and check that"
         raise FormatError(name, 1, what)
 
 
@@ -43,12 +43,12 @@ def expect_within_limits(text: BinaryIO, name: str, stored: int, *, bracketed: b
         size += len(piece)
         expect_unpacked_size(name, size, stored)
         line_bytes = _since(b"\n", piece, line_bytes)
-        if line_bytes > MOST_LINE_BYTES:
-            what = f"the line is longer than the limit of {MOST_LINE_BYTES // MB} MB; write one record per line"
+        if line_bytes > MAX_LINE_BYTES:
+            what = f"the line is longer than the limit of {MAX_LINE_BYTES // MB} MB; write one record per line"
             raise FormatError(name, line, what)
         if bracketed:
             value_bytes = _since(b"{", piece, value_bytes) if _NOT_BLANK.search(piece) else value_bytes
-            if value_bytes > MOST_VALUE_BYTES:
+            if value_bytes > MAX_VALUE_BYTES:
                 raise FormatError(name, line, VALUE_TOO_LARGE)
             if (at := nesting.too_deep_at(piece)) is not None:
                 raise FormatError(name, line + piece.count(b"\n", 0, at), TOO_DEEP)
@@ -62,8 +62,8 @@ def _since(mark: bytes, piece: bytes, before: int) -> int:
 
 
 @contextmanager
-def refusing_excess(path: Path | str) -> Iterator[None]:
-    """Refuse what the first pass cannot see: nesting in a cell or a log line, and a file too large for this machine."""
+def report_exhaustion(path: Path | str) -> Iterator[None]:
+    """Report the limits that the first pass cannot check: nesting in a cell or a log line, and this machine's memory."""
     try:
         yield
     except RecursionError:

@@ -20,8 +20,8 @@ from harness.checkers.linearizability.outcome import to_check_result
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.zones import NEVER, READ, WRITE, Columns, ambiguous, check_columns
 from harness.histories.events import Event
-from harness.histories.keys import values_bear_keys
-from harness.histories.reader import KEYS_IN_VALUES, Stream, look
+from harness.histories.keys import values_have_keys
+from harness.histories.reader import KEYS_IN_VALUES, Stream, peek
 from harness.histories.source import HEAD
 from harness.record.results import CheckResult
 
@@ -30,34 +30,34 @@ _TYPES = {"invoke": 0, "ok": 1, "fail": 2, "info": 3}
 _INVOKE, _OK, _FAIL, _INFO = range(4)
 
 
-class _Unusual(Exception):
+class _Unsupported(Exception):
     """The history needs the general path."""
 
 
-class Broken(NamedTuple):
+class IllegalKey(NamedTuple):
     part: History
     """The operations on one illegal key."""
     counts: dict[str, Any]
 
 
-def judge_registers(stream: Stream, init: Any, *, guessed: bool) -> CheckResult | Broken | None:
-    """PASS for a legal register history, ``Broken`` for an illegal one, or None if the general path is needed.
+def check_registers(stream: Stream, init: Any, *, guessed: bool) -> CheckResult | IllegalKey | None:
+    """PASS for a legal register history, ``IllegalKey`` for an illegal one, or None if the general path is needed.
 
     ``init``: the initial value of every key. ``guessed``: the user did not name the model.
     """
     if len(stream.stored.parts[0].head) < HEAD:
         return None
     try:
-        return _judged(stream, init, guessed)
-    except (_Unusual, TypeError, ValueError, OverflowError):
+        return _check(stream, init, guessed)
+    except (_Unsupported, TypeError, ValueError, OverflowError):
         return None
 
 
-def _judged(stream: Stream, init: Any, guessed: bool) -> CheckResult | Broken | None:
-    first, blocks = look(stream.blocks())
-    pairs = stream.given.key_field == "value"
-    told = not pairs and stream.given.key_field is None and values_bear_keys(first)
-    table = _Table(pairs or told, stream.task.clock == "time")
+def _check(stream: Stream, init: Any, guessed: bool) -> CheckResult | IllegalKey | None:
+    first, blocks = peek(stream.blocks())
+    keys_requested = stream.given.key_field == "value"
+    keys_detected = not keys_requested and stream.given.key_field is None and values_have_keys(first)
+    table = _Table(keys_requested or keys_detected, stream.task.clock == "time")
     for block in blocks:
         table.add(block.events)
     columns, counts = table.columns(init)
@@ -65,12 +65,12 @@ def _judged(stream: Stream, init: Any, guessed: bool) -> CheckResult | Broken | 
         return None  # a failed operation may have happened after all
     if len(ambiguous(columns)):
         return None
-    notes = [*stream.task.notes, *([KEYS_IN_VALUES] if told else [])]
+    notes = [*stream.task.notes, *([KEYS_IN_VALUES] if keys_detected else [])]
     finding = check_columns(columns).finding
     if finding is not None:
         part = table.only(finding.key)
         part.notes, part.times_are_ns = notes, stream.task.clock == "time" and stream.task.in_ns
-        return Broken(part, counts)
+        return IllegalKey(part, counts)
     sentence = f"{counts['operations']} operations have a legal order (zones)"
     result = Result(True, sentence, "zones", stats=counts | ({"model_guessed": True} if guessed else {}))
     return to_check_result(result, History([], notes=notes), Register(init))
@@ -112,13 +112,13 @@ class _Table:
         count = len(events)
         functions = {event.f for event in events}
         if not functions <= {"read", "write"}:
-            raise _Unusual
+            raise _Unsupported
         self.kinds.append(np.frombuffer(bytes([_TYPES[event.type] for event in events]), np.int8))
         self.writes.append(np.frombuffer(bytes([event.f == "write" for event in events]), np.bool_))
         self.processes.append(_numbers([event.process for event in events], count))
-        self.times.append(_rising([event.time for event in events]))
+        self.times.append(_ascending([event.time for event in events]))
         if not self.by_time:
-            self.indices.append(_rising([event.index for event in events]))
+            self.indices.append(_ascending([event.index for event in events]))
         values = [event.value for event in events]
         if self.in_values:
             keys, values = map(list, zip(*values, strict=True))  # raises ValueError unless each is a pair
@@ -130,35 +130,35 @@ class _Table:
     def columns(self, init: Any) -> tuple[Columns, dict[str, Any]]:
         """The columns for the zone check, and statistics."""
         kinds, processes = np.concatenate(self.kinds), np.concatenate(self.processes)
-        times = _whole(self.times)
-        _whole(self.indices)
+        times = _concatenate(self.times)
+        _concatenate(self.indices)
         if self.by_time and times is None:
-            raise _Unusual
+            raise _Unsupported
         moments = times if self.by_time and times is not None else np.arange(len(kinds))
         invoked, ended = _pairs(kinds, processes)
         values, value_of = _numbered(self.values)
         if not {type(value) for value in value_of} <= {int, str, type(None)} or "" in value_of:
-            raise _Unusual
-        nothing = value_of.setdefault(None, len(value_of))
-        first = value_of.setdefault(init, len(value_of))
+            raise _Unsupported
+        nil = value_of.setdefault(None, len(value_of))
+        initial_value = value_of.setdefault(init, len(value_of))
         writes = np.concatenate(self.writes)[invoked]
         completed = ended >= 0
-        told = np.where(completed, values[ended], nothing)
-        asked = values[invoked]
+        returned = np.where(completed, values[ended], nil)
+        requested = values[invoked]
         outcome = np.where(completed, kinds[ended], _INFO)
-        if (writes & (outcome == _OK) & (told != asked) & (told != nothing)).any():
-            raise _Unusual
+        if (writes & (outcome == _OK) & (returned != requested) & (returned != nil)).any():
+            raise _Unsupported
         if (
             not (outcome == _OK).any()
             or (writes != np.concatenate(self.writes)[np.where(completed, ended, invoked)]).any()
         ):
-            raise _Unusual
+            raise _Unsupported
         happened = outcome != _FAIL
         kept = happened & (writes | (outcome == _OK))
         keys, key_of = _numbered([self.keys[at] for at in invoked.tolist()])
         self.paired = _Paired(invoked, ended, outcome, writes, keys, moments)
-        value = np.where(writes, asked, told)[kept]
-        cluster, key_of_cluster, initial = _clusters(keys[kept], value, len(key_of), len(value_of), first)
+        value = np.where(writes, requested, returned)[kept]
+        cluster, key_of_cluster, initial = _clusters(keys[kept], value, len(key_of), len(value_of), initial_value)
         call = moments[invoked][kept]
         base = int(call.min())
         columns = Columns(
@@ -195,46 +195,47 @@ class _Table:
         return history
 
 
-def _rising(numbers: list[Any]) -> Ints | None:
+def _ascending(numbers: list[Any]) -> Ints | None:
     """The times or indexes as an array, which must ascend; None if there are none."""
     if numbers[0] is None and numbers.count(None) == len(numbers):
         return None
     found = _numbers(numbers, len(numbers))
     if (found[1:] < found[:-1]).any():
-        raise _Unusual
+        raise _Unsupported
     return found
 
 
-def _whole(parts: list[Ints | None]) -> Ints | None:
+def _concatenate(parts: list[Ints | None]) -> Ints | None:
     """Concatenate the parts of a column, which must ascend across parts too."""
     if all(part is None for part in parts):
         return None
     known = [part for part in parts if part is not None]
     if len(known) < len(parts) or any(after[0] < before[-1] for before, after in itertools.pairwise(known)):
-        raise _Unusual
+        raise _Unsupported
     return np.concatenate(known)
 
 
 def _pairs(kinds: Ints, processes: Ints) -> tuple[Ints, Ints]:
     """The indexes of each operation's invocation and completion; -1 if it never completed."""
-    few = processes.min() >= 0 and processes.max() < 1 << 15
-    order = np.argsort(processes.astype(np.int16) if few else processes, kind="stable")  # sorting int16 is much faster
+    fits_int16 = processes.min() >= 0 and processes.max() < 1 << 15
+    order = np.argsort(
+        processes.astype(np.int16) if fits_int16 else processes, kind="stable"
+    )  # sorting int16 is much faster
     sorted_kinds, sorted_processes = kinds[order], processes[order]
-    follows = np.append(sorted_processes[1:] == sorted_processes[:-1], False)
-    """Whether the next event is of the same client."""
+    same_client_next = np.append(sorted_processes[1:] == sorted_processes[:-1], False)
     invokes = sorted_kinds == _INVOKE
-    answered = invokes & follows & np.append(~invokes[1:], False)
-    if (invokes & follows & ~answered).any() or answered.sum() != (~invokes).sum():
-        raise _Unusual  # two operations in flight, or a completion without an invocation
+    answered = invokes & same_client_next & np.append(~invokes[1:], False)
+    if (invokes & same_client_next & ~answered).any() or answered.sum() != (~invokes).sum():
+        raise _Unsupported  # two operations in flight, or a completion without an invocation
     ended = np.full(len(order), -1, np.int64)
     ended[answered] = order[np.flatnonzero(answered) + 1]
     at = np.argsort(order[invokes], kind="stable")
     return order[invokes][at], ended[invokes][at]
 
 
-def _clusters(keys: Ints, values: Ints, key_count: int, value_count: int, first: int) -> tuple[Ints, Ints, Any]:
+def _clusters(keys: Ints, values: Ints, key_count: int, value_count: int, initial_value: int) -> tuple[Ints, Ints, Any]:
     """A cluster number for each operation's (key, value); and for each cluster its key, and whether it is the initial value."""
-    starts = np.arange(key_count) * value_count + first
+    starts = np.arange(key_count) * value_count + initial_value
     found, numbers = np.unique(np.concatenate((starts, keys * value_count + values)), return_inverse=True)
     initial = np.zeros(len(found), np.bool_)
     initial[numbers[:key_count]] = True

@@ -7,7 +7,6 @@ names, and one object per whole operation (see ``records``). Markers between pha
 from __future__ import annotations
 
 import ast
-import io
 import itertools
 import json
 import re
@@ -20,15 +19,24 @@ import msgspec
 
 from harness.checkers.linearizability.history import UNKNOWN
 from harness.histories import records
-from harness.histories.events import NEMESIS, NO_CLIENTS, TYPES, Event, FormatError, frozen, is_transaction, tidy
-from harness.histories.fields import IGNORE, SPELLED, Fields, is_context, note_unused, told_fields, without_unit
+from harness.histories.events import (
+    NEMESIS,
+    NEMESIS_NAMES,
+    TYPES,
+    Event,
+    NeedsGeneralReader,
+    decode_utf8,
+    frozen,
+    is_transaction,
+    tidy,
+)
+from harness.histories.fields import IGNORE, ROLE_BY_NAME, Fields, infer_fields, is_context, note_unused, without_unit
+from harness.histories.flatten import flatten_records
 from harness.histories.frozen_types import Frozen
-from harness.histories.irregular import Irregular
 from harness.histories.outcomes import is_flag, outcome_of
-from harness.histories.pairing import Block
-from harness.histories.task import Task
+from harness.histories.pairing import Block, client_events_of
+from harness.histories.task import ReadTask, read_all
 from harness.histories.times import scale_of, to_ns
-from harness.histories.unfolded import unfolded
 
 
 class NativeEvent(msgspec.Struct, omit_defaults=True):
@@ -37,12 +45,12 @@ class NativeEvent(msgspec.Struct, omit_defaults=True):
     type: Literal["invoke", "ok", "fail", "info"]
     """fail: definitely did not happen; info: may have happened, or may happen later."""
     process: int | str
-    """The client; one operation in flight. ``nemesis`` is left out."""
+    """The client, which has at most one operation in flight. Events of ``nemesis`` are not operations."""
     f: str
     """A function of the model: read, write, cas, delete, append, …"""
     key: Any = None
     value: Any = None
-    """Invoked: the value to write, [expected, new] of a cas. Completed: the value read, else the same."""
+    """In an invocation: the value to write, or [expected, new] for a cas. In a completion: the value read, or else the same."""
     index: int | None = None
     time_ns: int | None = None
     """Just before the first send, or when the answer was read. Without it, the order of lines counts."""
@@ -54,13 +62,13 @@ class NativeEvent(msgspec.Struct, omit_defaults=True):
     applied: bool | None = None
     """Whether a completed cas swapped. One that did not is ``ok`` with ``applied: false`` and ``seen``."""
     seen: Any = msgspec.UNSET
-    """What a failed cas found; the length of the list after an append."""
+    """The value that a failed cas found, or the length of the list after an append."""
     model: str | None = None
     """In the first event of an export: the model that the run was checked against."""
     level: str | None = None
-    """There too: its consistency or isolation level."""
+    """In the first event of an export: the consistency or isolation level."""
     final_reads_ns: int | None = None
-    """There too: when its final reads began."""
+    """In the first event of an export: when the run's final reads began."""
 
 
 def schema() -> dict[str, Any]:
@@ -68,61 +76,54 @@ def schema() -> dict[str, Any]:
 
 
 def events(file: BinaryIO, path: Path | str, notes: list[str], key_field: str | None = None) -> Iterator[Event]:
-    """The operations of clients in a file of JSON. ``key_field``: which field holds the key, if any."""
-    data = file.read()
-    try:
-        found = list(blocks(io.BytesIO(data), Task(path, notes, key_field=key_field)))
-    except Irregular:
-        found = list(blocks(io.BytesIO(data), Task(path, notes, key_field=key_field, careful=True)))
-    for block in found:
-        yield from (event for event in block.lined() if event.process != NEMESIS)
+    """The client events of a JSON file. ``key_field``: the field that holds the key, if any."""
+    return client_events_of(read_all(blocks, file, ReadTask(path, notes, key_field=key_field)))
 
 
 PIECE = 1 << 18
 """Small enough for its events to stay in the processor's cache."""
-LOOK_AT = 100
-"""The lines inspected to infer the field names."""
+SAMPLE_LINES = 100
+"""How many lines are inspected to infer the field names."""
 EXAMPLE = '{"type": "invoke", "process": 0, "f": "read", "key": "x", "value": null, "time_ns": 12}'
 
 
-def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
+def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
     """The events in a JSON file. A torn last line gets a note; any other bad line raises FormatError."""
-    start = _lines(file)
-    head = b"".join(start).removeprefix(BOM_UTF8)
-    fields = None if task.careful else _event_fields(head, task)
+    head = b"".join(itertools.islice(file, SAMPLE_LINES)).removeprefix(BOM_UTF8)
+    fields = None if task.general_reader else _event_fields(head, task)
     if fields is None:
-        yield from records.blocks(rows_of_text(itertools.chain([head], _pieces(file)), task), task)
+        yield from records.blocks(rows_of_text(itertools.chain([head], _chunks(file)), task), task)
         return
     task.clock = "time" if fields.names.get("time") == "time_ns" else "place"
-    decoder, quick = msgspec.json.Decoder(_struct(fields)), msgspec.json.Decoder(_struct(fields, plain=True))
-    cleaner = _Cleaner(task, fields, head)
+    decoder, fast_decoder = msgspec.json.Decoder(_struct(fields)), msgspec.json.Decoder(_struct(fields, plain=True))
+    normalizer = _Normalizer(task, fields, head)
     line = 1
-    for piece in itertools.chain([head], _pieces(file)):
+    for piece in itertools.chain([head], _chunks(file)):
         lines = piece.count(b"\n") + (not piece.endswith(b"\n"))
-        found = _decoded(piece, quick)
-        if len(found) == lines and cleaner.are_plain(found):
+        found = _decoded(piece, fast_decoder)
+        if len(found) == lines and normalizer.are_plain(found):
             block = Block(found, line)
         elif len(found := _decoded(piece, decoder)) == lines:
-            block = Block([event for number, event in enumerate(found, line) if cleaner.clean(event, number)])
+            block = Block([event for number, event in enumerate(found, line) if normalizer.clean(event, number)])
         else:  # some line is empty or bad
-            block = Block(list(_one_by_one(piece, line, decoder, cleaner)))
+            block = Block(list(_decode_line_by_line(piece, line, decoder, normalizer)))
         _expect_regular(block.events, errors=fields.names["error"].encode() in piece)
         yield block
         line += lines
 
 
 def _expect_regular(events: list[Event], *, errors: bool) -> None:
-    """Raise Irregular if a successful completion carries an error, a status as its value, or a map that may hold one."""
+    """Raise NeedsGeneralReader if an ``ok`` carries an error, a status as its value, or a map that may hold one."""
     if errors and any(event.error and event.type == "ok" for event in events):
-        raise Irregular
-    asked = None
+        raise NeedsGeneralReader
+    arguments = None
     for value in {event.value for event in events if event.type == "ok" and type(event.value) is not int}:
         if value is None or (type(value) is tuple and not (value and type(value[0]) is tuple and len(value[0]) == 2)):
             continue
         if type(value) is tuple or is_flag(value) or (type(value) is str and outcome_of(value, {})):
-            asked = asked or {event.value for event in events if event.type == "invoke"}
-            if value not in asked and (type(value) is not tuple or type(value[0][0]) is str):
-                raise Irregular
+            arguments = arguments or {event.value for event in events if event.type == "invoke"}
+            if value not in arguments and (type(value) is not tuple or type(value[0][0]) is str):
+                raise NeedsGeneralReader
 
 
 def _decoded(piece: bytes, decoder: msgspec.json.Decoder[Any]) -> list[Event]:
@@ -133,17 +134,13 @@ def _decoded(piece: bytes, decoder: msgspec.json.Decoder[Any]) -> list[Event]:
         return []
 
 
-def _lines(file: BinaryIO) -> list[bytes]:
-    return list(itertools.islice(file, LOOK_AT))
-
-
-def _pieces(file: BinaryIO) -> Iterator[bytes]:
+def _chunks(file: BinaryIO) -> Iterator[bytes]:
     """The rest of the file, in chunks of complete lines."""
     while piece := file.read(PIECE):
         yield piece + file.readline()
 
 
-def _event_fields(head: bytes, task: Task) -> Fields | None:
+def _event_fields(head: bytes, task: ReadTask) -> Fields | None:
     """The field names, if every line is one event; None if the file must be read record by record."""
     rows: list[dict[str, Any]] = []
     for line in head.splitlines():
@@ -158,21 +155,17 @@ def _event_fields(head: bytes, task: Task) -> Fields | None:
         if not isinstance(row, dict):
             return None
         rows.append(row)
-    if not rows or not any("type" in row for row in rows) or unfolded(rows, task.names, lambda _: None) != rows:
+    if not rows or not any("type" in row for row in rows) or flatten_records(rows, task.names, lambda _: None) != rows:
         return None
     try:
-        fields = told_fields(rows, dict(task.fields) | ({"key": task.key_field} if task.key_field else {}))
+        fields = infer_fields(rows, dict(task.fields) | ({"key": task.key_field} if task.key_field else {}))
     except ValueError:
         return None  # the field may be nested, or appear later
     types = {tidy(row["type"]).removeprefix(":").lower() for row in rows if "type" in row}
-    plain = fields.names.get("type") == "type" and types <= set(TYPES)
-    if (
-        not plain
-        or fields.whole_operations
-        or fields.names.keys() & _RECORDS
-        or fields.more
-        or len(set(fields.names.values())) < len(fields.names)
-    ):
+    has_standard_types = fields.names.get("type") == "type" and types <= set(TYPES)
+    if not has_standard_types or fields.whole_operations or fields.names.keys() & _GENERAL_READER_ROLES or fields.more:
+        return None
+    if len(set(fields.names.values())) < len(fields.names):
         return None
     if not all(map(is_context, fields.unknown(rows))) or "value" not in fields.names:
         return None
@@ -184,8 +177,8 @@ def _event_fields(head: bytes, task: Task) -> Fields | None:
     return fields
 
 
-_RECORDS = frozenset({"result", "expected", "new", "id", "ok", "duration", "found"})
-"""Roles of fields that only ``records`` knows."""
+_GENERAL_READER_ROLES = frozenset({"result", "expected", "new", "id", "ok", "duration", "found"})
+"""Roles that only the general reader (``records``) supports."""
 
 
 def _struct(fields: Fields, *, plain: bool = False) -> type[msgspec.Struct]:
@@ -207,10 +200,10 @@ def _struct(fields: Fields, *, plain: bool = False) -> type[msgspec.Struct]:
     )
 
 
-class _Cleaner:
+class _Normalizer:
     """Normalises decoded events. Most need no change."""
 
-    def __init__(self, task: Task, fields: Fields, head: bytes) -> None:
+    def __init__(self, task: ReadTask, fields: Fields, head: bytes) -> None:
         self.task = task
         times = re.findall(rb'"%s"\s*:\s*"?([^",}\s]+)' % re.escape(fields.names.get("time", "time").encode()), head)
         self.scale = scale_of([time.decode(errors="replace") for time in times], fields.units.get("time"))
@@ -227,19 +220,19 @@ class _Cleaner:
         if process is None and not row.f and row.type == "info":
             return False
         if isinstance(process, str):
-            row.process = NEMESIS if process in NO_CLIENTS else int(process) if process.isdecimal() else process
+            row.process = NEMESIS if process in NEMESIS_NAMES else int(process) if process.isdecimal() else process
         elif isinstance(process, float) and process.is_integer():
             row.process = int(process)
         row.line = line
-        if row.type not in _TYPES:
+        if row.type not in TYPES:
             what = f"unknown type {row.type!r}; expected one of {', '.join(TYPES)}, as in {EXAMPLE}"
-            raise FormatError(task.path, line, what)
+            raise task.error(line, what)
         row.value, row.key = frozen(row.value), frozen(row.key)
         if row.seen is not UNKNOWN:
             row.seen = frozen(row.seen)
         row.f = task.names[row.f] if row.f else ("txn" if is_transaction(row.value) else "")
         if not row.f:
-            raise FormatError(task.path, line, f"the event has no f; expected an object such as {EXAMPLE}")
+            raise task.error(line, f"the event has no f; expected an object such as {EXAMPLE}")
         if type(row.index) is not int:
             row.index = None
         if row.time is not None:
@@ -254,15 +247,14 @@ class _Cleaner:
                 )
             return to_ns(value, self.scale)
         except ValueError as error:
-            raise FormatError(self.task.path, line, str(error)) from None
+            raise self.task.error(line, str(error)) from None
 
 
-_TYPES = frozenset(TYPES)
-
-
-def _one_by_one(piece: bytes, line: int, decoder: msgspec.json.Decoder[Any], cleaner: _Cleaner) -> Iterator[Event]:
+def _decode_line_by_line(
+    piece: bytes, line: int, decoder: msgspec.json.Decoder[Any], normalizer: _Normalizer
+) -> Iterator[Event]:
     """Decode line by line, because some are empty or bad."""
-    task = cleaner.task
+    task = normalizer.task
     for number, text in enumerate(piece.splitlines(keepends=True), line):
         if not text.strip():
             continue
@@ -270,12 +262,12 @@ def _one_by_one(piece: bytes, line: int, decoder: msgspec.json.Decoder[Any], cle
             row = decoder.decode(text)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             if "unknown field" in str(error):
-                raise Irregular from None
+                raise NeedsGeneralReader from None
             if not text.endswith(b"\n"):
                 task.notes.append(f"line {number}: it is incomplete and was skipped")
                 return
-            raise FormatError(task.path, number, f"{error}; expected an object such as {EXAMPLE}") from None
-        if cleaner.clean(row, number):
+            raise task.error(number, f"{error}; expected an object such as {EXAMPLE}") from None
+        if normalizer.clean(row, number):
             yield row
 
 
@@ -283,15 +275,11 @@ _BETWEEN = re.compile(r"(?:[\s,\[\]]|//[^\n]*(?:\n|$)|#[^\n]*(?:\n|$))*")
 """Separators between objects, including comment lines."""
 
 
-def rows_of_text(pieces: Iterable[bytes], task: Task) -> Iterator[records.Row]:
+def rows_of_text(pieces: Iterable[bytes], task: ReadTask) -> Iterator[records.Row]:
     """Every record in a JSON text: one per line, in arrays, in a map with an array, or spread over several lines."""
-    data = b"".join(pieces)
-    try:
-        text = data.decode()
-    except UnicodeDecodeError as error:
-        raise FormatError(task.path, 1 + data.count(b"\n", 0, error.start), "expected UTF-8 text") from None
+    text = decode_utf8(b"".join(pieces), task.path)
     if PYTHON.match(text):
-        yield from _of_python(text, task)
+        yield from _python_rows(text, task)
         return
     decoder = json.JSONDecoder()
     at = counted = 0
@@ -310,12 +298,10 @@ def rows_of_text(pieces: Iterable[bytes], task: Task) -> Iterator[records.Row]:
                 task.notes.append(f"line {line}: the last operation is incomplete and was skipped")
                 return
             bad = line + text.count("\n", counted, error.pos)
-            raise FormatError(task.path, bad, f"{error.msg}; expected an object such as {EXAMPLE}") from None
-        for record in _nested(found):
+            raise task.error(bad, f"{error.msg}; expected an object such as {EXAMPLE}") from None
+        for record in _nested_records(found):
             if not isinstance(record, dict):
-                raise FormatError(
-                    task.path, line, f"expected an object such as {EXAMPLE}, found {json.dumps(record)[:60]}"
-                )
+                raise task.error(line, f"expected an object such as {EXAMPLE}, found {json.dumps(record)[:60]}")
             yield record, line
 
 
@@ -323,7 +309,7 @@ PYTHON = re.compile(r"[\s\[]*\{\s*'[^'\n]*'\s*:")
 """The start of a record that Python printed, with single-quoted names."""
 
 
-def _of_python(text: str, task: Task) -> Iterator[records.Row]:
+def _python_rows(text: str, task: ReadTask) -> Iterator[records.Row]:
     """Records as Python prints them, one a line or all in a list."""
     lines = [(text, 1)] if text.lstrip()[0] == "[" else [(line, at) for at, line in enumerate(text.split("\n"), 1)]
     for one, line in lines:
@@ -334,49 +320,51 @@ def _of_python(text: str, task: Task) -> Iterator[records.Row]:
         except (ValueError, SyntaxError, MemoryError, RecursionError) as error:
             bad = line + (getattr(error, "lineno", None) or 1) - 1
             what = "expected a Python literal with plain values; write the records with json.dumps instead"
-            raise FormatError(task.path, bad, what) from None
+            raise task.error(bad, what) from None
         for record in found if isinstance(found, list) else [found]:
             if not isinstance(record, dict):
-                raise FormatError(task.path, line, f"expected an object such as {EXAMPLE}, found {record!r}"[:200])
-            for inner in _nested(record):
+                raise task.error(line, f"expected an object such as {EXAMPLE}, found {record!r}"[:200])
+            for inner in _nested_records(record):
                 yield inner, line
 
 
-def _nested(found: Any) -> list[Any]:
+def _nested_records(found: Any) -> list[Any]:
     """The records in a map that has an array of them, or one array per client; otherwise the map itself."""
     if not isinstance(found, dict) or "type" in found:
         return [found]
-    lists = {name: value for name, value in found.items() if isinstance(value, list) and _of_records(name, value)}
-    if _has(found, "call", "ret") and not any(
-        _has(value[0].keys() - {"t"}, "call", "ret", "time") for value in lists.values() if value
+    lists = {name: value for name, value in found.items() if isinstance(value, list) and _is_record_list(name, value)}
+    if _suggests_role(found, "call", "ret") and not any(
+        _suggests_role(value[0].keys() - {"t"}, "call", "ret", "time") for value in lists.values() if value
     ):
         return [found]  # a transaction, and its steps
     if not lists:
         maps = {name: value for name, value in found.items() if isinstance(value, dict)}
-        inner = next((value for name, value in maps.items() if name in _WHOLE), None)
+        inner = next((value for name, value in maps.items() if name in _HISTORY_FIELDS), None)
         if inner is not None:
-            return _nested(inner)
-        if _has(found, "f"):
+            return _nested_records(inner)
+        if _suggests_role(found, "f"):
             return [found]
-        return next((records for value in maps.values() if (records := _nested(value)) != [value]), [found])
-    whole = next((name for name in lists if name in _WHOLE), None)
-    alike = {frozenset(value[0]) for value in lists.values() if value}
-    if whole is None and len(lists) > 1 and len(alike) == 1:
+        return next((records for value in maps.values() if (records := _nested_records(value)) != [value]), [found])
+    history_field = next((name for name in lists if name in _HISTORY_FIELDS), None)
+    layouts = {frozenset(value[0]) for value in lists.values() if value}
+    if history_field is None and len(lists) > 1 and len(layouts) == 1:
         return [{"client": name, **record} for name, value in lists.items() for record in value]
-    client = {name: value for name, value in found.items() if _has([name], "process")}
+    client = {name: value for name, value in found.items() if _suggests_role([name], "process")}
     if not client and "id" in found:
         client = {"client": found["id"]}
-    return [{**client, **record} for one in lists[whole or next(iter(lists))] for record in _nested(one)]
+    return [
+        {**client, **record} for one in lists[history_field or next(iter(lists))] for record in _nested_records(one)
+    ]
 
 
-def _has(names: Iterable[str], *roles: str) -> bool:
+def _suggests_role(names: Iterable[str], *roles: str) -> bool:
     """Whether any of these field names suggests one of the roles."""
-    return any(SPELLED.get(without_unit(name)[0]) in roles for name in names)
+    return any(ROLE_BY_NAME.get(without_unit(name)[0]) in roles for name in names)
 
 
-_WHOLE = ("history", "operations", "ops", "events")
+_HISTORY_FIELDS = ("history", "operations", "ops", "events")
 """Names of fields that hold a whole history."""
 
 
-def _of_records(name: str, value: list[Any]) -> bool:
-    return all(isinstance(record, dict) for record in value) if value else name in _WHOLE
+def _is_record_list(name: str, value: list[Any]) -> bool:
+    return all(isinstance(record, dict) for record in value) if value else name in _HISTORY_FIELDS

@@ -15,16 +15,16 @@ from harness.histories.pairing import Block, Clock
 Order = Literal["auto", "time", "index", "lines"]
 
 
-class Tally:
+class OrderTracker:
     """Tracks whether all events have a time and an index, and whether these ascend with the lines."""
 
     def __init__(self) -> None:
-        self.times = self.indices = True
-        self.times_rise = self.indices_rise = True
+        self.has_times = self.has_indices = True
+        self.times_ascend = self.indices_ascend = True
         self.distinct = True
         """Whether the indices can all differ."""
-        self.place = ""
-        """Where the order first ran backwards."""
+        self.first_inversion = ""
+        """A message that says where the order first ran backwards."""
         self._time = self._index = -(1 << 200)
 
     def watch(self, blocks: Iterable[Block]) -> Iterator[Block]:
@@ -36,81 +36,77 @@ class Tally:
         events = block.events
         if not events:
             return
-        if self.times:
+        if self.has_times:
             times = [event.time for event in events]
             if None in times:
-                self.times = all(event.time is not None or event.process == NEMESIS for event in events)
-            elif self.times_rise:
-                self.times_rise = self._rise(times, self._time, block, "times")  # type: ignore[arg-type]
+                self.has_times = all(event.time is not None or event.process == NEMESIS for event in events)
+            elif self.times_ascend:
+                self.times_ascend = self._ascend(times, self._time, block, "times")  # type: ignore[arg-type]
                 self._time = times[-1]  # type: ignore[assignment]
-        if self.indices:
+        if self.has_indices:
             indices = [event.index for event in events]
             if None in indices:
-                self.indices = all(event.index is not None or event.process == NEMESIS for event in events)
-            elif self.indices_rise:
-                self.indices_rise = self._rise(indices, self._index, block, "indices")  # type: ignore[arg-type]
+                self.has_indices = all(event.index is not None or event.process == NEMESIS for event in events)
+            elif self.indices_ascend:
+                self.indices_ascend = self._ascend(indices, self._index, block, "indices")  # type: ignore[arg-type]
                 self.distinct = self.distinct and indices[-1] - indices[0] >= len(indices) - 1  # type: ignore[operator]
                 self._index = indices[-1]  # type: ignore[assignment]
 
-    def _rise(self, numbers: list[int], last: int, block: Block, what: str) -> bool:
+    def _ascend(self, numbers: list[int], last: int, block: Block, what: str) -> bool:
         if numbers[0] >= last and sorted(numbers) == numbers:
             return True
         at = next((at for at, (one, two) in enumerate(itertools.pairwise([last, *numbers])) if two < one), 0)
-        self.place = (
-            self.place or f"line {block.line + at if block.line else block.events[at].line}: the {what} run backwards"
+        self.first_inversion = (
+            self.first_inversion
+            or f"line {block.line + at if block.line else block.events[at].line}: the {what} run backwards"
         )
         return False
 
     @property
     def contradicts(self) -> bool:
-        return (self.times and not self.times_rise) or (self.indices and not self.indices_rise)
+        return (self.has_times and not self.times_ascend) or (self.has_indices and not self.indices_ascend)
 
     @property
-    def lines_hold(self) -> bool:
+    def line_order_wins(self) -> bool:
         """Whether the line order wins because either time or index agrees with it."""
-        return self.times and self.indices and self.distinct and (self.times_rise or self.indices_rise)
+        return self.has_times and self.has_indices and self.distinct and (self.times_ascend or self.indices_ascend)
 
-    def told_for_lines(self) -> str:
-        agree = "times" if self.times_rise else "indices"
-        return (
-            f"{self.place}; the order of the lines was used, with which the {agree} agree (choose another with --order)"
-        )
+    def line_order_note(self) -> str:
+        agree = "times" if self.times_ascend else "indices"
+        used = f"the order of the lines was used, with which the {agree} agree"
+        return f"{self.first_inversion}; {used} (choose another with --order)"
 
 
-def settled(events: list[Event], tally: Tally, order: Order, notes: list[str]) -> tuple[Clock, list[Event]]:
+def choose_order(events: list[Event], tally: OrderTracker, order: Order, notes: list[str]) -> tuple[Clock, list[Event]]:
     """The clock that orders the events, and the events in each client's order."""
-    by_index = sorted(events, key=lambda event: -1 if event.index is None else event.index) if tally.indices else events
-    distinct = tally.indices and len({event.index for event in events}) == len(events)
+    by_index = (
+        sorted(events, key=lambda event: -1 if event.index is None else event.index) if tally.has_indices else events
+    )
+    distinct = tally.has_indices and len({event.index for event in events}) == len(events)
     if order == "auto":
-        if not distinct and not tally.times:
-            order = "lines"
-        elif not distinct:
-            order = "lines" if tally.times_rise else "time"
-        elif not tally.times:
-            order = "index"
-        elif tally.times_rise or tally.indices_rise:
-            order = "lines"
+        if not distinct:
+            order = "time" if tally.has_times and not tally.times_ascend else "lines"
         else:
-            order = "index"
-        agree = _agreeing(by_index, tally, distinct, order)
-        notes.append(f"{tally.place}; the order of the {order} was used{agree} (choose another with --order)")
+            order = "lines" if tally.has_times and (tally.times_ascend or tally.indices_ascend) else "index"
+        agree = _agreement_note(by_index, tally, distinct, order)
+        notes.append(f"{tally.first_inversion}; the order of the {order} was used{agree} (choose another with --order)")
     if order == "index":
         return "place", by_index
     if order == "time":
-        if _times(events, reverse=True):
+        if _times_are_sorted(events, reverse=True):
             events = events[::-1]  # newest first
         return "time", sorted(events, key=lambda event: event.time or 0)
     return "place", events
 
 
-def _times(events: list[Event], *, reverse: bool) -> bool:
+def _times_are_sorted(events: list[Event], *, reverse: bool) -> bool:
     times = [event.time or 0 for event in events]
     return times == sorted(times, reverse=reverse)
 
 
-def _agreeing(by_index: list[Event], tally: Tally, distinct: bool, order: Order) -> str:
-    if order == "index" and tally.times and _times(by_index, reverse=False):
+def _agreement_note(by_index: list[Event], tally: OrderTracker, distinct: bool, order: Order) -> str:
+    if order == "index" and tally.has_times and _times_are_sorted(by_index, reverse=False):
         return ", with which the times agree"
-    if order == "lines" and distinct and tally.times:
-        return ", with which the times agree" if tally.times_rise else ", with which the indices agree"
+    if order == "lines" and distinct and tally.has_times:
+        return ", with which the times agree" if tally.times_ascend else ", with which the indices agree"
     return ""

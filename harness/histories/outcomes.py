@@ -8,12 +8,12 @@ from collections.abc import Mapping
 from typing import Any, Literal
 
 from harness.checkers.linearizability.history import Truth
-from harness.histories.fields import EVENT_TYPES, plain
+from harness.histories.fields import EVENT_TYPES, normalize_name
 
 Outcome = Literal["ok", "missing", "differed", "no", "fail", "info"]
 """``missing``: it ran and found no such key. ``differed``: a compare-and-set ran and found another value. ``no``: it did not
 succeed, and the record does not say whether it may have taken effect. ``fail`` and ``info`` are Jepsen's."""
-RANKED: tuple[Outcome, ...] = ("ok", "no", "info", "fail", "missing", "differed")
+BY_SPECIFICITY: tuple[Outcome, ...] = ("ok", "no", "info", "fail", "missing", "differed")
 """If several fields of a record state an outcome, the one that comes last here is the most specific and counts."""
 
 YES = frozenset({"true", "yes", "ok", "success", "succeeded", "successful", "1", "done", "completed", "applied"})
@@ -36,7 +36,7 @@ _HTTP_ERRORS: dict[str, Outcome] = {"404": "missing", "409": "no", "412": "diffe
 
 def outcome_of(word: Any, names: Mapping[str, str]) -> Outcome | None:
     """What a word, a flag or an HTTP status means; None if it is not known. ``names``: the user's ``--names``."""
-    text = plain(names.get(str(word).removeprefix(":"), word))
+    text = normalize_name(names.get(str(word).removeprefix(":"), word))
     if is_http_status(text):
         return "ok" if text < "300" else _HTTP_ERRORS.get(text, "info")
     if re.fullmatch(r"(read|write|get|put|set|cas|append|add|delete|txn)ok", text):

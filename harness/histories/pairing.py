@@ -8,12 +8,12 @@ from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, show_value
-from harness.histories.answers import ECHOES, other_steps, take_answer
-from harness.histories.events import KNOWN_FUNCTIONS, MOST_NOTES, NEMESIS, Event, Fails, FormatError, Nothing
+from harness.histories.answers import ECHOES, apply_completion, step_mismatch
+from harness.histories.events import KNOWN_FUNCTIONS, MAX_NOTES, NEMESIS, Event, Fails, FormatError, Nothing
 from harness.histories.faults import Faults
 
 Clock = Literal["place", "time"]
-"""What orders the events: their position or their time."""
+"""What orders the events: their position in the file (``place``) or their time."""
 LOCKS = frozenset({"acquire", "release"})
 
 
@@ -24,11 +24,22 @@ class Block(NamedTuple):
     line: int = 0
     """The first event's line, if there is one event per line; 0 if each has its own."""
 
-    def lined(self) -> list[Event]:
+    def numbered_events(self) -> list[Event]:
+        """The events, each with its line number set."""
         if self.line:
             for line, event in enumerate(self.events, self.line):
                 event.line = line
         return self.events
+
+
+def in_blocks(events: Iterable[Event]) -> Iterator[Block]:
+    events = iter(events)
+    while batch := list(itertools.islice(events, 10_000)):
+        yield Block(batch)
+
+
+def client_events_of(blocks: Iterable[Block]) -> Iterator[Event]:
+    return (event for block in blocks for event in block.numbered_events() if event.process != NEMESIS)
 
 
 class Reading(NamedTuple):
@@ -45,7 +56,7 @@ class Reading(NamedTuple):
     locks_by_name: bool = True
     """The value of an acquire or release names the lock."""
     regular: bool = False
-    """The events come from the fast path for JSON (see ``Irregular``)."""
+    """The events come from the fast path for JSON (see ``NeedsGeneralReader``)."""
 
 
 class Pairing:
@@ -59,7 +70,7 @@ class Pairing:
         self.reading = reading
         self.history = History([], [], reading.clock == "time")
         self.faults = Faults()
-        self._open: dict[Any, Op] = {}
+        self._in_flight: dict[Any, Op] = {}
         self._crashed: dict[Any, Op] = {}
         self._rank = 0
         self._named_locks = False
@@ -69,8 +80,8 @@ class Pairing:
         """The hot loop. Rare cases are handled in other methods."""
         self._block = block
         in_value = self.reading.key_in_value
-        in_flight, ops = self._open, self.history.ops
-        finish = in_flight.pop
+        in_flight, ops = self._in_flight, self.history.ops
+        pop_in_flight = in_flight.pop
         add = ops.append
         rank = self._rank
         for event, at in zip(block.events, self._times(block.events), strict=True):
@@ -89,7 +100,7 @@ class Pairing:
                 op = in_flight[process] = Op(rank, process, f, key, value, UNKNOWN, at, NEVER)
                 add(op)
             else:
-                found = finish(process, None)
+                found = pop_in_flight(process, None)
                 if found is None or event.type != "ok" or found.f != event.f or at < found.call:
                     self._finish(event, found, at)
                 else:
@@ -97,7 +108,7 @@ class Pairing:
                     value = event.value
                     if in_value:
                         if value.__class__ is not tuple or len(value) != 2:
-                            self._keyed_answer(found, event)
+                            self._complete_keyed(found, event)
                             rank += 1
                             continue
                         value = event.value = value[1]
@@ -106,7 +117,7 @@ class Pairing:
                     elif found.f == "write" and value == found.value:
                         found.result = None
                     else:
-                        self._answer(found, event)
+                        self._complete(found, event)
             rank += 1
         self._rank = rank
 
@@ -126,11 +137,11 @@ class Pairing:
         process, type_ = event.process, event.type
         if process == NEMESIS:
             if found is not None:
-                self._open[process] = found
+                self._in_flight[process] = found
             self.faults.add(event, at)
             return
         if found is None:
-            found = self._late(event, self._crashed.pop(process, None))
+            found = self._late_completion(event, self._crashed.pop(process, None))
             if found is None:
                 return
         if found.f != event.f:
@@ -143,9 +154,9 @@ class Pairing:
         if type_ == "ok":
             found.ret = at
             if self.reading.key_in_value:
-                self._keyed_answer(found, event)
+                self._complete_keyed(found, event)
             else:
-                self._answer(found, event)
+                self._complete(found, event)
         elif self.reading.fails == "differed" and not event.error and event.f != "read":
             if isinstance(event.value, str) and event.value[:1] == ":" and event.value != found.value:
                 self.note(event, f"{event.f} failed with {event.value}; it counts as unknown")
@@ -159,42 +170,36 @@ class Pairing:
             found.ret = at
             self.history.failed.append(found)
 
-    def _answer(self, op: Op, event: Event) -> None:
+    def _complete(self, op: Op, event: Event) -> None:
         reading = self.reading
-        wrong = take_answer(
+        mismatch = apply_completion(
             op, event, reading.nothing, reading.completed_value, lambda text: self.note(event, text), reading.regular
         )
-        if wrong:
-            raise self.error(event, f"the reply does not match the request: {wrong}")
+        if mismatch:
+            raise self.error(event, f"the reply does not match the request: {mismatch}")
 
-    def _keyed_answer(self, op: Op, event: Event) -> None:
+    def _complete_keyed(self, op: Op, event: Event) -> None:
         if event.value is not None or event.f == "read":
             if event.f == "read" and isinstance(event.value, tuple) and len(event.value) != 2:
                 self.note(event, "the reply has no key, so all of it is taken as the value read")
             else:
                 event.value = self._split(event)[1]
-        self._answer(op, event)
+        self._complete(op, event)
 
-    def _late(self, event: Event, crashed: Op | None) -> Op | None:
+    def _late_completion(self, event: Event, crashed: Op | None) -> Op | None:
         """A completion whose client has nothing in flight belongs to that client's last info operation."""
         if crashed is not None and crashed.f == event.f:
             if event.type != "info":
-                self.note(
-                    event,
-                    f"{event.f} of client {event.process} completes after it was already recorded as info "
-                    "(indeterminate)",
-                )
+                what = f"{event.f} of client {event.process} completes after it was already recorded as info"
+                self.note(event, f"{what} (indeterminate)")
             return crashed
         if event.type == "info":
             if isinstance(event.process, int):
                 self.note(event, f"{event.f} of {event.process} completes without an invocation and was skipped")
             return None
-        hint = (
-            ""
-            if event.f in KNOWN_FUNCTIONS
-            else f"; if {event.f} is not an operation, skip it: --names {event.f}=ignore"
-        )
-        what = f"{event.type} {event.f} of client {event.process}, which has no operation in flight{hint}"
+        what = f"{event.type} {event.f} of client {event.process}, which has no operation in flight"
+        if event.f not in KNOWN_FUNCTIONS:
+            what += f"; if {event.f} is not an operation, skip it: --names {event.f}=ignore"
         raise self.error(event, what)
 
     def _split(self, event: Event) -> tuple[Any, Any]:
@@ -223,17 +228,17 @@ class Pairing:
     def line(self, event: Event) -> int:
         if not self._block.line:
             return event.line
-        place = next((at for at, other in enumerate(self._block.events) if other is event), 0)
-        return self._block.line + place
+        position = next((at for at, other in enumerate(self._block.events) if other is event), 0)
+        return self._block.line + position
 
     def error(self, event: Event, what: str) -> FormatError:
         return FormatError(self.reading.path, self.line(event), what)
 
     def note(self, event: Event, text: str) -> None:
         notes = self.history.notes
-        if len(notes) < MOST_NOTES:
+        if len(notes) < MAX_NOTES:
             notes.append(f"line {self.line(event)}: {text}")
-        elif len(notes) == MOST_NOTES:
+        elif len(notes) == MAX_NOTES:
             notes.append("and so on")
 
     def finished(self) -> History:
@@ -251,20 +256,20 @@ class Pairing:
         return history
 
 
-def _asked_for(asked: Event, event: Event) -> bool:
+def _matches(invocation: Event, event: Event) -> bool:
     """Whether a completion matches an invocation, by its function and the arguments that it repeats."""
-    if asked.f != event.f:
+    if invocation.f != event.f:
         return False
     if event.f == "txn":
-        return bool(event.value) and not other_steps(asked.value, event.value)
-    return event.f not in ECHOES or event.value in (None, asked.value)
+        return bool(event.value) and not step_mismatch(invocation.value, event.value)
+    return event.f not in ECHOES or event.value in (None, invocation.value)
 
 
-def _whose(event: Event, in_flight: list[tuple[int, Event]], path: Path | str) -> int:
+def _process_of(event: Event, in_flight: list[tuple[int, Event]], path: Path | str) -> int:
     """The operation that a completion without a client belongs to: the only one in flight, or the only match."""
     fitting = in_flight
     if len(in_flight) > 1:
-        fitting = [one for one in in_flight if _asked_for(one[1], event)]
+        fitting = [one for one in in_flight if _matches(one[1], event)]
     if len(fitting) == 1:
         found = fitting[0]
         in_flight.remove(found)
@@ -273,31 +278,31 @@ def _whose(event: Event, in_flight: list[tuple[int, Event]], path: Path | str) -
     raise FormatError(path, event.line, f"{what}, and no event names its process")
 
 
-def of_one_client(events: Iterable[Event], path: Path | str, notes: list[str]) -> Iterator[Event]:
+def assign_processes(events: Iterable[Event], path: Path | str, notes: list[str]) -> Iterator[Event]:
     """Drop events without a process, unless none has one: then they all belong to one client.
 
     Overlapping transactions are distinguished by their steps. Raises FormatError if a completion is ambiguous.
     """
-    nameless: list[Event] = []
+    anonymous: list[Event] = []
     events = iter(events)
     for event in events:
         if event.process is not None and event.process != NEMESIS:
             yield event
             break
-        nameless.append(event)
+        anonymous.append(event)
     else:
-        faults = [event for event in nameless if event.process == NEMESIS]
-        nameless = [event for event in nameless if event.process != NEMESIS]
-        if nameless:
+        faults = [event for event in anonymous if event.process == NEMESIS]
+        anonymous = [event for event in anonymous if event.process != NEMESIS]
+        if anonymous:
             notes.append("no operation names its process; all are attributed to one client")
         in_flight: list[tuple[int, Event]] = []
         free: list[int] = []
-        for event in nameless:
+        for event in anonymous:
             if event.type == "invoke":
                 in_flight.append((free.pop() if free else len(in_flight), event))
                 event.process = in_flight[-1][0]
             else:
-                event.process = _whose(event, in_flight, path)
+                event.process = _process_of(event, in_flight, path)
                 free.append(event.process)
             yield event
         yield from faults
@@ -318,7 +323,6 @@ def collect(
     """Pair consecutive events into operations. ``times``: order them by time (ns) instead of position."""
     clock: Clock = "time" if times else "place"
     pairing = Pairing(Reading(path, fails, nothing, clock, key_in_value, completed_value))
-    events = iter(events)
-    while some := list(itertools.islice(events, 10_000)):
-        pairing.feed(Block(some))
+    for block in in_blocks(events):
+        pairing.feed(block)
     return pairing.finished()

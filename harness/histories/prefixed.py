@@ -9,15 +9,15 @@ from typing import BinaryIO
 
 from harness.histories import jepsen_edn, native
 from harness.histories.pairing import Block
-from harness.histories.task import Task
+from harness.histories.task import ReadTask
 
-_FRONT = r'^[^{"#\nA-Za-z0-9]*+[A-Za-z0-9][^{"#\n]*+'
-_JSON = re.compile(_FRONT + r'(\{\s*"[^"]+"\s*:.*\})\s*$', re.MULTILINE)
-_EDN = re.compile(_FRONT + r"(\{\s*:[\w-]+ .*\})\s*$", re.MULTILINE)
+_PREFIX = r'^[^{"#\nA-Za-z0-9]*+[A-Za-z0-9][^{"#\n]*+'
+_JSON = re.compile(_PREFIX + r'(\{\s*"[^"]+"\s*:.*\})\s*$', re.MULTILINE)
+_EDN = re.compile(_PREFIX + r"(\{\s*:[\w-]+ .*\})\s*$", re.MULTILINE)
 _EVENT = re.compile(r'"?:?\b(type|f|op|operation|start|call)\b"?', re.IGNORECASE)
 
 
-def tells(head: str) -> bool:
+def matches(head: str) -> bool:
     return _pattern(head) is not None
 
 
@@ -29,7 +29,7 @@ def _pattern(head: str) -> re.Pattern[str] | None:
     return None
 
 
-def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
+def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
     text = file.read().decode(errors="replace")
     pattern = _pattern(text.lstrip()[: 1 << 16]) or _JSON
     records = [found[1] if (found := pattern.match(line)) else "" for line in text.split("\n")]

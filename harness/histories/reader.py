@@ -10,16 +10,24 @@ from typing import Literal, NamedTuple
 
 from harness.checkers.linearizability.history import History
 from harness.histories.completions import with_invocations
-from harness.histories.events import IGNORED, NEMESIS, Event, Fails, FormatError, FunctionNames, Nothing
-from harness.histories.irregular import Irregular
-from harness.histories.keys import begin, values_bear_keys
-from harness.histories.limits import refusing_excess
-from harness.histories.order import Order, Tally, settled
-from harness.histories.outcomes import RANKED
-from harness.histories.pairing import Block, Clock, Pairing, Reading, of_one_client
+from harness.histories.events import (
+    IGNORED,
+    NEMESIS,
+    Event,
+    Fails,
+    FormatError,
+    FunctionNames,
+    NeedsGeneralReader,
+    Nothing,
+)
+from harness.histories.keys import first_events, values_have_keys
+from harness.histories.limits import report_exhaustion
+from harness.histories.order import Order, OrderTracker, choose_order
+from harness.histories.outcomes import BY_SPECIFICITY
+from harness.histories.pairing import Block, Clock, Pairing, Reading, assign_processes
 from harness.histories.registry import FORMATS as READERS
-from harness.histories.source import Part, Stored
-from harness.histories.task import Task
+from harness.histories.source import HistorySource, Part
+from harness.histories.task import ReadTask
 
 Format = Literal["auto", "native", "edn", "jepsen-log", "table", "log", "etcd-report"]
 FORMATS = tuple(READERS)
@@ -27,8 +35,8 @@ FORMATS = tuple(READERS)
 
 def sniff(path: Path) -> Format:
     """Detect a file's format from its beginning. Raises FormatError."""
-    with Stored(path) as stored:
-        return told_format(stored.parts[0])
+    with HistorySource(path) as stored:
+        return detect_format(stored.parts[0])
 
 
 _PAGE = re.compile(r"\s*<(!doctype|html|svg|\?xml)", re.IGNORECASE)
@@ -36,7 +44,7 @@ _YAML = re.compile(r"\s*(---\s+)?(\w+:\s*\n\s*)?-\s+(\{\s*)?[\w\"']+:\s")
 _FROM_YAML = "python3 -c 'import json, sys, yaml; print(json.dumps(yaml.safe_load(sys.stdin)))' < ITS.yaml > ITS.json"
 
 
-def told_format(part: Part) -> Format:
+def detect_format(part: Part) -> Format:
     head = part.head.decode(errors="replace")
     if not head.strip():
         raise FormatError(part.name, 1, f"the file is empty; expected a history ({', '.join(FORMATS)})")
@@ -79,12 +87,12 @@ def read_history(
     file -> function of the model) supply what cannot be inferred. ``order``: which of time, index and lines wins if they
     disagree.
     """
-    given = Given(format, key_field, fails, nothing, dict(fields or {}), dict(names or {}), order)
-    with refusing_excess(path), Stored(Path(path), encoding) as stored:
+    given = ReadOptions(format, key_field, fails, nothing, dict(fields or {}), dict(names or {}), order)
+    with report_exhaustion(path), HistorySource(Path(path), encoding) as stored:
         return Stream(stored, given).history()
 
 
-class Given(NamedTuple):
+class ReadOptions(NamedTuple):
     """The user's options for a file."""
 
     format: Format
@@ -102,26 +110,32 @@ KEYS_IN_VALUES = "every value is read as [key value], as in Jepsen's independent
 class Stream:
     """A stored history's events, which can be read repeatedly, and the history built from them."""
 
-    def __init__(self, stored: Stored, given: Given) -> None:
+    def __init__(self, stored: HistorySource, given: ReadOptions) -> None:
         if given.format == "auto":
-            given = given._replace(format=told_format(stored.parts[0]))
+            given = given._replace(format=detect_format(stored.parts[0]))
         if given.fields and given.format in ("jepsen-log", "etcd-report"):
             raise FormatError(
-                stored.name, 1, f"--fields does not apply to the format {given.format}, whose fields are fixed"
+                stored.name, 1, f"--fields does not apply to the format {given.format}: its fields are fixed"
             )
         for part in stored.parts:
             part.expect_limits(bracketed=given.format in ("native", "edn", "etcd-report"))
         self.stored, self.given = stored, given
         self.format = READERS[given.format]
         self.key_in_value = given.key_field == "value"
-        self.careful = False
+        self.general_reader = False
         self.task = self.new_task()
 
-    def new_task(self) -> Task:
+    def new_task(self) -> ReadTask:
         given = self.given
         field = None if given.key_field == "value" else given.key_field
-        return Task(
-            self.stored.name, [], FunctionNames(given.names), given.fields, field, given.fails, careful=self.careful
+        return ReadTask(
+            self.stored.name,
+            [],
+            FunctionNames(given.names),
+            given.fields,
+            field,
+            given.fails,
+            general_reader=self.general_reader,
         )
 
     def blocks(self) -> Iterator[Block]:
@@ -129,44 +143,46 @@ class Stream:
         parts = (self.format.blocks(part.open(), task) for part in self.stored.parts)
         blocks: Iterator[Block] = itertools.chain.from_iterable(parts)
         if IGNORED in self.given.names.values():
-            blocks = (Block([event for event in block.lined() if event.f != IGNORED]) for block in blocks)
-        return of_clients(with_invocations(blocks, task), task, strict=not self.format.jepsen)
+            blocks = (Block([event for event in block.numbered_events() if event.f != IGNORED]) for block in blocks)
+        return drop_anonymous_events(with_invocations(blocks, task), task, strict=not self.format.jepsen)
 
     def history(self) -> History:
         try:
             history = self._history()
-        except Irregular:
-            self.careful = True
+        except NeedsGeneralReader:
+            self.general_reader = True
             history = self._history()
         used = {str(name).removeprefix(":") for name in self.task.names}
-        unused = [name for name, meant in self.task.names.own.items() if name not in used and meant not in RANKED]
+        unused = [
+            name for name, meaning in self.task.names.own.items() if name not in used and meaning not in BY_SPECIFICITY
+        ]
         if unused:
             history.notes.append(f"--names had no effect for {', '.join(unused)}: no operation has that function")
         return history
 
     def _history(self) -> History:
-        first, blocks = look(self.blocks())
+        first, blocks = peek(self.blocks())
         task, given = self.task, self.given
         if not any(event.process != NEMESIS for event in first) and (task.notes or given.format == "jepsen-log"):
-            raise FormatError(task.path, 1, f"found no operation of a client (read as {given.format})")
-        bears_keys = given.key_field is None and bool(first) and values_bear_keys(first)
-        self.key_in_value = self.key_in_value or bears_keys
+            raise task.error(1, f"found no operation of a client (read as {given.format})")
+        has_keys = given.key_field is None and bool(first) and values_have_keys(first)
+        self.key_in_value = self.key_in_value or has_keys
         clock = task.clock
         if given.order != "auto":
             clock, history = self.in_order(None)
         else:
-            tally = Tally()
+            tracker = OrderTracker()
             try:
-                history = self.paired(tally.watch(blocks) if clock == "place" else blocks, clock)
+                history = self.paired(tracker.watch(blocks) if clock == "place" else blocks, clock)
             except FormatError as error:
                 clock, history = self.in_order(error)
             else:
-                if clock == "place" and tally.contradicts:
-                    if tally.lines_hold:
-                        self.task.note(tally.told_for_lines())
+                if clock == "place" and tracker.contradicts:
+                    if tracker.line_order_wins:
+                        self.task.note(tracker.line_order_note())
                     else:
                         clock, history = self.in_order(None)
-        if bears_keys:
+        if has_keys:
             self.task.note(KEYS_IN_VALUES)
         self.expect_keys(history)
         history.notes = self.task.notes + history.notes
@@ -178,7 +194,7 @@ class Stream:
     def paired(self, blocks: Iterable[Block], clock: Clock) -> History:
         jepsen, given = self.format.jepsen, self.given
         fails = given.fails or self.format.fails
-        regular = given.format in ("native", "log") and not self.careful
+        regular = given.format in ("native", "log") and not self.general_reader
         pairing = Pairing(
             Reading(self.task.path, fails, given.nothing, clock, self.key_in_value, jepsen, regular=regular)
         )
@@ -187,27 +203,27 @@ class Stream:
         return pairing.finished()
 
     def in_order(self, wrong: FormatError | None) -> tuple[Clock, History]:
-        """Read again, sorting the events first. ``wrong``: the earlier error, raised if order was not its cause."""
-        tally = Tally()
-        events = [event for block in tally.watch(self.blocks()) for event in block.lined()]
-        if wrong is not None and not tally.contradicts:
+        """Read again, sorting the events first. ``wrong`` is the earlier error, which is raised if order was not its cause."""
+        tracker = OrderTracker()
+        events = [event for block in tracker.watch(self.blocks()) for event in block.numbered_events()]
+        if wrong is not None and not tracker.contradicts:
             raise wrong
-        clock, events = settled(events, tally, self.given.order, self.task.notes)
+        clock, events = choose_order(events, tracker, self.given.order, self.task.notes)
         try:
             return clock, self.paired([Block(events)], clock)
         except FormatError as error:
             raise wrong or error from None
 
     def expect_keys(self, history: History) -> None:
-        """Operations on many keys, mistaken for one key, would almost never be legal."""
+        """Refuse a --key-field that no operation has: operations on many keys, checked as one key, are almost never legal."""
         field = self.given.key_field
         every = (*history.ops, *history.failed)
         if field and field != "value" and every and all(op.key is None for op in every):
             what = f"no operation has a field {field!r} that could hold its key (read as {self.given.format})"
-            raise FormatError(self.task.path, 1, what)
+            raise self.task.error(1, what)
 
 
-def look(blocks: Iterator[Block]) -> tuple[list[Event], Iterator[Block]]:
+def peek(blocks: Iterator[Block]) -> tuple[list[Event], Iterator[Block]]:
     """The first events, and an iterator that still yields all blocks."""
     taken: list[Block] = []
 
@@ -216,11 +232,11 @@ def look(blocks: Iterator[Block]) -> tuple[list[Event], Iterator[Block]]:
             taken.append(block)
             yield from block.events
 
-    first = begin(events())
+    first = first_events(events())
     return first, itertools.chain(taken, blocks)
 
 
-def of_clients(blocks: Iterable[Block], task: Task, *, strict: bool = False) -> Iterator[Block]:
+def drop_anonymous_events(blocks: Iterable[Block], task: ReadTask, *, strict: bool = False) -> Iterator[Block]:
     """Drop events without a process, unless none has one. ``strict``: drop only phase markers. Raises FormatError."""
     named = False
     held: list[Event] = []
@@ -228,7 +244,7 @@ def of_clients(blocks: Iterable[Block], task: Task, *, strict: bool = False) -> 
         if None not in [event.process for event in block.events]:
             named = named or any(event.process != NEMESIS for event in block.events)
         else:
-            block = Block(block.lined())
+            block = Block(block.numbered_events())
             named = named or any(event.process not in (None, NEMESIS) for event in block.events)
             if named:
                 if strict:
@@ -240,17 +256,13 @@ def of_clients(blocks: Iterable[Block], task: Task, *, strict: bool = False) -> 
             held.clear()
             yield block
         else:
-            held += block.lined()
+            held += block.numbered_events()
     if not named and held:
-        yield Block(list(of_one_client(held, task.path, task.notes)))
+        yield Block(list(assign_processes(held, task.path, task.notes)))
 
 
-def _expect_clients(events: list[Event], task: Task) -> None:
-    nameless = next((event for event in events if event.process is None and event.type != "info"), None)
-    if nameless is not None:
-        raise FormatError(
-            task.path,
-            nameless.line,
-            f"the {nameless.type} event of {nameless.f} names no client, but other events do; name the client in every "
-            "event",
-        )
+def _expect_clients(events: list[Event], task: ReadTask) -> None:
+    anonymous = next((event for event in events if event.process is None and event.type != "info"), None)
+    if anonymous is not None:
+        what = f"the {anonymous.type} event of {anonymous.f} names no client, but other events do"
+        raise task.error(anonymous.line, f"{what}; name the client in every event")

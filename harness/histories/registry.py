@@ -9,14 +9,14 @@ from typing import BinaryIO, NamedTuple
 from harness.histories import etcd_report, jepsen_edn, jepsen_log, native, prefixed, table
 from harness.histories.events import Fails
 from harness.histories.pairing import Block
-from harness.histories.task import Task
+from harness.histories.task import ReadTask
 
 
 class Format(NamedTuple):
     about: str
     tells: Callable[[str], bool]
-    """Whether a text with this beginning has this format. Formats are tried in order."""
-    blocks: Callable[[BinaryIO, Task], Iterator[Block]]
+    """Detects the format: whether a text with this beginning has it. Formats are tried in order."""
+    blocks: Callable[[BinaryIO, ReadTask], Iterator[Block]]
     fails: Fails = "did-not-happen"
     """The default meaning of a failed compare-and-set."""
     jepsen: bool = False
@@ -33,11 +33,11 @@ _EDN = re.compile(r"(?:\s|,|;[^\n]*\n|\^\S+)*(?:#_|#[\w.]+)?\s*[\[({#]")
 
 FORMATS: dict[str, Format] = {
     "etcd-report": Format(
-        "reports of etcd's robustness tests: `client-*/operations.json`", etcd_report.tells, etcd_report.blocks
+        "reports of etcd's robustness tests: `client-*/operations.json`", etcd_report.matches, etcd_report.blocks
     ),
     "jepsen-log": Format(
         "Jepsen's logs, also as JSON, and its `history.txt`",
-        jepsen_log.tells,
+        jepsen_log.matches,
         jepsen_log.blocks,
         "differed",
         jepsen=True,
@@ -47,8 +47,8 @@ FORMATS: dict[str, Format] = {
         lambda head: (_JSON.match(head) or native.PYTHON.match(head)) is not None,
         native.blocks,
     ),
-    "table": Format("CSV, TSV and spreadsheet exports", table.tells, table.blocks),
-    "log": Format("JSON or EDN records inside the lines of a log", prefixed.tells, prefixed.blocks),
+    "table": Format("CSV, TSV and spreadsheet exports", table.matches, table.blocks),
+    "log": Format("JSON or EDN records inside the lines of a log", prefixed.matches, prefixed.blocks),
     "edn": Format(
         "`history.edn` of Jepsen, Knossos and Maelstrom",
         lambda head: _EDN.match(head) is not None,

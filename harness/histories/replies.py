@@ -1,4 +1,4 @@
-"""How an operation in a home-made record ended, and what it returned. The same for events and for whole operations."""
+"""Determine the outcome and the result of an operation from a record of a custom format."""
 
 from __future__ import annotations
 
@@ -6,14 +6,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from harness.checkers.linearizability.history import UNKNOWN
-from harness.histories.certainty import FEW, WRITES, question
 from harness.histories.events import FormatError, frozen
 from harness.histories.fields import Fields
-from harness.histories.outcomes import RANKED, Outcome, is_flag, is_http_status, outcome_of, present
-from harness.histories.task import Task
+from harness.histories.outcomes import BY_SPECIFICITY, Outcome, is_flag, is_http_status, outcome_of, present
+from harness.histories.task import ReadTask
+from harness.histories.unknown_fields import MAX_STATUS_VALUES, WRITES, ask_for_role
 
 Record = Mapping[str, Any]
-NO_ANSWER = WRITES | {"delete", "cas"}
+RETURN_STATUS = WRITES | {"delete", "cas"}
 """Functions that return a status and not a value."""
 
 
@@ -28,98 +28,101 @@ class Reply(NamedTuple):
 def _are_statuses(numbers: list[int], written: set[Any]) -> bool:
     """Whether the numbers that writes return divide them into a few groups, unlike revisions or previous values."""
     distinct = set(numbers)
-    if not 1 < len(distinct) <= FEW or distinct <= written:
+    if not 1 < len(distinct) <= MAX_STATUS_VALUES or distinct <= written:
         return False
     return len(distinct) < len(numbers) or 0 in distinct or (200 in distinct and all(map(is_http_status, distinct)))
 
 
-class Replies:
-    """``written``: the values that the history writes. A result among them is data, even if it looks like a status."""
+class ReplyParser:
+    """Interprets replies. ``written`` holds all written values: a result among them is data, even if it looks like a status."""
 
-    def __init__(self, fields: Fields, task: Task, written: set[Any], write_results: Iterable[Any] = ()) -> None:
+    def __init__(self, fields: Fields, task: ReadTask, written: set[Any], write_results: Iterable[Any] = ()) -> None:
         self.fields, self.task, self.written = fields, task, written
         self.numbers_are_statuses = _are_statuses([one for one in write_results if type(one) is int], written)
 
-    def of(self, row: Record, f: str, asked: Any, line: int, stated: Outcome = "ok", name: str = "") -> Reply:
-        """``stated``: what the type of the event says. ``name``: the field that holds the result, if it has another role.
+    def parse(self, row: Record, f: str, argument: Any, line: int, stated: Outcome = "ok", name: str = "") -> Reply:
+        """Interpret one record. Raises FormatError if its outcome is ambiguous.
 
-        Raises FormatError if the outcome is not certain.
+        ``stated``: the outcome according to the event's type. ``name``: the field with the result, if it has another role.
         """
         name = name or next((name for name in self.fields.all("result") if row.get(name) is not None), "")
         result = frozen(row.get(name))
         if isinstance(result, tuple) and len(result) == 2 and (tag := self.status_in(result[0], "read")):
-            stated, result = max(stated, tag, key=RANKED.index), result[1]  # ["ok", 5], as Erlang and Go return it
+            stated, result = (
+                max(stated, tag, key=BY_SPECIFICITY.index),
+                result[1],
+            )  # ["ok", 5], as Erlang and Go return it
         status = self.status_in(result, f)
         if is_flag(result) and f == "read" and result not in self.written and self.fields.get(row, "value") is not None:
             status = "ok" if result else "no"
-        outcome = max([stated, status or "ok", *self._outcomes(row, f, line)], key=RANKED.index)
-        if outcome == "ok" and status is None and f in NO_ANSWER and present(result) not in (None, (), asked):
-            self._expect_data(row, name, f, asked, result, line)
+        outcome = max([stated, status or "ok", *self._outcomes(row, f, line)], key=BY_SPECIFICITY.index)
+        if outcome == "ok" and status is None and f in RETURN_STATUS and present(result) not in (None, (), argument):
+            self._expect_data(row, name, f, argument, result, line)
         seen = self.fields.get(row, "seen")
         seen = UNKNOWN if seen is None else frozen(seen)
         if f == "cas" and outcome in ("ok", "missing", "differed"):
-            says_so = is_flag(result) or self.fields.get(row, "applied") is not None
-            return Reply("ok", None, outcome == "ok" and (seen is UNKNOWN or says_so or seen in asked), seen)
+            explicit = is_flag(result) or self.fields.get(row, "applied") is not None
+            return Reply("ok", None, outcome == "ok" and (seen is UNKNOWN or explicit or seen in argument), seen)
         if outcome == "missing" and f in ("read", "delete"):
             return Reply("ok", UNKNOWN if f == "read" else None)
         if outcome != "ok":
             return self._unsuccessful(outcome, f, seen)
-        if f == "append" and type(result) is int and result != asked and name in self.fields.all("result"):
+        if f == "append" and type(result) is int and result != argument and name in self.fields.all("result"):
             seen = result
-        return Reply("ok", None if status or f in NO_ANSWER else result, None, seen)
+        return Reply("ok", None if status or f in RETURN_STATUS else result, None, seen)
 
     def is_value(self, result: Any) -> bool:
         return result in self.written if is_flag(result) else result is not None and not self.status_in(result, "read")
 
     def status_in(self, result: Any, f: str) -> Outcome | None:
-        if is_flag(result) and (f in NO_ANSWER or f in ("acquire", "release")):
+        if is_flag(result) and (f in RETURN_STATUS or f in ("acquire", "release")):
             return "ok" if result else "differed" if f == "cas" else None if result in self.written else "no"
-        if f in NO_ANSWER and str(result) in self.task.names.own:
+        if f in RETURN_STATUS and str(result) in self.task.names.own:
             return outcome_of(result, self.task.names.own)
         if not isinstance(result, str) or result in self.written or result.isdecimal():
             return None
         outcome = outcome_of(result, self.task.names.own)
-        if f not in NO_ANSWER and f != "read":
+        if f not in RETURN_STATUS and f != "read":
             return outcome if outcome in ("fail", "info") else None
         return "differed" if f == "cas" and result.lower() in ("false", "no") else outcome
 
-    def _expect_data(self, row: Record, name: str, f: str, asked: Any, result: Any, line: int) -> None:
-        """A write may return its value, the previous one, or a number such as a revision. All else may be a failure."""
+    def _expect_data(self, row: Record, name: str, f: str, argument: Any, result: Any, line: int) -> None:
+        """A write may return its value, the previous value, or a number such as a revision. Anything else may mean failure."""
         fields = self.fields
         if name in (*fields.all("applied"), *fields.all("seen"), *fields.all("ok")):
             return
         if f == "cas":
-            echo = name in fields.all("value") and (isinstance(result, tuple) or result == asked[-1])
+            echo = name in fields.all("value") and (isinstance(result, tuple) or result == argument[-1])
             if not echo and fields.get(row, "applied") is None:
-                raise FormatError(self.task.path, line, question(name, result, ["applied", "seen"], keep=True))
+                raise self.task.error(line, ask_for_role(name, result, ["applied", "seen"], required=True))
         elif isinstance(result, (int, float)):
             if result < 0 or (f == "write" and self.numbers_are_statuses):
                 raise self._unknown_word(name, result, line)
-        elif result not in self.written and str(result) != str(asked) and not isinstance(asked, tuple):
+        elif result not in self.written and str(result) != str(argument) and not isinstance(argument, tuple):
             raise self._unknown_word(name, result, line)
 
     def _outcomes(self, row: Record, f: str, line: int) -> Iterator[Outcome]:
         """What each status field says."""
-        own, fields = self.task.names.own, self.fields
+        user_names, fields = self.task.names.own, self.fields
         errors = [error for name in fields.all("error") if (error := present(row.get(name)))]
         for error in errors:
-            meaning = outcome_of(error, own) if isinstance(error, str) and not error.isdecimal() else None
-            yield meaning if meaning in ("ok", "missing", "differed") or (meaning and error in own) else "info"
+            meaning = outcome_of(error, user_names) if isinstance(error, str) and not error.isdecimal() else None
+            yield meaning if meaning in ("ok", "missing", "differed") or (meaning and error in user_names) else "info"
         for role in ("ok", "applied", "found"):
             for name in fields.all(role):
                 word = present(row.get(name))
                 shared = name in fields.all("result") or name in fields.all("value")
-                if word is None or (shared and (f not in NO_ANSWER or (role == "applied" and f != "cas"))):
+                if word is None or (shared and (f not in RETURN_STATUS or (role == "applied" and f != "cas"))):
                     continue
-                meaning = outcome_of(word, own) or ("ok" if self.task.names[str(word)] == f else None)
+                meaning = outcome_of(word, user_names) or ("ok" if self.task.names[str(word)] == f else None)
                 if meaning is None and not errors:
                     raise self._unknown_word(name, word, line)
                 if is_http_status(word) and meaning == "info":
                     self.task.note("an operation with an HTTP error status counts as one that may have happened")
                 if role == "ok" or meaning != "no":
                     yield meaning or "info"
-                elif not errors and (role, f) in _FALSE:
-                    yield _FALSE[role, f]
+                elif not errors and (role, f) in _MEANING_OF_FALSE:
+                    yield _MEANING_OF_FALSE[role, f]
 
     def _unknown_word(self, name: str, word: Any, line: int) -> FormatError:
         what = (
@@ -129,7 +132,7 @@ class Replies:
         )
         if name not in (*self.fields.all("result"), *self.fields.all("value")):
             what += f". If the field is irrelevant: --fields ignore={name}"
-        return FormatError(self.task.path, line, what)
+        return self.task.error(line, what)
 
     def _unsuccessful(self, outcome: Outcome, f: str, seen: Any) -> Reply:
         fails = self.task.fails
@@ -147,11 +150,11 @@ class Replies:
         return Reply("info")
 
 
-_FALSE: dict[tuple[str, str], Outcome] = {
+_MEANING_OF_FALSE: dict[tuple[str, str], Outcome] = {
     ("applied", "cas"): "differed",
     ("applied", "txn"): "fail",
     **{("applied", f): "no" for f in WRITES},
     ("found", "cas"): "differed",
     ("found", "read"): "missing",
 }
-"""(role of a flag, function) -> what it means if the flag is false. Elsewhere it means nothing."""
+"""(role of a flag, function) -> the outcome if the flag is false. In other combinations the flag is ignored."""

@@ -23,10 +23,10 @@ from pathlib import Path, PurePosixPath
 from typing import IO, Any, BinaryIO, cast
 
 from harness.histories.events import FormatError
-from harness.histories.limits import MOST_LINE_BYTES, expect_unpacked_size, expect_within_limits
+from harness.histories.limits import MAX_LINE_BYTES, expect_unpacked_size, expect_within_limits
 
 HEAD = 1 << 16
-"""The bytes used to detect encoding and format."""
+"""How many bytes are inspected to detect the encoding and the format."""
 PIECE = 1 << 20
 JEPSEN_BINARY = b"JEPSEN"
 """The magic number of Jepsen's binary file, test.jepsen."""
@@ -74,15 +74,15 @@ class Part:
         self, name: str, opened: Callable[[], IO[bytes]], encoding: str | None, files: ExitStack, stored_bytes: int = 0
     ) -> None:
         self.name, self._opened, self._files, self._stored_bytes = name, opened, files, stored_bytes
-        with self._undamaged(), self._raw() as file:
+        with self._reporting_damage(), self._raw() as file:
             head = file.read(HEAD)
-        self._mark, self.encoding = told_encoding(head, encoding)
+        self._mark, self.encoding = detect_encoding(head, encoding)
         self._recoded = self.encoding != "utf-8" or b"\r" in head or b"```" in head[:100]
         self.blank_lines = 0
         """How many blank lines precede ``head``."""
-        with self._undamaged(), self.open() as text:
+        with self._reporting_damage(), self.open() as text:
             self.head = text.read(HEAD)
-            for pieces in range(MOST_LINE_BYTES // HEAD):
+            for pieces in range(MAX_LINE_BYTES // HEAD):
                 expect_unpacked_size(name, pieces * HEAD, stored_bytes)
                 blank = self.head.rfind(b"\n", 0, len(self.head) - len(self.head.lstrip())) + 1
                 if not blank:
@@ -92,11 +92,11 @@ class Part:
 
     def expect_limits(self, *, bracketed: bool) -> None:
         """Raise FormatError if the text exceeds a limit. ``bracketed``: it is JSON or EDN."""
-        with self._undamaged(), self.open() as text:
+        with self._reporting_damage(), self.open() as text:
             expect_within_limits(text, self.name, self._stored_bytes, bracketed=bracketed)
 
     @contextmanager
-    def _undamaged(self) -> Iterator[None]:
+    def _reporting_damage(self) -> Iterator[None]:
         try:
             yield
         except (EOFError, zlib.error, lzma.LZMAError, gzip.BadGzipFile, zipfile.BadZipFile, tarfile.TarError) as error:
@@ -106,12 +106,12 @@ class Part:
         """The decompressed bytes, even if they were compressed twice."""
         file = self._files.enter_context(self._opened())
         for _ in range(3):
-            begin = file.read(6)
+            start = file.read(6)
             file.seek(0)
-            packer = next((packer for magic, packer in PACKERS.items() if begin.startswith(magic)), None)
-            if packer is None:
+            decompress = next((decompress for magic, decompress in PACKERS.items() if start.startswith(magic)), None)
+            if decompress is None:
                 break
-            file = self._files.enter_context(packer(file))
+            file = self._files.enter_context(decompress(file))
         return file
 
     def open(self) -> BinaryIO:
@@ -132,7 +132,7 @@ class _Recoded(io.RawIOBase):
 
     def __init__(self, file: IO[bytes], encoding: str, name: str) -> None:
         self._file = file
-        self._left = b""
+        self._pending = b""
         self._pieces = self._recode(encoding, name)
 
     def _recode(self, encoding: str, name: str) -> Iterator[bytes]:
@@ -163,14 +163,14 @@ class _Recoded(io.RawIOBase):
         return True
 
     def readinto(self, buffer: bytearray) -> int:  # type: ignore[override]
-        while not self._left:
+        while not self._pending:
             piece = next(self._pieces, None)
             if piece is None:
                 return 0
-            self._left = piece
-        count = min(len(buffer), len(self._left))
-        buffer[:count] = self._left[:count]
-        self._left = self._left[count:]
+            self._pending = piece
+        count = min(len(buffer), len(self._pending))
+        buffer[:count] = self._pending[:count]
+        self._pending = self._pending[count:]
         return count
 
     def close(self) -> None:
@@ -178,7 +178,7 @@ class _Recoded(io.RawIOBase):
         super().close()
 
 
-def told_encoding(head: bytes, encoding: str | None = None) -> tuple[int, str]:
+def detect_encoding(head: bytes, encoding: str | None = None) -> tuple[int, str]:
     """(length of the byte-order mark, encoding), from the mark or from the zero bytes between letters."""
     for mark, name in MARKS:
         if head.startswith(mark):
@@ -208,10 +208,10 @@ def is_history_folder(path: Path) -> bool:
     if any(path.glob("*/plan.json")) or any(path.glob("*/*/plan.json")):
         return False
     files = itertools.islice((file for file in path.rglob("*") if file.is_file()), 10_000)
-    return any(_plain(file.name) in HISTORIES or file.name in BINARIES for file in files)
+    return any(_base_name(file.name) in HISTORIES or file.name in BINARIES for file in files)
 
 
-class Stored:
+class HistorySource:
     """A context manager for the text files of the history at a path. Raises FormatError if there is none, or several."""
 
     def __init__(self, path: Path, encoding: str | None = None) -> None:
@@ -223,7 +223,7 @@ class Stored:
             self._files.close()
             raise
 
-    def __enter__(self) -> Stored:
+    def __enter__(self) -> HistorySource:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -238,38 +238,37 @@ class Stored:
         path = self.path
         if path.is_dir():
             files = {str(file.relative_to(path)): file for file in sorted(path.rglob("*")) if file.is_file()}
-            return [
-                self._part(str(files[name]), _opener(files[name])) for name in chosen(list(files), path, "the folder")
-            ]
+            names = choose_files(list(files), path, "the folder")
+            return [self._part(str(files[name]), _opener(files[name])) for name in names]
         with path.open("rb") as file:
             head = file.read(512)
-        _refuse(path, head)
+        _refuse_known_binary(path, head)
         if head.startswith(b"PK\x03\x04"):
-            return self._of_zip()
+            return self._zip_parts()
         if _is_tar(path):
-            return self._of_tar()
+            return self._tar_parts()
         part = self._part(str(path), _opener(path))
-        _refuse(path, part.head)
+        _refuse_known_binary(path, part.head)
         return [part]
 
     def _part(self, name: str, opened: Callable[[], IO[bytes]]) -> Part:
         stored = Path(name) if self.path.is_dir() else self.path
         return Part(name, opened, self.encoding, self._files, stored.stat().st_size)
 
-    def _of_zip(self) -> list[Part]:
+    def _zip_parts(self) -> list[Part]:
         path = self.path
         try:
             archive = self._files.enter_context(zipfile.ZipFile(path))
             names = [item.filename for item in archive.infolist() if not item.is_dir()]
             if "[Content_Types].xml" in names:
                 raise FormatError(path, 1, "this is an Office workbook or document; save it as CSV UTF-8")
-            names = chosen(names, path, "the archive")
+            names = choose_files(names, path, "the archive")
             expect_unpacked_size(path, sum(archive.getinfo(name).file_size for name in names), path.stat().st_size)
             return [self._part(f"{path}/{name}", partial(archive.open, name)) for name in names]
         except (zipfile.BadZipFile, RuntimeError, NotImplementedError) as error:
             raise FormatError(path, 1, f"the zip cannot be read: {error}") from None
 
-    def _of_tar(self) -> list[Part]:
+    def _tar_parts(self) -> list[Part]:
         path = self.path
         try:
             archive = self._files.enter_context(tarfile.open(path))  # noqa: SIM115
@@ -280,7 +279,7 @@ class Stored:
                 names += [item.name] if item.isfile() else []
             return [
                 self._part(f"{path}/{name}", lambda name=name: cast("IO[bytes]", archive.extractfile(name)))  # type: ignore[misc]
-                for name in chosen(names, path, "the archive")
+                for name in choose_files(names, path, "the archive")
             ]
         except (tarfile.TarError, EOFError, OSError) as error:
             raise FormatError(path, 1, f"the archive cannot be read: {error}") from None
@@ -290,7 +289,7 @@ def _opener(path: Path) -> Callable[[], IO[bytes]]:
     return lambda: path.open("rb")
 
 
-def _refuse(path: Path | str, head: bytes) -> None:
+def _refuse_known_binary(path: Path | str, head: bytes) -> None:
     for magic, why in REFUSED.items():
         if head.startswith(magic):
             raise FormatError(path, 1, why)
@@ -307,7 +306,7 @@ _CLIENT = re.compile(r"(?:^|/)client-\d+/operations\.json$")
 """A client's file in an etcd robustness report."""
 
 
-def chosen(names: list[str], path: Path, what: str) -> list[str]:
+def choose_files(names: list[str], path: Path, what: str) -> list[str]:
     """The history files of a folder or archive. Jepsen's names come first, and the shallowest wins."""
     names = [
         name for name in names if not any(part.startswith((".", "__MACOSX")) for part in PurePosixPath(name).parts)
@@ -315,29 +314,29 @@ def chosen(names: list[str], path: Path, what: str) -> list[str]:
     clients = [name for name in names if _CLIENT.search(name)]
     if clients:
         tests = {_CLIENT.split(name)[0] for name in clients}
-        return _only(sorted(tests), path, what) and clients
+        return _expect_one(sorted(tests), path, what) and clients
     for wanted in HISTORIES:
-        found = [name for name in names if _plain(name) == wanted]
+        found = [name for name in names if _base_name(name) == wanted]
         if found:
             least = min(name.count("/") for name in found)
-            return _only([name for name in found if name.count("/") == least], path, what)
-    texts = [name for name in names if PurePosixPath(_plain(name)).suffix in _SUFFIXES]
-    texts = [name for name in texts if _plain(name).split(".")[0] not in _NOT_HISTORIES]
+            return _expect_one([name for name in found if name.count("/") == least], path, what)
+    texts = [name for name in names if PurePosixPath(_base_name(name)).suffix in _SUFFIXES]
+    texts = [name for name in texts if _base_name(name).split(".")[0] not in _NOT_HISTORIES]
     if texts:
-        return _only(texts, path, what)
-    if any(_plain(name) in BINARIES for name in names):
+        return _expect_one(texts, path, what)
+    if any(_base_name(name) in BINARIES for name in names):
         raise FormatError(path, 1, f"{what} has only Jepsen's binary file, which cannot be read; add its history.edn")
     if len(names) == 1:
         return names
     raise FormatError(path, 1, f"{what} holds no history; expected {', '.join(HISTORIES[:5])} or the like")
 
 
-def _plain(name: str) -> str:
+def _base_name(name: str) -> str:
     """The lower-case file name, without directory and compression suffix."""
     return re.sub(r"\.(gz|bz2|xz)$", "", PurePosixPath(name).name.lower())
 
 
-def _only(names: list[str], path: Path, what: str) -> list[str]:
+def _expect_one(names: list[str], path: Path, what: str) -> list[str]:
     if len(names) > 1:
         shown = ", ".join(names[:3]) + (", …" if len(names) > 3 else "")
         raise FormatError(path, 1, f"{what} holds {len(names)} histories ({shown}); pass one of them")

@@ -16,26 +16,25 @@ from typing import Any, BinaryIO
 import msgspec
 
 from harness.histories import edn, records
-from harness.histories.events import FormatError, tidy
+from harness.histories.events import decode_utf8, tidy
 from harness.histories.fields import ROLES, without_unit
 from harness.histories.outcomes import NOTHING
 from harness.histories.pairing import Block
-from harness.histories.task import Task
+from harness.histories.task import ReadTask
 from harness.histories.times import UNITS
 
 SEPARATORS = (",", ";", "\t", "|")
-LOOK_AT = 30
-"""The header must be among this many first lines."""
+MAX_HEADER_LINE = 30
 _KNOWN = frozenset(name for names in ROLES.values() for name in names.split()) | frozenset(ROLES)
-_RULE = re.compile(r"\s*(:?-{2,}:?)?\s*$")
+_MARKDOWN_RULE = re.compile(r"\s*(:?-{2,}:?)?\s*$")
 """A cell of the rule below a Markdown table header."""
 _INTEGER = re.compile(r"[+-]?(0|[1-9]\d{0,17})$")
 _DECIMAL = re.compile(r"[+-]?\d+(\.(\d+))?([eE][+-]\d+)?$")
 
 
-def header(text: str, task: Task | None = None) -> tuple[int, str] | None:
+def header(text: str, task: ReadTask | None = None) -> tuple[int, str] | None:
     """(index of the header line, separator); None if the first lines have no header."""
-    lines = text[: 1 << 20].splitlines()[:LOOK_AT]
+    lines = text[: 1 << 20].splitlines()[:MAX_HEADER_LINE]
     given = {str(name).lower() for name in task.fields.values()} if task else set()
     best: tuple[int, int, str] | None = None
     for at, line in enumerate(lines):
@@ -49,14 +48,14 @@ def header(text: str, task: Task | None = None) -> tuple[int, str] | None:
             known = {cell for cell in cells if without_unit(cell)[0] in _KNOWN or cell.lower() in given}
             if len(known) >= 3 and (best is None or len(known) > best[0]):
                 best = len(known), at, separator
-    return _of_strangers(lines) if best is None else best[1:]
+    return _unknown_header(lines) if best is None else best[1:]
 
 
 _NAME = re.compile(r"[^\W\d][\w .()/-]*$")
 
 
-def _of_strangers(lines: list[str]) -> tuple[int, str] | None:
-    """The first line, if it has unknown column names above a row with as many cells."""
+def _unknown_header(lines: list[str]) -> tuple[int, str] | None:
+    """Take the first line as the header if it has only names and the next row has as many cells."""
     rows = [line for line in lines if line.strip()]
     for separator in SEPARATORS:
         if len(rows) > 1 and rows[0].count(separator) == rows[1].count(separator) >= 2:
@@ -66,60 +65,52 @@ def _of_strangers(lines: list[str]) -> tuple[int, str] | None:
     return None
 
 
-def tells(head: str) -> bool:
+def matches(head: str) -> bool:
     return header(head) is not None
 
 
-def blocks(file: BinaryIO, task: Task) -> Iterator[Block]:
+def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
     yield from records.blocks(_rows(file, task), task)
 
 
-def _rows(file: BinaryIO, task: Task) -> Iterator[records.Row]:
-    data = file.read()
-    try:
-        text = data.decode()
-    except UnicodeDecodeError as error:
-        line = 1 + data.count(b"\n", 0, error.start)
-        what = "expected UTF-8 text; save it as CSV UTF-8, or name its code page: --encoding cp1252"
-        raise FormatError(task.path, line, what) from None
+def _rows(file: BinaryIO, task: ReadTask) -> Iterator[records.Row]:
+    text = decode_utf8(file.read(), task.path, hint="; save it as CSV UTF-8, or name its code page: --encoding cp1252")
     blank = text.count("\n", 0, len(text) - len(text.lstrip()))
     found = header(text.split("\n", blank)[-1], task)
     if found is None:
         what = "expected a header line with the names of the columns, such as client,op,key,value,start,end"
-        raise FormatError(task.path, 1, what)
+        raise task.error(1, what)
     at, separator = found[0] + blank, found[1]
     start = sum(len(line) + 1 for line in text.split("\n")[:at])
     reader = csv.reader(io.StringIO(text[start:]), delimiter=separator)
     names = [name.strip() for name in next(reader)]
     line = at + reader.line_num
-    twice = next((name for name, count in Counter(names).items() if name and count > 1), None)
-    if twice is not None:
-        raise FormatError(task.path, at + 1, f"two columns are called {twice!r}; rename one")
+    duplicate = next((name for name, count in Counter(names).items() if name and count > 1), None)
+    if duplicate is not None:
+        raise task.error(at + 1, f"two columns are called {duplicate!r}; rename one")
     while True:
-        begun = line + 1
+        row_line = line + 1
         try:
             cells = next(reader, None)
         except csv.Error as error:
-            raise FormatError(task.path, at + reader.line_num, f"the row cannot be read: {error}") from None
+            raise task.error(at + reader.line_num, f"the row cannot be read: {error}") from None
         if cells is None:
             return
         line = at + reader.line_num
-        if all(cell.strip().lower() in NOTHING for cell in cells):
-            continue
-        if all(_RULE.match(cell) for cell in cells):
+        if all(cell.strip().lower() in NOTHING for cell in cells) or all(map(_MARKDOWN_RULE.match, cells)):
             continue
         if line == at + 2 and _are_units(cells):
             names = [f"{name}_{_unit(cell)}" if _unit(cell) else name for name, cell in zip(names, cells, strict=False)]
             continue
         if len(cells) > len(names) and any(cell.strip() for cell in cells[len(names) :]):
             what = f"{len(cells)} cells in {len(names)} columns; a cell that contains {separator!r} must be quoted"
-            raise FormatError(task.path, begun, what)
+            raise task.error(row_line, what)
         if [cell.strip() for cell in cells] == names:
             continue  # concatenated files repeat their header
         try:
-            yield {name: cell_value(cell) for name, cell in zip(names, cells, strict=False) if name}, begun
+            yield {name: cell_value(cell) for name, cell in zip(names, cells, strict=False) if name}, row_line
         except ValueError as error:
-            raise FormatError(task.path, begun, str(error)) from None
+            raise task.error(row_line, str(error)) from None
 
 
 def _unit(cell: str) -> str:

@@ -1,16 +1,19 @@
-"""The options that a format's reader gets, and what it finds out while reading."""
+"""One pass of a reader over a file: the user's options, and what the reader finds out."""
 
 from __future__ import annotations
 
+import io
+from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import BinaryIO
 
 import msgspec
 
-from harness.histories.events import Fails, FunctionNames
-from harness.histories.pairing import Clock
+from harness.histories.events import Fails, FormatError, FunctionNames, NeedsGeneralReader
+from harness.histories.pairing import Block, Clock
 
 
-class Task(msgspec.Struct):
+class ReadTask(msgspec.Struct):
     path: Path | str
     """The file's name in messages."""
     notes: list[str]
@@ -23,15 +26,35 @@ class Task(msgspec.Struct):
     """Set by the reader: what orders the events."""
     in_ns: bool = True
     """Set by the reader: whether times are nanoseconds rather than an unknown unit."""
-    careful: bool = False
+    general_reader: bool = False
     """Read record by record, without the fast path for regular events."""
     unclear_cas: bool = False
-    """Found out: a compare-and-set did not succeed, and the file does not say whether it may have taken effect."""
+    """Set by the reader: a compare-and-set did not succeed, and the file does not say whether it may have taken effect."""
     only_completions: bool = False
-    """Found out: the file does not say when transactions began."""
+    """Set by the reader: the file does not say when transactions began."""
     clients_unordered: bool = False
-    """Found out: nor in which order the transactions of different clients ended, so each client's order was not used."""
+    """Set by the reader: the lines are grouped by client, so they say nothing about order and each client's order is unused."""
 
     def note(self, text: str) -> None:
         if text not in self.notes:
             self.notes.append(text)
+
+    def error(self, line: int, what: str) -> FormatError:
+        return FormatError(self.path, line, what)
+
+    def skip_if_last_line(self, text: bytes, line: int, what: str) -> None:
+        """Raise FormatError for an unreadable line, unless it was torn by the end of the file."""
+        if text.endswith(b"\n"):
+            raise self.error(line, what) from None
+        self.notes.append(f"line {line}: the last operation is incomplete and was skipped")
+
+
+def read_all(
+    reader: Callable[[BinaryIO, ReadTask], Iterator[Block]], file: BinaryIO, task: ReadTask
+) -> Iterator[Block]:
+    """Read a file that cannot be reopened, falling back to the general reader if the fast path gives up."""
+    data = file.read()
+    try:
+        return iter(list(reader(io.BytesIO(data), task)))
+    except NeedsGeneralReader:
+        return reader(io.BytesIO(data), ReadTask(task.path, task.notes, key_field=task.key_field, general_reader=True))

@@ -10,33 +10,20 @@ from fractions import Fraction
 from typing import Any
 
 UNITS = {
-    "ns": 1,
-    "nanos": 1,
-    "nanoseconds": 1,
-    "us": 10**3,
-    "µs": 10**3,
-    "μs": 10**3,
-    "micros": 10**3,
-    "microseconds": 10**3,
-    "ms": 10**6,
-    "millis": 10**6,
-    "msec": 10**6,
-    "milliseconds": 10**6,
-    "s": 10**9,
-    "sec": 10**9,
-    "secs": 10**9,
-    "seconds": 10**9,
-    "m": 60 * 10**9,
-    "min": 60 * 10**9,
+    **dict.fromkeys(["ns", "nanos", "nanoseconds"], 1),
+    **dict.fromkeys(["us", "µs", "μs", "micros", "microseconds"], 10**3),
+    **dict.fromkeys(["ms", "millis", "msec", "milliseconds"], 10**6),
+    **dict.fromkeys(["s", "sec", "secs", "seconds"], 10**9),
+    **dict.fromkeys(["m", "min"], 60 * 10**9),
     "h": 3600 * 10**9,
 }
 _NUMBER = re.compile(r"([+-]?(?:\d+(?:[.,]\d*)?|[.,]\d+)(?:[eE][+-]?\d+)?)\s*([a-zµμ]*)$", re.IGNORECASE)
-_PIECES = re.compile(r"(\d+(?:\.\d+)?)(h|ms|min|m|ns|us|µs|μs|s)")
+_DURATION_PART = re.compile(r"(\d+(?:\.\d+)?)(h|ms|min|m|ns|us|µs|μs|s)")
 _DATE = re.compile(
     r"(?:(\d{4})[-/.](\d\d?)[-/.](\d\d?)[T\s_]+)?(\d\d?):(\d\d)(?::(\d\d))?(?:[.,:](\d+))?\s*(Z|UTC|GMT|[+-]\d\d:?\d\d)?$",
     re.IGNORECASE,
 )
-_AMBIGUOUS = re.compile(r"\d\d?[./-]\d\d?[./-]\d{2,4}\b")
+_AMBIGUOUS_DATE = re.compile(r"\d\d?[./-]\d\d?[./-]\d{2,4}\b")
 
 
 def scale_of(values: Iterable[Any], unit: int | None = None) -> int:
@@ -59,13 +46,13 @@ def scale_of(values: Iterable[Any], unit: int | None = None) -> int:
     return 10**3 if largest >= 10**14 else 10**6 if largest >= 10**11 else 10**9
 
 
-_THREE = re.compile(r"[+-]?[1-9]\d{0,2},\d{3}$")
+_COMMA_AND_THREE_DIGITS = re.compile(r"[+-]?[1-9]\d{0,2},\d{3}$")
 
 
 def ambiguous_comma(values: Iterable[Any]) -> str | None:
     """The first ``1,234`` in a column that does not reveal whether its commas are decimal or thousands separators."""
     texts = [text for value in values if isinstance(value, str) and "," in (text := _text(value))]
-    return next(iter(texts), None) if texts and all(map(_THREE.match, texts)) else None
+    return next(iter(texts), None) if texts and all(map(_COMMA_AND_THREE_DIGITS.match, texts)) else None
 
 
 def date_scale(values: Iterable[Any]) -> int | None:
@@ -97,9 +84,9 @@ def _text(value: Any) -> str:
     grouped = _GROUPED.match(text)
     if grouped is None:
         return text
-    between, point = grouped.groups()
-    if between not in ",." or text.count(between) > 1 or (point and point != between):
-        return text.replace(between, "").replace(",", ".")
+    separator, point = grouped.groups()
+    if separator not in ",." or text.count(separator) > 1 or (point and point != separator):
+        return text.replace(separator, "").replace(",", ".")
     return text
 
 
@@ -114,7 +101,7 @@ def to_ns(value: Any, scale: int = 1) -> int:
     number = _NUMBER.match(text)
     if number is not None and number[2].lower() in UNITS:
         return round(Fraction(number[1].replace(",", ".")) * UNITS[number[2].lower()])
-    pieces = _PIECES.findall(text)
+    pieces = _DURATION_PART.findall(text)
     if pieces and "".join(map("".join, pieces)) == text:  # as Go writes durations: 1m2.5s
         return round(sum(Fraction(amount) * UNITS[unit] for amount, unit in pieces))
     return _date(text)
@@ -127,14 +114,14 @@ def is_time(value: Any) -> bool:
     try:
         to_ns(value)
     except ValueError:
-        return _AMBIGUOUS.match(_text(value)) is not None
+        return _AMBIGUOUS_DATE.match(_text(value)) is not None
     return True
 
 
 def _date(text: str) -> int:
     found = _DATE.match(text)
     if found is None:
-        if _AMBIGUOUS.match(text):
+        if _AMBIGUOUS_DATE.match(text):
             raise ValueError(f"{text!r} could be two dates; write times as 2024-02-01T10:00:00.123 or as numbers")
         raise ValueError(f"{text!r} is not a time; expected a number or 2024-02-01T10:00:00.123Z")
     year, month, day, hour, minute, second, fraction, zone = found.groups()
@@ -144,6 +131,6 @@ def _date(text: str) -> int:
         raise ValueError(f"{text!r} is not a valid date: {error}") from None
     seconds = date * 86400 + int(hour) * 3600 + int(minute) * 60 + int(second or 0)
     if zone and zone[0] in "+-":
-        away = int(zone[1:3]) * 3600 + int(zone[-2:]) * 60
-        seconds -= away if zone[0] == "+" else -away
+        offset = int(zone[1:3]) * 3600 + int(zone[-2:]) * 60
+        seconds -= offset if zone[0] == "+" else -offset
     return seconds * 10**9 + int((fraction or "0")[:9].ljust(9, "0"))

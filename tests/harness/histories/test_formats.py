@@ -15,7 +15,7 @@ from harness.checkers.linearizability.history import UNKNOWN, Op, show
 from harness.histories import edn, export, jepsen_edn, native
 from harness.histories.events import FormatError
 from harness.histories.files import check_file
-from harness.histories.meaning import parse_init
+from harness.histories.interpretation import parse_init
 from harness.histories.reader import read_history, sniff
 from harness.record.results import Verdict
 from harness.record.rows import Operation
@@ -85,19 +85,21 @@ def test_edn_in_a_vector_or_list(tmp_path: Path, opening: str, closing: str) -> 
 
 def test_edn_in_small_pieces_is_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
     text = EDN + '{:type :invoke, :f :write, :value "a}\\"\n;b", :process 9, :extra {:nested [{:a #{1 2}}]}}\n'
-    whole = list(edn.events(io.BytesIO(text.encode()), "x", []))
+    whole = list(jepsen_edn.client_events(io.BytesIO(text.encode()), "x", []))
     for piece in (7, 40, 100):
         monkeypatch.setattr(edn, "PIECE", piece)
-        assert [event.value for event in edn.events(io.BytesIO(text.encode()), "x", [])] == [e.value for e in whole]
+        assert [event.value for event in jepsen_edn.client_events(io.BytesIO(text.encode()), "x", [])] == [
+            e.value for e in whole
+        ]
     assert whole[-1].value == 'a}"\n;b'
 
 
 def test_edn_tags_discards_numbers_and_characters() -> None:
     text = '#jepsen.history.Op{:process 1, :type :invoke, :f :write, :value [1.5 -2 12N 3M \\a #_ :gone #{7} #inst "2014"]}'
-    (event,) = edn.events(io.BytesIO(text.encode()), "x", [])
+    (event,) = jepsen_edn.client_events(io.BytesIO(text.encode()), "x", [])
     assert event.value == (1.5, -2, 12, 3.0, "a", frozenset({7}), "2014")
     text = r'{:process 1, :type :ok, :f :read, :value [1/2 ##Inf \u0041 "\u00e9\"" :a/b #uuid "x" \newline]}'
-    (event,) = edn.events(io.BytesIO(text.encode()), "x", [])
+    (event,) = jepsen_edn.client_events(io.BytesIO(text.encode()), "x", [])
     assert event.value == (Fraction(1, 2), float("inf"), "A", 'é"', ":a/b", "x", "\n")
 
 
@@ -114,7 +116,7 @@ def test_edn_tags_discards_numbers_and_characters() -> None:
 )
 def test_what_stands_in_front_of_a_form_is_dropped(text: str) -> None:
     data = text % ":type :invoke, :f :write, :value ^String 5, :process 1"
-    (event,) = edn.events(io.BytesIO(data.encode()), "x", [])
+    (event,) = jepsen_edn.client_events(io.BytesIO(data.encode()), "x", [])
     assert (event.type, event.f, event.value, event.process) == ("invoke", "write", 5, 1)
 
 
@@ -138,16 +140,16 @@ def test_plain_lines_are_read_as_the_full_reader_reads_them(monkeypatch: pytest.
         "{:type :invoke, :f :read, :value 007, :process 2, :time 1, :index 6}]",
     ]
     data = "\n".join(lines).encode()
-    quick = list(edn.events(io.BytesIO(data), "x", []))
-    monkeypatch.setattr(jepsen_edn._Lines, "of", lambda *_: None)
-    assert quick == list(edn.events(io.BytesIO(data), "x", []))
+    quick = list(jepsen_edn.client_events(io.BytesIO(data), "x", []))
+    monkeypatch.setattr(jepsen_edn._LineReader, "of", lambda *_: None)
+    assert quick == list(jepsen_edn.client_events(io.BytesIO(data), "x", []))
     assert [event.line for event in quick[:4]] == [1, 2, 3, 4]
     assert [event.value for event in quick] == [None, (1, (2, None)), "a b", (1, (2, None)), frozenset({1}), -1.5, 7]
 
 
 def test_only_the_value_is_taken_from_the_quick_lines() -> None:
     text = "{:type :fail, :process 1, :f :read, :error [:no :f 2], :value 3}\n" * 2
-    assert [event.f for event in edn.events(io.BytesIO(text.encode()), "x", [])] == ["read", "read"]
+    assert [event.f for event in jepsen_edn.client_events(io.BytesIO(text.encode()), "x", [])] == ["read", "read"]
 
 
 def test_a_torn_last_operation_is_left_out_and_told(tmp_path: Path) -> None:
@@ -514,7 +516,7 @@ def test_a_recorded_history_can_be_exported_and_judged_again(tmp_path: Path) -> 
     assert check_file(tmp_path / "h.edn", key_field="value").verdict is Verdict.PASS
     export.write_edn(tmp_path / "plain.edn", recorded(), keyed=False)
     assert {op.key for op in read_history(tmp_path / "plain.edn").ops} == {"x", "y"}
-    assert edn.parse(edn._TOKEN.findall(export.edn_value({"tombstone": "a"})), 0)[0] == {"tombstone": "a"}
+    assert edn.parse(edn.TOKEN.findall(export.edn_value({"tombstone": "a"})), 0)[0] == {"tombstone": "a"}
 
 
 def test_the_schema_of_native_lines_is_up_to_date() -> None:

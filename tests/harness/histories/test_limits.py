@@ -61,7 +61,7 @@ def test_nesting_is_the_same_however_the_text_is_cut() -> None:
         assert too_deep is (depth == MOST_DEPTH), (text, size)
 
 
-@pytest.mark.parametrize("limit", ["MOST_LINE_BYTES", "MOST_VALUE_BYTES"])
+@pytest.mark.parametrize("limit", ["MAX_LINE_BYTES", "MAX_VALUE_BYTES"])
 def test_a_long_line_or_value(tmp_path: Path, limit: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, limit, limits.MB)
     (tmp_path / "h").write_text(RECORD % 1 + RECORD % json.dumps("x" * 3 * limits.MB))
@@ -70,7 +70,7 @@ def test_a_long_line_or_value(tmp_path: Path, limit: str, monkeypatch: pytest.Mo
 
 
 def test_archives_that_unpack_to_too_much(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "FREE_BYTES", limits.MB)
+    monkeypatch.setattr(limits, "RATIO_APPLIES_ABOVE_BYTES", limits.MB)
     data = (RECORD % 1).encode() + b"\n" * 3 * limits.MB
     (tmp_path / "h.gz").write_bytes(gzip.compress(data))
     with zipfile.ZipFile(tmp_path / "h.zip", "w", zipfile.ZIP_DEFLATED) as archive:

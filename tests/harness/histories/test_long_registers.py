@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from harness.histories import files
-from harness.histories.long_registers import Broken, judge_registers
+from harness.histories.long_registers import IllegalKey, check_registers
 from harness.record.results import CheckResult, Verdict
 
 Row = dict[str, Any]
@@ -67,13 +67,13 @@ def as_edn(found: list[Row]) -> str:
 
 def both_ways(path: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[CheckResult | None, CheckResult]:
     """What the quick way says, if it says anything, and the usual way."""
-    quick: list[CheckResult | Broken | None] = []
+    quick: list[CheckResult | IllegalKey | None] = []
 
     def noted(*args: Any, **options: Any) -> None:
-        quick.append(judge_registers(*args, **options))
+        quick.append(check_registers(*args, **options))
 
     told = files.check_file(path)
-    monkeypatch.setattr(files, "judge_registers", noted)
+    monkeypatch.setattr(files, "check_registers", noted)
     usual = files.check_file(path)
     return told if quick[0] is not None else None, usual
 
@@ -144,6 +144,6 @@ def test_a_first_value_that_is_not_known_is_left_to_the_usual_way(
     path = tmp_path / "history.jsonl"
     path.write_text(as_json(begin + [row for row in rows(2) if row["f"] == "write"]))
     told = files.check_file(path)
-    monkeypatch.setattr(files, "judge_registers", lambda *_, **__: None)
+    monkeypatch.setattr(files, "check_registers", lambda *_, **__: None)
     assert told == files.check_file(path)
     assert "legal_if" in told.violations[0].details

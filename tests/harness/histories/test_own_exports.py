@@ -45,7 +45,7 @@ def test_an_export_of_each_workload_keeps_its_verdict(tmp_path, name, suffix):
     for forgets_at in (100, -1):
         rows = [as_recorded(row) for row in run(name, 120, forgets_at=forgets_at)]
         expected = VERDICTS[check(history_of(rows), make_model(model)).legal]
-        WRITERS[suffix](path, rows, about={"model": model})
+        WRITERS[suffix](path, rows, metadata={"model": model})
         assert check_file(path).verdict == expected
         assert check_file(as_released(path), model=model).verdict == expected
     assert expected == "PASS"
@@ -73,6 +73,6 @@ def test_an_export_of_the_built_in_paxos_reads_back(tmp_path, mix):
 
 
 def test_an_export_cannot_name_a_file_to_run(tmp_path):
-    write_native(tmp_path / "h.jsonl", map(as_recorded, run("set", 20)), about={"model": "mine.py:Model"})
+    write_native(tmp_path / "h.jsonl", map(as_recorded, run("set", 20)), metadata={"model": "mine.py:Model"})
     with pytest.raises(ValueError, match="--model"):
         check_file(tmp_path / "h.jsonl")

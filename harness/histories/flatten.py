@@ -10,61 +10,67 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from harness.histories.events import KNOWN_FUNCTIONS, FunctionNames, tidy
-from harness.histories.fields import EVENT_TYPES, REPLIES, ROLES, leaf, plain
+from harness.histories.fields import EVENT_TYPES, REPLIES, ROLES, leaf, normalize_name
 from harness.histories.outcomes import is_flag, outcome_of
 
 Record = Mapping[str, Any]
 
-_QUESTIONS = frozenset({"input", "request", "args", "arguments", "params", "parameters", "kwargs"})
-_FUNCTIONS = frozenset({"input", "request", *ROLES["f"].split()}) - {"name", "verb", "type"}
+_REQUESTS = frozenset({"input", "request", "args", "arguments", "params", "parameters", "kwargs"})
+_TAGGED_FUNCTION_FIELDS = frozenset({"input", "request", *ROLES["f"].split()}) - {"name", "verb", "type"}
 """Fields that may hold the function as the only key of a map."""
-_LISTS = frozenset(["args", "arguments", "params", "parameters"])
+_ARGUMENT_LISTS = frozenset(["args", "arguments", "params", "parameters"])
 
 
 def _names_of(*roles: str) -> frozenset[str]:
     return frozenset(name for role in roles for name in [role, *ROLES[role].split()]) - {"from", "to"}
 
 
-_PARTS = _names_of("f", "key", "value", "expected", "new", "id")
-_DATA = _names_of("key", "value", "expected", "new", "seen", "result") - _QUESTIONS - REPLIES
+_REQUEST_PARTS = _names_of("f", "key", "value", "expected", "new", "id")
+_DATA = _names_of("key", "value", "expected", "new", "seen", "result") - _REQUESTS - REPLIES
 _ERRORS = _names_of("error")
 _STATUS = _names_of("ok", "applied", "found") | _ERRORS
-_FUNCTION = _names_of("f")
+_FUNCTION_FIELDS = _names_of("f")
 _CONTENTS = frozenset({"value", "val", "v"})
-_ENDS = (("from", "source", "src", "sender", "debit"), ("to", "target", "dest", "destination", "receiver", "credit"))
-_ASKED = {"read": 0, "delete": 0, "dequeue": 0, "write": 1, "append": 1, "add": 1, "enqueue": 1, "cas": 2}
+_ACCOUNT_FIELDS = (
+    ("from", "source", "src", "sender", "debit"),
+    ("to", "target", "dest", "destination", "receiver", "credit"),
+)
+_ARGUMENT_COUNT = {"read": 0, "delete": 0, "dequeue": 0, "write": 1, "append": 1, "add": 1, "enqueue": 1, "cas": 2}
 """How many arguments functions take, besides the key."""
 
 
-def unfolded(
+def flatten_records(
     rows: Sequence[Record], names: FunctionNames, note: Callable[[str], None], given: Iterable[str] = ()
 ) -> list[Record]:
     """Flatten the records. The fields in ``given`` were named by the user, and are kept whole."""
-    if all(map(_is_enumerated, rows)):
+    if all(map(_is_tagged_event, rows)):
         rows = [{"type": name, **inner} for row in rows for name, inner in row.items()]
     flat = _Flattener(rows, names, given).rows()
     if any(name.startswith("value.") and leaf(name) in ("key", "k") for row in flat[:100] for name in map(str, row)):
         note("the field 'value' is read as a key and its value")
     for name in dict.fromkeys(name for row in flat[:100] for name in row if isinstance(row[name], list)):
-        flat = _transactions(flat, name)
-    if any(_transfers(row) for row in flat):
-        flat = [_transfer(row) for row in flat]
-    for name in dict.fromkeys(name for row in flat[:100] for name in row if leaf(name) in _LISTS):
-        flat = _arguments(flat, name, names)
+        flat = _unpack_steps(flat, name)
+    if any(_is_transfer(row) for row in flat):
+        flat = [_combine_transfer(row) for row in flat]
+    for name in dict.fromkeys(name for row in flat[:100] for name in row if leaf(name) in _ARGUMENT_LISTS):
+        flat = _unpack_arguments(flat, name, names)
     return flat
 
 
-def _is_enumerated(row: Record) -> bool:
+def _is_tagged_event(row: Record) -> bool:
     """Whether it is ``{"Invoke": {…}}``, as Rust writes an event."""
     return len(row) == 1 and all(
-        plain(name) in EVENT_TYPES and isinstance(inner, Mapping) for name, inner in row.items()
+        normalize_name(name) in EVENT_TYPES and isinstance(inner, Mapping) for name, inner in row.items()
     )
 
 
 def is_flat(rows: Iterable[Record]) -> bool:
     return not any(
         isinstance(value, Mapping)
-        or (isinstance(value, list) and (plain(name) in _LISTS or (value and isinstance(value[0], Mapping))))
+        or (
+            isinstance(value, list)
+            and (normalize_name(name) in _ARGUMENT_LISTS or (value and isinstance(value[0], Mapping)))
+        )
         for row in rows
         for name, value in row.items()
     )
@@ -76,10 +82,10 @@ class _Flattener:
         self.given = {name for listed in given for name in listed.split("+")}
         self.paths = {name[:at] for name in self.given for at, letter in enumerate(name) if letter == "."}
         values = [row["value"] for row in rows if row.get("value") is not None]
-        maps = [{plain(part) for part in value} for value in values if isinstance(value, Mapping)]
+        maps = [{normalize_name(part) for part in value} for value in values if isinstance(value, Mapping)]
         if (
             len(maps) == len(values)
-            and all(parts <= _PARTS for parts in maps)
+            and all(parts <= _REQUEST_PARTS for parts in maps)
             and any(parts & {"key", "k"} for parts in maps)
         ):
             self.paths.add("value")
@@ -88,16 +94,18 @@ class _Flattener:
         self.registers = False
 
     def rows(self) -> list[Record]:
-        """The requests come first, because what is written shows which replies are data."""
+        """Flatten requests first, because the written values show which replies are data."""
         flat = [self.flatten(row, "", replies=False) for row in self.nested]
         for row in flat:
             words = {
-                self.names[word] for name, word in row.items() if isinstance(word, str) and leaf(name) in _FUNCTION
+                self.names[word]
+                for name, word in row.items()
+                if isinstance(word, str) and leaf(name) in _FUNCTION_FIELDS
             }
             if words & {"write", "cas", "append"}:
                 self.registers = True
                 maps = (value for name, value in row.items() if isinstance(value, Mapping) and leaf(name) in _DATA)
-                self.documents.update(() if _completes(row) else map(frozenset, maps))
+                self.documents.update(() if _is_completion(row) else map(frozenset, maps))
         return [self.flatten(row, "", replies=True) for row in flat]
 
     def flatten(self, record: Record, prefix: str, *, replies: bool) -> dict[str, Any]:
@@ -106,24 +114,28 @@ class _Flattener:
             path = prefix + str(name).removeprefix(":")
             if not isinstance(value, Mapping) or (path in self.given and path not in self.paths):
                 flat[path] = value
-            elif plain(path.partition(".")[0]) in REPLIES:
+            elif normalize_name(path.partition(".")[0]) in REPLIES:
                 flat |= self.reply(path, value) if replies else {path: value}
-            elif replies and path == "value" and _completes(record) and self.is_envelope(path, value):
+            elif replies and path == "value" and _is_completion(record) and self.is_envelope(path, value):
                 flat |= self.reply("result", value)
             else:
                 flat |= self.request(path, value)
         return flat
 
     def request(self, path: str, inner: Record) -> dict[str, Any]:
-        word, parts = leaf(path), {plain(part) for part in inner}
-        if word in _FUNCTIONS and len(inner) == 1 and self.names[function := next(iter(inner))] in KNOWN_FUNCTIONS:
-            return {path if word not in _QUESTIONS else "op": function} | self.flatten(
+        word, parts = leaf(path), {normalize_name(part) for part in inner}
+        if (
+            word in _TAGGED_FUNCTION_FIELDS
+            and len(inner) == 1
+            and self.names[function := next(iter(inner))] in KNOWN_FUNCTIONS
+        ):
+            return {path if word not in _REQUESTS else "op": function} | self.flatten(
                 {"args": inner[function]}, "", replies=False
             )
-        if word in _QUESTIONS:
-            data = word not in ("input", "request") and not parts & _PARTS
+        if word in _REQUESTS:
+            data = word not in ("input", "request") and not parts & _REQUEST_PARTS
         else:
-            data = word in _DATA and not (word in ("payload", "data") and parts <= _PARTS)
+            data = word in _DATA and not (word in ("payload", "data") and parts <= _REQUEST_PARTS)
         if (data or word in _ERRORS) and path not in self.paths:
             return {path: inner}
         return self.flatten(inner, f"{path}.", replies=False)
@@ -134,7 +146,7 @@ class _Flattener:
             return True
         if frozenset(inner) in self.documents or inner.keys() == {"tombstone"}:  # what a delete leaves in a register
             return False
-        parts = {plain(part) for part in inner}
+        parts = {normalize_name(part) for part in inner}
         return bool(parts & (_STATUS | _CONTENTS)) or (self.registers and not self.documents)
 
     def reply(self, path: str, inner: Record) -> dict[str, Any]:
@@ -144,7 +156,7 @@ class _Flattener:
             return {path: inner}
         if len(inner) == 1 and path not in self.paths and not any(f"{path}.{tag}" in self.given for tag in inner):
             ((tag, content),) = inner.items()
-            tag, word = str(tag), plain(tag)
+            tag, word = str(tag), normalize_name(tag)
             if word in ("ok", "some") and (tag != "ok" or not is_flag(content)):
                 return self.flatten({path: content}, "", replies=True)
             if word in ("err", "error") and tag[0].isupper():
@@ -159,8 +171,8 @@ class _Flattener:
         return self.flatten(inner, f"{path}.", replies=True)
 
 
-def _completes(row: Record) -> bool:
-    types = (EVENT_TYPES.get(plain(row[name])) for name in row if leaf(name) in ("type", "event", "phase"))
+def _is_completion(row: Record) -> bool:
+    types = (EVENT_TYPES.get(normalize_name(row[name])) for name in row if leaf(name) in ("type", "event", "phase"))
     return next(filter(None, types), "invoke") != "invoke"
 
 
@@ -168,7 +180,7 @@ def _is_function(word: Any) -> bool:
     return FunctionNames()[word] in KNOWN_FUNCTIONS
 
 
-def _transactions(rows: list[Record], name: str) -> list[Record]:
+def _unpack_steps(rows: list[Record], name: str) -> list[Record]:
     """Steps that are maps, such as ``{"op": "w", "key": 1, "value": 5}``, become ``[w 1 5]``."""
     if not any(
         isinstance(step, Mapping) for row in rows[:100] if isinstance(row.get(name), list) for step in row[name]
@@ -191,10 +203,10 @@ def _step(step: Any) -> list[Any] | None:
         return None
     if len(step) == 1 and _is_function(function := next(iter(step))) and isinstance(step[function], Mapping):
         step = {"f": function, **step[function]}
-    words = {plain(name): name for name in step}
+    words = {normalize_name(name): name for name in step}
     found = []
-    for more, role in (("t type", "f"), ("x", "key"), ("version result", "value")):
-        at = next((words[word] for word in [role, *ROLES[role].split(), *more.split()] if word in words), None)
+    for extra_names, role in (("t type", "f"), ("x", "key"), ("version result", "value")):
+        at = next((words[word] for word in [role, *ROLES[role].split(), *extra_names.split()] if word in words), None)
         if at is None and role != "value":
             return None
         found.append(None if at is None else step[at])
@@ -205,41 +217,41 @@ def _step(step: Any) -> list[Any] | None:
 _STEPS = ("read", "write", "append")
 
 
-def _end(row: Record, names: tuple[str, ...]) -> str | None:
+def _field_named(row: Record, names: tuple[str, ...]) -> str | None:
     return next((name for name in row if leaf(name) in names or leaf(name).removesuffix("account") in names), None)
 
 
-def _transfers(row: Record) -> bool:
-    return any(isinstance(value, str) and plain(value).startswith("transfer") for value in row.values()) and all(
-        _end(row, names) for names in (*_ENDS, ("amount",))
-    )
+def _is_transfer(row: Record) -> bool:
+    return any(
+        isinstance(value, str) and normalize_name(value).startswith("transfer") for value in row.values()
+    ) and all(_field_named(row, names) for names in (*_ACCOUNT_FIELDS, ("amount",)))
 
 
-def _transfer(row: Record) -> Record:
+def _combine_transfer(row: Record) -> Record:
     """Combine ``from``, ``to`` and ``amount`` into a transfer's value."""
-    parts = [_end(row, names) for names in (*_ENDS, ("amount",))]
+    parts = [_field_named(row, names) for names in (*_ACCOUNT_FIELDS, ("amount",))]
     flat = {name: value for name, value in row.items() if name not in parts}
-    if _transfers(row):
+    if _is_transfer(row):
         flat["value"] = {word: row[part] for word, part in zip(("from", "to", "amount"), parts, strict=True) if part}
     return flat
 
 
-def _arguments(rows: list[Record], name: str, names: FunctionNames) -> list[Record]:
+def _unpack_arguments(rows: list[Record], name: str, names: FunctionNames) -> list[Record]:
     """Unpack an argument list: the key, unless another field has it, then the function's arguments."""
     fields = {leaf(field): field for field in rows[0]}
     function = next((fields[word] for word in ROLES["f"].split() if word in fields), None)
     if function is None or not all(isinstance(row.get(name), (list, type(None))) for row in rows):
         return rows
-    more = set()
+    extra_counts = set()
     for row in rows:
         if row.get(name) is not None:
-            takes = _ASKED.get(names[tidy(row.get(function))])
-            if takes is None:
+            count = _ARGUMENT_COUNT.get(names[tidy(row.get(function))])
+            if count is None:
                 return rows
-            more.add(len(row[name]) - takes)
-    if not more <= {0, 1} or len(more) != 1:
+            extra_counts.add(len(row[name]) - count)
+    if not extra_counts <= {0, 1} or len(extra_counts) != 1:
         return rows
-    keyed = more == {1}
+    keyed = extra_counts == {1}
     flat: list[Record] = []
     for row in rows:
         given = list(row.get(name) or ())

@@ -13,14 +13,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from harness.checkers.linearizability.history import Truth, show_value
-from harness.histories.events import FormatError, frozen
+from harness.histories.events import frozen
 from harness.histories.fields import Fields, is_context
 from harness.histories.outcomes import is_flag, outcome_of, present
-from harness.histories.task import Task
+from harness.histories.task import ReadTask
 
 WRITES = frozenset({"write", "append", "add", "enqueue"})
 """Functions that need a value."""
-FEW = 12
+MAX_STATUS_VALUES = 12
 """A field with more distinct values than this is not a status."""
 _FAILURE = re.compile(r"time[d _-]*out|fail|error|refus|reject|abort|unavailable|exception|deadline", re.IGNORECASE)
 _MEANINGS = {
@@ -40,8 +40,8 @@ class Success(NamedTuple):
     """An operation that the known fields describe as successful."""
 
     f: str
-    asked: Any
-    answer: Any
+    argument: Any
+    result: Any
     invocation: Mapping[str, Any]
     """Empty if one record holds the whole operation."""
     completion: Mapping[str, Any]
@@ -49,80 +49,78 @@ class Success(NamedTuple):
 
     @property
     def lacks_value(self) -> bool:
-        return (self.answer if self.f == "read" else self.asked[0] if self.f == "cas" else self.asked) is None
+        return (self.result if self.f == "read" else self.argument[0] if self.f == "cas" else self.argument) is None
 
     def get(self, name: str) -> Any:
         value = present(self.completion.get(name))
         return frozen(present(self.invocation.get(name)) if value is None else value)
 
 
-def expect_certain(successes: Sequence[Success], unknown: Sequence[str], fields: Fields, task: Task) -> None:
+def reject_ambiguous_fields(
+    successes: Sequence[Success], unknown: Sequence[str], fields: Fields, task: ReadTask
+) -> None:
     """Raise FormatError, with the ``--fields`` mapping that settles it, if an unknown field could change the verdict."""
-    written = {one.asked for one in successes if one.f in WRITES} - {None} if unknown else set()
-    doubts = [(name, *doubt) for name in unknown for doubt in _as_value(name, successes, written)]
-    doubts += [(name, *doubt) for name in unknown for doubt in _as_outcome(name, successes, fields)]
-    if doubts:
-        name, example, roles = doubts[0]
-        others = [other for other in dict.fromkeys(doubt[0] for doubt in doubts) if other != name]
+    written = {op.argument for op in successes if op.f in WRITES} - {None} if unknown else set()
+    suspects = [(name, *suspect) for name in unknown for suspect in _could_be_value(name, successes, written)]
+    suspects += [(name, *suspect) for name in unknown for suspect in _could_be_outcome(name, successes, fields)]
+    if suspects:
+        name, example, roles = suspects[0]
+        others = [other for other in dict.fromkeys(suspect[0] for suspect in suspects) if other != name]
         also = f"\nThe same applies to: {', '.join(others[:8])}" if others else ""
-        raise FormatError(task.path, example.line, question(name, example.get(name), roles) + also)
-    writes = [one for one in successes if one.f in WRITES and one.f != "add"]  # a counter's add needs no amount
-    if writes and all(one.asked is None for one in writes):
+        raise task.error(example.line, ask_for_role(name, example.get(name), roles) + also)
+    writes = [op for op in successes if op.f in WRITES and op.f != "add"]  # a counter's add needs no amount
+    if writes and all(op.argument is None for op in writes):
         listed = f" The unused fields are: {', '.join(unknown[:8])}." if unknown else ""
-        raise FormatError(
-            task.path, writes[0].line, f"no write has a value.{listed} Name its field: --fields value=FIELD"
-        )
+        raise task.error(writes[0].line, f"no write has a value.{listed} Name its field: --fields value=FIELD")
 
 
-def question(name: str, example: Any, roles: Sequence[str], *, keep: bool = False) -> str:
-    """Ask what a field means, the most likely role first. ``keep``: it cannot be ignored."""
-    roles = roles if keep else [*roles, "ignore"]
+def ask_for_role(name: str, example: Any, roles: Sequence[str], *, required: bool = False) -> str:
+    """The message that asks which role a field has, the most likely first. ``required``: the field cannot be ignored."""
+    roles = roles if required else [*roles, "ignore"]
     options = [(f"--fields {shlex.quote(f'{role}={name}')}", _MEANINGS[role]) for role in roles]
     width = max(len(option) for option, _ in options)
     lines = "".join(f"\n  {option:{width}}  if it is {meaning}" for option, meaning in options)
     return f"the field {name!r} (here: {show_value(example)}) could change the verdict. Say what it means:{lines}"
 
 
-def _as_value(name: str, successes: Sequence[Success], written: set[Any]) -> Iterator[tuple[Success, list[str]]]:
-    filled = [one for one in successes if one.get(name) is not None]
-    only_reads = all(one.f == "read" for one in filled)
+def _could_be_value(name: str, successes: Sequence[Success], written: set[Any]) -> Iterator[tuple[Success, list[str]]]:
+    filled = [op for op in successes if op.get(name) is not None]
+    only_reads = all(op.f == "read" for op in filled)
     for role, functions in (("value", WRITES), ("expected", {"cas"}), ("result", {"read"})):
-        lacking = [one for one in filled if one.f in functions and one.lacks_value and not is_flag(one.get(name))]
+        lacking = [op for op in filled if op.f in functions and op.lacks_value and not is_flag(op.get(name))]
         if is_context(name) and not (role == "result" and only_reads):
             continue
         if role == "result" and (is_context(name) or not only_reads):
-            lacking = [one for one in lacking if one.get(name) in written]
-        if lacking and all(one.lacks_value for one in successes if one.f in functions):
+            lacking = [op for op in lacking if op.get(name) in written]
+        if lacking and all(op.lacks_value for op in successes if op.f in functions):
             yield lacking[0], [role]
 
 
-def _as_outcome(name: str, successes: Sequence[Success], fields: Fields) -> Iterator[tuple[Success, list[str]]]:
+def _could_be_outcome(name: str, successes: Sequence[Success], fields: Fields) -> Iterator[tuple[Success, list[str]]]:
     keyed = "key" in fields.names
-    if keyed and all(one.completion.get(name) in (None, one.invocation.get(name)) for one in successes):
-        return  # it was known before the operation ran
+    if keyed and all(op.completion.get(name) in (None, op.invocation.get(name)) for op in successes):
+        return  # the field was set before the operation ran, so it is not an outcome
     groups: dict[Any, list[Success]] = {}
-    for one in successes:
-        groups.setdefault(one.get(name), []).append(one)
-    complaint = next((value for value in groups if isinstance(value, str) and _FAILURE.search(value)), None)
-    if complaint is not None and len(groups) > 1:
-        yield (
-            groups[complaint][0],
-            ["ok", "error"] if outcome_of(complaint, {}) and None not in groups else ["error", "ok"],
-        )
-    elif not is_context(name) and _divides(groups, len(successes), keyed):
+    for op in successes:
+        groups.setdefault(op.get(name), []).append(op)
+    failure_word = next((value for value in groups if isinstance(value, str) and _FAILURE.search(value)), None)
+    if failure_word is not None and len(groups) > 1:
+        is_status = outcome_of(failure_word, {}) and None not in groups
+        yield groups[failure_word][0], ["ok", "error"] if is_status else ["error", "ok"]
+    elif not is_context(name) and _forms_groups(groups, len(successes), keyed):
         sparse = groups.pop(None, None) is not None
         rarest = min(reversed(groups.values()), key=len)[0]
         yield rarest, _likely_roles(name, groups, rarest.get(name), sparse=sparse, keyed=keyed)
 
 
-def _divides(groups: dict[Any, list[Success]], count: int, keyed: bool) -> bool:
+def _forms_groups(groups: dict[Any, list[Success]], count: int, keyed: bool) -> bool:
     """Whether a field sorts the operations into groups, as a status or a key would."""
     if len(groups) < 2:
         return Truth.FALSE in groups and any(one.f == "cas" for one in groups[Truth.FALSE])
     if None in groups or (not keyed and 2 * len(groups) <= count):
         return True
     words = all(not re.search(r"\d", str(value)) for value in groups)
-    return len(groups) <= FEW and (len(groups) < count or words)
+    return len(groups) <= MAX_STATUS_VALUES and (len(groups) < count or words)
 
 
 def _likely_roles(name: str, groups: dict[Any, list[Success]], rarest: Any, *, sparse: bool, keyed: bool) -> list[str]:
@@ -136,5 +134,5 @@ def _likely_roles(name: str, groups: dict[Any, list[Success]], rarest: Any, *, s
     roles = ["error", "ok"] if negative else ["ok", "error"]
     if keyed or flags or sparse:
         return roles
-    like_status = len(groups) <= FEW and any(outcome_of(value, {}) for value in groups)
+    like_status = len(groups) <= MAX_STATUS_VALUES and any(outcome_of(value, {}) for value in groups)
     return [*roles, "key"] if like_status else ["key", *roles]

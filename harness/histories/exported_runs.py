@@ -23,7 +23,7 @@ from harness.histories.source import Part
 from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, Operation
 
 PAXOS_MODEL = "multi-paxos"
-"""In place of a model: the history is of the built-in Paxos, whose operations belong to several models."""
+"""The model name of a history of the built-in Paxos, whose operations belong to several models."""
 _START = re.compile(rb'\{"type":"invoke","process":\d{13}|\{:type :invoke, :f :\S+, :value \[".*, :process \d{13}')
 
 
@@ -33,13 +33,13 @@ class _Exported(NativeEvent, forbid_unknown_fields=True):
 
 class Export(NamedTuple):
     parts: list[tuple[History, Model | None]]
-    """The history, split by model if it is of the built-in Paxos."""
+    """The history and its model. A history of the built-in Paxos has one part for each model."""
     model: str | None
     level: str | None
 
 
 def read_export(part: Part) -> Export | None:
-    """None if the file is no export, or has been edited so that it is no longer a regular one."""
+    """Parse an export. Returns None if the file is not one, or has been edited so that it is no longer regular."""
     if not _START.match(part.head):
         return None
     decode = msgspec.json.Decoder(_Exported).decode if part.head.startswith(b'{"') else _from_edn

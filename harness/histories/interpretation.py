@@ -6,6 +6,7 @@ import shlex
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.choice import COUNTS
@@ -26,20 +27,20 @@ def parse_init(text: str | None) -> Any:
         return edn.read_value(text)
 
 
-def other_readings(
+def legal_interpretations(
     history: History, model: Model, result: Result, *, init_given: bool, steps: int = 200_000
 ) -> list[str]:
-    """How else an illegal history could be meant so that it is legal: advice, no verdict."""
+    """Other interpretations under which an illegal history would be legal. They are hints and do not change the verdict."""
     if model.consistency in WEAK:
         return []
     part = history.only(result.key) if model.keyed else history
-    if isinstance(model, Counter) and any(_answers_number(op) for op in part.ops):
-        before = History([_answering_before(op) for op in part.ops])
+    if isinstance(model, Counter) and any(_returns_number(op) for op in part.ops):
+        before = History([_as_fetch_and_add(op) for op in part.ops])
         if check(before, model, steps=steps).legal:
             return ["inc and dec return the counter's previous value"]
     if any(op.f == "read" and op.result is None for op in part.ops):
-        loose = History([loose_read(op) for op in part.ops])
-        if check(loose, model, steps=steps).legal:
+        relaxed = History([nil_read_as_unknown(op) for op in part.ops])
+        if check(relaxed, model, steps=steps).legal:
             return ["an empty read means that the value is unknown (--nothing unknown)"]
     if isinstance(model, MultiRegister) and any(_appends(op) for op in part.ops):
         return []  # lists begin empty
@@ -50,7 +51,7 @@ def other_readings(
         unknown.level = model.level
     if not check(part, unknown, steps=steps).legal:
         return []
-    for value in _first_values(part)[:20]:
+    for value in _observed_values(part)[:20]:
         if check(part, type(model)(value), steps=steps).legal:
             if len({op.key for op in history.ops}) > 1 and not check(history, type(model)(value), steps=steps).legal:
                 what = f"key {result.key} began with {show_value(value)}"
@@ -63,26 +64,23 @@ def _appends(op: Op) -> bool:
     return isinstance(op.value, tuple) and any(step and step[0] in (":append", "append") for step in op.value)
 
 
-def _answers_number(op: Op) -> bool:
+def _returns_number(op: Op) -> bool:
     return op.f in COUNTS and isinstance(op.result, (int, float))
 
 
-def _answering_before(op: Op) -> Op:
-    """The operation, if its result is the number before the change."""
-    if not _answers_number(op):
+def _as_fetch_and_add(op: Op) -> Op:
+    """Reinterpret an operation whose result is the counter's previous value."""
+    if not _returns_number(op):
         return op
-    made = op.result + Counter.signs[op.f] * (1 if op.value is None else op.value)
-    return Op(op.index, op.process, op.f, op.key, op.value, made, op.call, op.ret)
+    return replace(op, result=op.result + Counter.signs[op.f] * (1 if op.value is None else op.value))
 
 
-def loose_read(op: Op) -> Op:
-    if op.f != "read" or op.result is not None:
-        return op
-    return Op(op.index, op.process, op.f, op.key, op.value, UNKNOWN, op.call, op.ret)
+def nil_read_as_unknown(op: Op) -> Op:
+    return replace(op, result=UNKNOWN) if op.f == "read" and op.result is None else op
 
 
-def _first_values(history: History) -> list[Any]:
-    """Values that were seen, the earliest first."""
+def _observed_values(history: History) -> list[Any]:
+    """The values that were observed, the earliest first."""
     seen: dict[Any, None] = {}
     for op in sorted((op for op in history.ops if not op.pending), key=lambda op: op.ret):
         if op.f == "read":
@@ -94,20 +92,17 @@ def _first_values(history: History) -> list[Any]:
     return [value for value in seen if value is not UNKNOWN]
 
 
-def numbers_as_texts(history: History) -> History | None:
+def unify_numbers_and_strings(history: History) -> History | None:
     """The history with numbers and their strings unified, if one is written and the other read; otherwise None."""
-    asked = {type(item) for op in history.ops if op.f != "read" for item in _items(op.value)}
-    answered = {type(item) for op in history.ops if op.f == "read" for item in _items(op.result)}
-    if (asked, answered) not in (({int}, {str}), ({str}, {int})):
+    written_types = {type(item) for op in history.ops if op.f != "read" for item in _items(op.value)}
+    read_types = {type(item) for op in history.ops if op.f == "read" for item in _items(op.result)}
+    if (written_types, read_types) not in (({int}, {str}), ({str}, {int})):
         return None
-    ops = [
-        Op(op.index, op.process, op.f, op.key, _as_number(op.value), _as_number(op.result), op.call, op.ret)
-        for op in history.ops
-    ]
+    ops = [replace(op, value=_as_number(op.value), result=_as_number(op.result)) for op in history.ops]
     if any(type(item) is str for op in ops for item in (*_items(op.value), *_items(op.result))):
         return None
     note = "numbers are written but strings are read, or the reverse; they count as the same"
-    return msgspec.structs.replace(history, ops=ops, notes=[*history.notes, note])
+    return replace(history, ops=ops, notes=[*history.notes, note])
 
 
 def _items(value: Any) -> tuple[Any, ...]:
