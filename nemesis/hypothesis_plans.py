@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from nemesis.faults import KINDS, TARGETS, Fault, Parameter, ParameterSpec
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, members
 from nemesis.strategies.frame import cluster_of
-from nemesis.strategies.moves import KINDS_AND_WEIGHTS, unit
+from nemesis.strategies.moves import KINDS_AND_WEIGHTS, timeout_ns
 from nemesis.triggers import BLACK_BOX_ONLY, WATCHABLE, ordinal
 
 
@@ -54,7 +54,7 @@ def faults(
     changeable = plan.cluster.deployment == "collapsed" and plan.heal == "all"
     kind = KINDS[draw(st.sampled_from([kind for kind in kinds if kind != "members" or changeable]))]
     triggered = triggers and draw(st.booleans())
-    length_ms = draw(st.integers(1 if kind.lasts else 0, 8 * unit(plan) // MILLISECOND))
+    length_ms = draw(st.integers(1 if kind.lasts else 0, 8 * timeout_ns(plan) // MILLISECOND))
     return Fault(
         kind.name,
         draw(targets(plan.cluster, it=triggered)),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TypeVar
 
@@ -15,7 +16,10 @@ from harness.checkers.transactions.witness import order_writes
 from harness.clients.context import open_system
 from harness.histories.events import TYPES, FormatError
 from harness.paxos.planning import with_options
+from harness.paxos.strategies.elections import bare_quorum, force_election
 from harness.systems.system import System
+from nemesis.draws import Draw
+from nemesis.faults import Fault
 from nemesis.faults.messages import Tally
 from nemesis.links import _ON_MESSAGES, evidence_of
 from nemesis.plan import Plan
@@ -37,6 +41,14 @@ STAGES = tuple(sorted(_ON_MESSAGES, key=lambda name: _ON_MESSAGES[name].stage))
 STAYS_BROKEN = frozenset({"kill", "power", "pause", "partition"})
 """Kinds that always disable their targets; see ``Steps.disables``."""
 LONGEST_LOG = 4 << 20
+
+
+def stand_up(plan: Plan, draw: Draw, stands: str, quorum: Sequence[str], trigger: str, after_ns: int) -> list[Fault]:
+    return force_election(plan, draw, stands, quorum, trigger, after_ns)
+
+
+def just_enough(plan: Plan, draw: Draw, stands: str, without: Sequence[str]) -> list[str]:
+    return bare_quorum(plan, draw, stands, without)
 
 
 def opened(plan_text: bytes) -> tuple[Plan, System]:

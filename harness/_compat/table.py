@@ -2,8 +2,13 @@
 
 
 def _into(old: str, new: str, modules: str) -> dict[str, str]:
-    """Modules that moved from one package to another under the same name."""
-    return {f"{old}.{name}": f"{new}.{name}" for name in modules.split()}
+    """Modules that moved from one package to another. ``a=b`` means that ``a`` was also renamed to ``b``."""
+    return {f"{old}.{before}": f"{new}.{after or before}" for before, after in _renamed(modules).items()}
+
+
+def _renamed(pairs: str) -> dict[str, str]:
+    """Parse words of the form ``old=new``."""
+    return {old: new for old, _, new in (pair.partition("=") for pair in pairs.split())}
 
 
 def _now_in(module: str, names: str) -> dict[str, str]:
@@ -24,8 +29,8 @@ MODULES = {
     **_into(
         "harness.checkers",
         "harness.paxos.checkers",
-        "agreement applied_order completeness crashes durability endgame exactly_once invariants last_members "
-        "liveness local_reads misled positions sessions validity witness",
+        "agreement applied_order completeness crashes durability endgame=end_of_run exactly_once invariants "
+        "last_members liveness local_reads misled=memory_damage positions sessions validity witness",
     ),
     **_into(
         "harness.checkers",
@@ -44,9 +49,20 @@ MODULES = {
     **_into(
         "nemesis.strategies",
         "harness.paxos.strategies",
-        "aimed brink castaway checksums coup doubt echo epochs forgetful gaps hangover heavy heir laggard legacy "
-        "long_promise malformed margins members molasses multi_ops palimpsest portfolio power_sweep reads relapse "
-        "relay scatter schism second_try sizes succession together twins untimely usurp",
+        "aimed=critical_steps brink=crash_in_recovery castaway=isolated_leader checksums coup=random_quorums "
+        "doubt=lost_replies echo=repeated_catch_up epochs forgetful=damaged_disk gaps=log_gaps hangover=bad_clocks "
+        "heavy=large_values heir=leader_behind_compaction laggard=snapshot_catch_up legacy=only_witness_lost "
+        "long_promise malformed margins=extreme_sizes members molasses=slow_everything multi_ops "
+        "palimpsest=crash_before_first_sync portfolio power_sweep reads relapse=repeated_crash relay=rolling_outage "
+        "scatter=lossy_leaders schism=conflicting_values second_try=resumed_election sizes "
+        "succession=short_lived_leaders together=combined_features twins=same_round_leaders untimely=late_messages "
+        "usurp=replace_live_leader",
+    ),
+    **_into(
+        "nemesis.strategies",
+        "nemesis.strategies",
+        "ways_of_reads=read_modes endings=permanent_faults boundaries=crash_at_each_write calm=no_faults "
+        "islands=random_link_cuts outside=fixed_scenarios takeover=leader_failover",
     ),
     "harness.calibrate": "harness.devtools.calibration",
     "harness.regression.calibrate": "harness.devtools.calibration",
@@ -212,6 +228,8 @@ NAMES = {
     "harness.paxos.backends.real.switchboard": _now_in("harness.backends.link_proxy", "ANSWER_S Line"),
     "harness.paxos.backends.simulated.seen_messages": {"Hearsay": "SeenMessages"},
     "harness.paxos.checkers.durability": _now_in("harness.paxos.checkers.positions", "position_after"),
+    "harness.paxos.checkers.end_of_run": {"judge": "check_end_of_run"},
+    "harness.paxos.checkers.memory_damage": {"RottenTimes": "DamagePeriods", "CURED": "REPAIRS"},
     "harness.paxos.mutation.matrix": _now_in("harness.paxos.mutation.state", "bare read_trials")
     | _now_in("harness.paxos.mutation.summary", "MatrixRow versions")
     | _now_in(
@@ -224,6 +242,11 @@ NAMES = {
     "harness.paxos.oracles.counted_votes": {"Counted": "CountedVotes"},
     "harness.paxos.oracles.decisions": {"Standing": "Progress", "ROTTEN": "DAMAGED"},
     "harness.paxos.oracles.recall": {"HEARD": "RECOVERY_KINDS"},
+    "harness.paxos.strategies.critical_steps": {"rotten_disk": "corrupt_log"},
+    "harness.paxos.strategies.damaged_disk": {"EXPOSED": "WOULD_FORGET"},
+    "harness.paxos.strategies.portfolio": {"exposure": "cut_if_unsynced"},
+    "harness.paxos.strategies.reads": {"way_drawn": "read_mode_of"},
+    "harness.paxos.strategies.conflicting_values": {"story": "scenario"},
     "harness.record.rows": _now_in("nemesis.evidence", "NOT_LANDED landed"),
     "harness.runs.black_box": _now_in("harness._compat.runs", "SystemRun"),
     "harness.runs.checking": {"judge_run": "check_run"},
@@ -255,6 +278,26 @@ NAMES = {
     | _now_in("nemesis.faults.partition", "holes partition")
     | _now_in("nemesis.faults.throttle", "fewer_than_heartbeats"),
     "nemesis.scheduler": {"Conductor": "Scheduler"} | _now_in("harness._compat.retired", "STAYS_BROKEN"),
+    "nemesis.strategies.crash_at_each_write": {"TWO_LIVES_NS": "PAIR_NS"},
+    "nemesis.strategies.permanent_faults": {"last_blow": "permanent_fault"},
+    "nemesis.strategies.frame": _renamed(
+        "as_can_be_served=servable_load room_for=sufficient_limits VALUES_A_PAGE=VALUES_PER_PAGE noise=network_noise"
+    ),
+    "nemesis.strategies.moves": _renamed(
+        "unit=timeout_ns patient=client_timing in_flight=with_contended_slots some_in_flight=with_few_open_slots"
+    )
+    | {
+        "stands_first": "harness.paxos.strategies.elections:campaign_first",
+        "ahead": "harness.paxos.strategies.elections:jump_past_timeout",
+        "encore": "harness.paxos.strategies.elections:reelect_leader",
+        "stand_up": "harness._compat.retired:stand_up",
+        "just_enough": "harness._compat.retired:just_enough",
+    },
+    "nemesis.strategies.fixed_scenarios": _renamed(
+        "Blow=Scenario BLOWS=SCENARIOS BLOWS_WITHOUT_LINKS=SCENARIOS_WITHOUT_LINKS laggards=lagging_nodes "
+        "LAGGARDS=LAGGING_NODES blackout=power_off_all outcast=isolate_and_kill_leader massacre=kill_all "
+        "usurper=pause_leader torn=power_off_at_write poor=kill_on_bad_links islands=partition_with_crash"
+    ),
     "paxos_impl.agent": {"Household": "LocalRoles"},
     "paxos_impl.learner": _now_in("paxos_impl.snapshot_transfer", "PAGES_ON_THE_WAY"),
     "paxos_impl.mutants.waiting": _now_in("harness._compat.retired", "LEASES MEMBERS READ_INDEX"),

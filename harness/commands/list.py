@@ -114,13 +114,13 @@ def _plan_of(system: str) -> Plan:
 def _strategies(system: str | None) -> list[dict[str, Any]]:
     from harness.plugins.registry import plugin_for
     from nemesis.strategies import STRATEGIES
-    from nemesis.strategies.names import FOR_ANY_SYSTEM, descriptive
+    from nemesis.strategies.names import FOR_ANY_SYSTEM, descriptive, released
 
     names = list(STRATEGIES)
     if system is not None:
         plan = _plan_of(system)
         generic = [name for name in FOR_ANY_SYSTEM if name != "lost_disks" or plan.cluster.nodes > 1]
-        names = [name for name, _, _ in plugin_for(plan).strategies] or generic
+        names = [released(name) for name, _, _ in plugin_for(plan).strategies] or generic
     return [
         {
             "strategy": name,

@@ -112,7 +112,7 @@ class PaxosPlugin(Plugin):
         return counts(case)
 
     def excused_calls(self, case: Case) -> frozenset[int]:
-        from harness.paxos.checkers.misled import misled
+        from harness.paxos.checkers.memory_damage import misled
 
         return misled(case)
 

@@ -1,26 +1,24 @@
 """Fast-uniform: a fault about every election timeout, of any kind, length and target.
 
-At this pace a new fault begins about whenever a new leader was elected, so every step of a takeover is hit by one.
+At this pace a fault starts about whenever a new leader is elected, so faults hit every step of a failover.
 """
 
 from __future__ import annotations
 
-import msgspec
+from msgspec.structs import replace
 
-from nemesis.draws import stream, weighted
+from nemesis.draws import weighted
 from nemesis.plan import Plan
-from nemesis.strategies.endings import last_blow
-from nemesis.strategies.frame import Frame, framed, noise, spread
-from nemesis.strategies.moves import KINDS_AND_WEIGHTS, random_fault, unit
+from nemesis.strategies.frame import Frame, begin, network_noise
+from nemesis.strategies.moves import KINDS_AND_WEIGHTS, random_fault, timeouts
+from nemesis.strategies.permanent_faults import permanent_fault
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    plan = framed(seed, "fast_uniform", frame)
-    draw = stream(f"{seed}/fast_uniform")
-    faults = noise(plan, draw)
-    at_ns = spread(draw, unit(plan), 0.2, 2.0)
+    plan, draw = begin(seed, "fast_uniform", frame)
+    faults = network_noise(plan, draw)
+    at_ns = timeouts(plan, draw, 0.2, 2.0)
     while at_ns < plan.duration_ns:
         faults.append(random_fault(plan, draw, weighted(draw, KINDS_AND_WEIGHTS), at_ns))
-        at_ns += spread(draw, unit(plan), 0.4, 1.6)
-    faults += last_blow(plan, draw)
-    return msgspec.structs.replace(plan, faults=tuple(faults))
+        at_ns += timeouts(plan, draw, 0.4, 1.6)
+    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))

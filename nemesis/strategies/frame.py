@@ -6,27 +6,20 @@ large cluster, such as a full window, a snapshot or two commands on one key, are
 
 from __future__ import annotations
 
+from typing import Any
+
 import msgspec
+from msgspec.structs import replace
 
 from nemesis.checks import HIGHEST_MESSAGE_BYTES
 from nemesis.draws import Draw, below, between, choice, stream, weighted
 from nemesis.faults import Fault
-from nemesis.plan import (
-    DEFAULT_MIX,
-    MILLISECOND,
-    Cluster,
-    Deployment,
-    Disk,
-    Heal,
-    Limits,
-    Network,
-    Plan,
-    Reads,
-    Workload,
-)
+from nemesis.plan import DEFAULT_MIX, MILLISECOND, Cluster, Disk, Limits, Network, Plan, Timing, Workload
+from nemesis.plan_data import Deployment, Heal, Reads
+from nemesis.strategies.names import released
 
 STEP_NS = 100_000
-"""Times are drawn in steps of this."""
+"""Generated times are multiples of this."""
 
 _DEPLOYMENTS: tuple[Deployment, ...] = ("collapsed", "collapsed", "classic")
 _MIXES: tuple[dict[str, float], ...] = (
@@ -45,32 +38,51 @@ _DURATIONS_MS = (800, 2400)
 _SETTLES_MS = (1200, 1200, 2000)
 """Usually just above the time for leaders to settle, since little breaks after the heal. Some are longer, for late bugs."""
 
-VALUES_A_PAGE = 4
-"""A page has room for at least this many values, unless they are so long that no page is."""
+VALUES_PER_PAGE = 4
+"""A page holds at least this many values, unless that exceeds the largest message."""
 
 _SETTLE_RATE = 12.5
-"""Fewest operations a second after the heal: every client must ask in time to show whether it makes progress."""
+"""The lowest rate after the heal, in operations per second. Every client must send a request in time to show progress."""
 
 
 class Frame(msgspec.Struct, frozen=True):
-    """What a strategy must keep. A field that is None is drawn."""
+    """The settings that the caller has fixed. A strategy generates those that are None."""
 
     base: Plan = Plan()
-    """Gives what is never drawn: timing, planted bug, name."""
+    """The source of the settings that are never generated: timing, planted bug and name."""
     deployment: Deployment | None = None
     nodes: int | None = None
-    """Replicas, or acceptors in the classic deployment."""
+    """The number of replicas, or of acceptors if the roles are separate."""
     duration_ns: int | None = None
     settle_ns: int | None = None
     workload: Workload | None = None
     limits: Limits | None = None
     client_links_faulty: bool | None = None
     reads: Reads | None = None
-    """Only in the collapsed deployment."""
+    """Applies only if the roles are co-located."""
+
+    def with_load(self, plan: Plan, **changes: Any) -> Plan:
+        """Change the plan's workload, unless the caller has fixed it. A new ``rate`` implies a matching ``settle_rate``."""
+        if "rate" in changes:
+            changes.setdefault("settle_rate", settle_share(changes["rate"]))
+        return replace(plan, workload=self.workload or replace(plan.workload, **changes))
+
+    def with_limits(self, plan: Plan, **changes: Any) -> Plan:
+        """Change the plan's limits, unless the caller has fixed them."""
+        return replace(plan, limits=self.limits or replace(plan.limits, **changes))
+
+    def with_timing(self, plan: Plan, **changes: Any) -> Plan:
+        """Change the plan's timing, unless the caller has fixed it."""
+        return replace(plan, timing=replace(plan.timing, **changes)) if self.base.timing == Timing() else plan
+
+
+def begin(seed: int, strategy: str, frame: Frame) -> tuple[Plan, Draw]:
+    """A plan without faults, and the strategy's own random stream."""
+    return framed(seed, strategy, frame), stream(f"{seed}/{released(strategy)}")
 
 
 def framed(seed: int, strategy: str, frame: Frame) -> Plan:
-    """A plan without faults. Each part is drawn from its own random stream."""
+    """A plan without faults. Each setting is generated from its own random stream."""
     base = frame.base
 
     def part(name: str) -> Draw:
@@ -78,17 +90,17 @@ def framed(seed: int, strategy: str, frame: Frame) -> Plan:
 
     drawn: Deployment = choice(part("deployment"), _DEPLOYMENTS)
     deployment = frame.deployment or drawn
-    nodes, some = part("nodes"), part("others")
+    nodes, others = part("nodes"), part("others")
     cluster = cluster_of(deployment, frame.nodes or choice(nodes, (3, 3, 5)))
     if frame.nodes is None:
-        cluster = _with_others(cluster, some)
+        cluster = _with_random_roles(cluster, others)
     faulty = part("client links")() < 0.15
     heal: Heal = "majority" if part("heal")() < 0.3 else base.heal
     workload = frame.workload or _workload(part("workload"))
-    return msgspec.structs.replace(
+    return replace(
         base,
         seed=seed,
-        strategy=strategy,
+        strategy=released(strategy),
         cluster=cluster,
         duration_ns=frame.duration_ns or stepped(between(part("duration"), *_DURATIONS_MS) * MILLISECOND),
         settle_ns=frame.settle_ns or choice(part("settle"), _SETTLES_MS) * MILLISECOND,
@@ -108,12 +120,12 @@ def cluster_of(deployment: Deployment, nodes: int) -> Cluster:
     return Cluster(deployment="classic", proposers=2, acceptors=nodes, learners=2)
 
 
-def _with_others(cluster: Cluster, draw: Draw) -> Cluster:
-    """The cluster with drawn numbers of proposers and learners, if it is classic."""
+def _with_random_roles(cluster: Cluster, draw: Draw) -> Cluster:
+    """Give a cluster with separate roles random numbers of proposers and learners."""
     proposers, learners = choice(draw, (1, 2, 2, 2, 3)), choice(draw, (1, 2, 2, 2, 3))
     if cluster.deployment == "collapsed":
         return cluster
-    return msgspec.structs.replace(cluster, proposers=proposers, learners=learners)
+    return replace(cluster, proposers=proposers, learners=learners)
 
 
 def stragglers(plan: Plan, draw: Draw) -> Fault:
@@ -122,7 +134,7 @@ def stragglers(plan: Plan, draw: Draw) -> Fault:
     return Fault("reorder", "all", at_ns=0, duration_ns=-1, params={"probability": share, "jitter_ns": late_ns})
 
 
-def noise(plan: Plan, draw: Draw) -> list[Fault]:
+def network_noise(plan: Plan, draw: Draw) -> list[Fault]:
     """Constant background faults of a poor network: a few lost, duplicated and late messages. Most plans have none."""
     loss, copies, late = draw(), draw(), draw()
     straggling = stragglers(plan, draw)
@@ -138,7 +150,7 @@ def noise(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def spread(draw: Draw, unit_ns: int, lowest: float, highest: float) -> int:
-    """Uniform between two multiples of a unit, in steps of ``STEP_NS``, at least one step."""
+    """A uniformly random time between two multiples of a unit, in steps of ``STEP_NS`` and at least one step."""
     return max(STEP_NS, stepped(int(unit_ns * (lowest + draw() * (highest - lowest)))))
 
 
@@ -159,7 +171,7 @@ def _workload(draw: Draw) -> Workload:
 
 
 def settle_share(rate: float) -> float:
-    """Share of the load that goes on after the heal: little, but enough for every client to ask in time."""
+    """The share of the load that continues after the heal: small, but enough for every client to send a request."""
     return min(1.0, max(0.25, _SETTLE_RATE / rate)) if rate else 1.0
 
 
@@ -174,14 +186,13 @@ def _limits(draw: Draw) -> Limits:
     )
 
 
-def room_for(workload: Workload, limits: Limits) -> Limits:
-    """Limits with which a cluster can serve its clients. With fewer sessions than clients these would push out each
-    other's for ever. With one value a page an agent that was away would need a round trip for each slot, longer than
-    any client waits."""
-    return msgspec.structs.replace(
+def sufficient_limits(workload: Workload, limits: Limits) -> Limits:
+    """Raise the limits so that the cluster can serve its clients. With fewer sessions than clients, they would evict each
+    other forever. With one value per page, catching up would take a round trip per slot."""
+    return replace(
         limits,
         max_sessions=max(limits.max_sessions, workload.clients),
-        page_bytes=max(limits.page_bytes, min(VALUES_A_PAGE * workload.value_bytes, HIGHEST_MESSAGE_BYTES)),
+        page_bytes=max(limits.page_bytes, min(VALUES_PER_PAGE * workload.value_bytes, HIGHEST_MESSAGE_BYTES)),
     )
 
 
@@ -191,13 +202,13 @@ def slowest_slot_ns(plan: Plan) -> int:
     return 2 * (network.latency_ns + network.jitter_ns) + disk.sync_ns + disk.jitter_ns
 
 
-def as_can_be_served(plan: Plan) -> Workload:
-    """No more clients than can each have a session opened and a command executed before they give up, if all ask at
-    once and every message and sync takes its longest. With more, each would give up just before its turn and come back
-    as a new client, for ever; that would say nothing about the cluster."""
+def servable_load(plan: Plan) -> Workload:
+    """Reduce the clients until each can open a session and execute a command before it times out, even if all ask at once
+    and every message and sync is as slow as possible. Otherwise they would time out and reconnect forever, which says
+    nothing about the cluster."""
     at_once = plan.limits.window * plan.limits.batch_commands
     served = plan.timing.operation_timeout_ns * at_once // max(1, 2 * slowest_slot_ns(plan))
-    return msgspec.structs.replace(plan.workload, clients=max(1, min(plan.workload.clients, served)))
+    return replace(plan.workload, clients=max(1, min(plan.workload.clients, served)))
 
 
 def _network(draw: Draw) -> Network:
@@ -209,4 +220,4 @@ def _network(draw: Draw) -> Network:
 def _disk(draw: Draw, base: Disk) -> Disk:
     sync_us = weighted(draw, {100: 1.0, 500: 2.0, 5000: 1.0})
     sync_blocks = draw() < 0.25
-    return msgspec.structs.replace(base, sync_ns=sync_us * 1000, jitter_ns=sync_us * 1000, sync_blocks=sync_blocks)
+    return replace(base, sync_ns=sync_us * 1000, jitter_ns=sync_us * 1000, sync_blocks=sync_blocks)

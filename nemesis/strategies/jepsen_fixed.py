@@ -1,12 +1,12 @@
-"""Jepsen-style as it is commonly run: the faults of ``jepsen`` on one cluster of usual size, limits and load, for a
-minute.
+"""Jepsen-style as it is commonly run: the faults of ``jepsen`` on one cluster of usual size, limits and load, for a minute.
 
-A minute means sixty election timeouts here, since that of real systems is about a second. Only the deployment is drawn.
+A minute means sixty election timeouts here, since real systems time out after about a second. Only the deployment is
+random.
 """
 
 from __future__ import annotations
 
-import msgspec
+from msgspec.structs import replace
 
 from nemesis.plan import Plan
 from nemesis.strategies import jepsen
@@ -18,8 +18,8 @@ TIMEOUTS = 60
 
 def generate(seed: int, frame: Frame) -> Plan:
     base = frame.base
-    load = msgspec.structs.replace(base.workload, settle_rate=settle_share(base.workload.rate))
-    usual = msgspec.structs.replace(
+    load = replace(base.workload, settle_rate=settle_share(base.workload.rate))
+    usual = replace(
         frame,
         nodes=frame.nodes or NODES,
         duration_ns=frame.duration_ns or TIMEOUTS * base.timing.election_timeout_ns,
@@ -29,4 +29,4 @@ def generate(seed: int, frame: Frame) -> Plan:
         client_links_faulty=bool(frame.client_links_faulty),
     )
     plan = jepsen.generate(seed, usual)
-    return msgspec.structs.replace(plan, strategy="jepsen_fixed", network=base.network, disk=base.disk)
+    return replace(plan, strategy="jepsen_fixed", network=base.network, disk=base.disk)

@@ -6,17 +6,17 @@ order of replacements. Every second target is the leader.
 
 from __future__ import annotations
 
-import msgspec
+from msgspec.structs import replace
 
 from nemesis.draws import between, stream
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan
+from nemesis.strategies.fixed_scenarios import WARM_UP_NS, without_faults
 from nemesis.strategies.frame import Frame
-from nemesis.strategies.outside import WARM_UP_NS, without_faults
 
 APART_NS = 6 * SECOND
 LAST_NS = 4 * SECOND
-"""So long before the end of the load at the latest."""
+"""The least time between the last loss and the end of the load."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:
@@ -24,13 +24,9 @@ def generate(seed: int, frame: Frame) -> Plan:
     draw = stream(f"{seed}/lost_disks")
     first_ns = min(WARM_UP_NS, plan.duration_ns // 2)
     latest_ns = max(plan.duration_ns - LAST_NS, first_ns)
+    targets, times = ("leader", "one"), range(first_ns, latest_ns + 1, APART_NS)
     faults = [
-        Fault(
-            "wipe",
-            ("leader", "one")[(seed + place) % 2],
-            at_ns=at_ns,
-            duration_ns=between(draw, 100, 1500) * MILLISECOND,
-        )
-        for place, at_ns in enumerate(range(first_ns, latest_ns + 1, APART_NS))
+        Fault("wipe", targets[number % 2], at_ns=at_ns, duration_ns=between(draw, 100, 1500) * MILLISECOND)
+        for number, at_ns in enumerate(times, seed)
     ]
-    return msgspec.structs.replace(plan, faults=tuple(faults))
+    return replace(plan, faults=tuple(faults))

@@ -1,15 +1,16 @@
-"""Random faults and small groups of faults, from which strategies build plans. Durations are in election timeouts."""
+"""Random faults and small groups of faults, from which strategies build plans."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable
 
-import msgspec
+from msgspec.structs import replace
 
-from nemesis.draws import Draw, between, choice, sample, weighted
+from nemesis.draws import Draw, between, choice, weighted
 from nemesis.faults import KINDS, Fault, Parameter
 from nemesis.plan import MILLISECOND, SECOND, Network, Plan, Timing, playing
-from nemesis.strategies.frame import Frame, settle_share, slowest_slot_ns, spread, stepped
+from nemesis.strategies.frame import Frame, slowest_slot_ns, spread, stepped
+from nemesis.triggers import ordinal
 
 KINDS_AND_WEIGHTS: dict[str, float] = {
     "kill": 3.0,
@@ -28,8 +29,8 @@ KINDS_AND_WEIGHTS: dict[str, float] = {
     "clock_jump": 0.5,
     "clock_drift": 0.3,
 }
-"""Kinds that random plans draw. Not corrupt: an agent that finds its log damaged stops for good, as it should, so only
-plans that expect this use it. Not hog: in virtual time it would be the same as stutter."""
+"""The kinds of fault in random plans. ``corrupt`` is left out because a node with a damaged log stops for good, and ``hog``
+because in virtual time it equals ``stutter``."""
 
 _TARGETS: dict[str, float] = {
     "one": 3.5,
@@ -44,11 +45,10 @@ _TARGETS: dict[str, float] = {
 
 DOWN_NS = MILLISECOND
 BACK_NS = 6 * MILLISECOND
-"""From a short crash until the agent works again: ``DOWN_NS`` and a restart."""
+"""The time from a short crash until the node works again: ``DOWN_NS`` plus a restart."""
 
 
-def unit(plan: Plan) -> int:
-    """The election timeout, in which all lengths are measured."""
+def timeout_ns(plan: Plan) -> int:
     return plan.timing.election_timeout_ns
 
 
@@ -57,121 +57,68 @@ def hop(plan: Plan) -> int:
     return plan.network.latency_ns + plan.network.jitter_ns // 2 + plan.disk.sync_ns
 
 
-def patient(plan: Plan, retry_ns: int, patience_ns: int) -> Timing:
-    """The plan's timing with clients that retry and give up after these times. No client gives up before it had time to
-    ask every server and to have two commands executed, the one that opens its session and its own."""
+def timeouts(plan: Plan, draw: Draw, fewest: float, most: float) -> int:
+    """A random time, between two numbers of election timeouts."""
+    return spread(draw, timeout_ns(plan), fewest, most)
+
+
+def hops(plan: Plan, draw: Draw, fewest: float, most: float) -> int:
+    """A random time, between two numbers of hops."""
+    return spread(draw, hop(plan), fewest, most)
+
+
+def before_end(plan: Plan, at_ns: int) -> int:
+    """``at_ns``, or the last moment at which a fault may start."""
+    return min(at_ns, plan.duration_ns - 1)
+
+
+def nth(draw: Draw, *limits: int) -> str:
+    """A random ordinal for a trigger, such as "3rd", up to one of the limits."""
+    return ordinal(between(draw, 1, choice(draw, limits)))
+
+
+def agents(names: Iterable[str]) -> str:
+    """The target that selects these nodes."""
+    return f"agent:{','.join(names)}"
+
+
+def with_random_duration(plan: Plan, draw: Draw, frame: Frame, fewest: float, most: float) -> Plan:
+    """Make the run last between two numbers of election timeouts, unless the caller has fixed its duration."""
+    return replace(plan, duration_ns=frame.duration_ns or timeouts(plan, draw, fewest, most))
+
+
+def client_timing(plan: Plan, retry_ns: int, patience_ns: int) -> Timing:
+    """The plan's timing with clients that retry and time out after these times. The timeout is raised if necessary, so that
+    a client can try every server, open a session and execute a command."""
     least_ns = len(playing(plan.cluster, "proposer")) * retry_ns + 4 * slowest_slot_ns(plan)
-    return msgspec.structs.replace(
-        plan.timing, client_retry_ns=retry_ns, operation_timeout_ns=max(patience_ns, least_ns)
-    )
+    return replace(plan.timing, client_retry_ns=retry_ns, operation_timeout_ns=max(patience_ns, least_ns))
 
 
-def stand_up(plan: Plan, draw: Draw, stands: str, quorum: Sequence[str], trigger: str, after_ns: int) -> list[Fault]:
-    """Make exactly these voters elect the agent: their clocks jump until they would grant a pre-vote, and its own further."""
-    voters = [name for name in quorum if name != stands]
-    return [
-        Fault(
-            "clock_jump",
-            f"agent:{','.join(names)}",
-            trigger=trigger,
-            after_ns=after_ns,
-            duration_ns=spread(draw, hop(plan), 2.0, 6.0),
-            params={"offset_ns": timeouts * unit(plan)},
-        )
-        for names, timeouts in ((voters, 1), ([stands], 5))
-        if names
-    ]
+def with_contended_slots(plan: Plan, draw: Draw, frame: Frame) -> Plan:
+    """Use either few commands, so that several ballots compete for one slot, or many open one-command slots, so that a
+    deposed leader leaves gaps."""
+    light, clients, rate = draw() < 0.4, choice(draw, (1, 2, 3)), choice(draw, (30.0, 60.0, 100.0))
+    if light:
+        return frame.with_load(plan, clients=clients, rate=rate)
+    plan = frame.with_load(plan, clients=8, rate=choice(draw, (200.0, 400.0)))
+    return frame.with_limits(plan, window=16, batch_commands=1)
 
 
-def stands_first(plan: Plan, name: str) -> Fault:
-    """The agent's clock jumps at the start of the run, so that it becomes candidate before all others."""
-    jump: dict[str, Parameter] = {"offset_ns": 2 * unit(plan)}
-    return Fault("clock_jump", f"agent:{name}", at_ns=0, duration_ns=unit(plan), params=jump)
-
-
-def ahead(plan: Plan, draw: Draw) -> dict[str, Parameter]:
-    """A jump of the clock after which the leader seems to have been silent for long."""
-    return {"offset_ns": spread(draw, unit(plan), 1.0, 2.5)}
-
-
-def encore(plan: Plan, draw: Draw, at_ns: int = 0, trigger: str | None = None) -> list[Fault]:
-    """The leader becomes leader again. Its clock jumps, so that it gives up, and jumps again, so that its wait is over,
-    while the others would grant it a pre-vote. Answers to its old ballot then arrive during its new one. Begins at
-    ``at_ns`` or after the trigger."""
-    gives_up_ns, again_ns = (spread(draw, hop(plan), *hops) for hops in ((0.0, 3.0), (4.0, 7.0)))
-    late: dict[str, Parameter] = {
-        "probability": choice(draw, (0.3, 0.6, 0.9)),
-        "jitter_ns": spread(draw, hop(plan), 6.0, 24.0),
-        "way": "in",
-    }
-    leader, short_ns = "leader" if trigger is None else "it", spread(draw, hop(plan), 2.0, 6.0)
-    moves: list[tuple[str, str, int, int, dict[str, Parameter]]] = [
-        ("reorder", leader, 0, again_ns, late),
-        ("clock_jump", leader, gives_up_ns, short_ns, {"offset_ns": 2 * unit(plan)}),
-        ("clock_jump", leader, again_ns, short_ns, {"offset_ns": 5 * unit(plan)}),
-        ("clock_jump", "others", again_ns, short_ns, {"offset_ns": unit(plan)}),
-    ]
-    return [
-        Fault(
-            kind,
-            target,
-            at_ns=at_ns + after_ns if trigger is None else None,
-            trigger=trigger,
-            after_ns=0 if trigger is None else after_ns,
-            duration_ns=length_ns,
-            params=params,
-        )
-        for kind, target, after_ns, length_ns, params in moves
-        if trigger is not None or at_ns + after_ns < plan.duration_ns
-    ]
-
-
-def in_flight(plan: Plan, draw: Draw, frame: Frame) -> Plan:
-    """Either few commands, so that ballots meet in a slot, or many open one-command slots, so that a deposed leader leaves
-    gaps."""
-    thin, clients, rate = draw() < 0.4, choice(draw, (1, 2, 3)), choice(draw, (30.0, 60.0, 100.0))
-    workload, limits = plan.workload, plan.limits
-    if thin:
-        workload = msgspec.structs.replace(workload, clients=clients, rate=rate, settle_rate=settle_share(rate))
-    else:
-        rate = choice(draw, (200.0, 400.0))
-        workload = msgspec.structs.replace(workload, clients=8, rate=rate, settle_rate=settle_share(rate))
-        limits = msgspec.structs.replace(limits, window=16, batch_commands=1)
-    return msgspec.structs.replace(plan, workload=frame.workload or workload, limits=frame.limits or limits)
-
-
-def some_in_flight(plan: Plan, draw: Draw, frame: Frame, snapshots: tuple[int, ...]) -> Plan:
-    """A few open slots with one command each: enough for a gap, with few values behind it. Messages are fast compared
-    with the election timeout, so that the drawn candidate wins."""
-    clients, rate, every = choice(draw, (4, 6, 8)), choice(draw, (200.0, 400.0)), choice(draw, snapshots)
-    limits = msgspec.structs.replace(
-        plan.limits, window=choice(draw, (2, 2, 3, 4)), batch_commands=1, snapshot_every=every, keep_slots=0
-    )
-    workload = msgspec.structs.replace(plan.workload, clients=clients, rate=rate, settle_rate=0.1)
-    patient = msgspec.structs.replace(plan.timing, retransmit_ns=choice(draw, (40, 150, 150)) * MILLISECOND)
-    return msgspec.structs.replace(
-        plan,
-        network=Network(latency_ns=choice(draw, (200, 1000, 1000)) * 1000, jitter_ns=choice(draw, (100, 1000)) * 1000),
-        disk=msgspec.structs.replace(plan.disk, sync_ns=500_000, jitter_ns=500_000),
-        timing=patient if frame.base.timing == Timing() else plan.timing,
-        workload=frame.workload or workload,
-        limits=frame.limits or limits,
-    )
+def with_few_open_slots(plan: Plan, draw: Draw, frame: Frame, snapshots: tuple[int, ...]) -> Plan:
+    """Use a few open slots with one command each, which is enough for a gap. Messages are fast compared with the election
+    timeout, so that the intended candidate wins. ``snapshots``: the choices for ``snapshot_every``."""
+    plan = frame.with_load(plan, clients=choice(draw, (4, 6, 8)), rate=choice(draw, (200.0, 400.0)), settle_rate=0.1)
+    every, window = choice(draw, snapshots), choice(draw, (2, 2, 3, 4))
+    plan = frame.with_limits(plan, window=window, batch_commands=1, snapshot_every=every, keep_slots=0)
+    plan = frame.with_timing(plan, retransmit_ns=choice(draw, (40, 150, 150)) * MILLISECOND)
+    network = Network(latency_ns=choice(draw, (200, 1000, 1000)) * 1000, jitter_ns=choice(draw, (100, 1000)) * 1000)
+    return replace(plan, network=network, disk=replace(plan.disk, sync_ns=500_000, jitter_ns=500_000))
 
 
 def perhaps_short_logs(plan: Plan, draw: Draw, frame: Frame) -> Plan:
-    """In some plans logs keep next to nothing. Then a new leader often knows slots as chosen that it has yet to fetch."""
-    limits = msgspec.structs.replace(plan.limits, snapshot_every=choice(draw, (2, 3, 5)), keep_slots=0, window=16)
-    return msgspec.structs.replace(plan, limits=frame.limits or limits) if draw() < 0.3 else plan
-
-
-def just_enough(plan: Plan, draw: Draw, stands: str, without: Sequence[str]) -> list[str]:
-    """A bare quorum, which includes the candidate if it votes, and agents of ``without`` only if necessary."""
-    voters = playing(plan.cluster, "acceptor")
-    others = sample(draw, [name for name in voters if name != stands], len(voters))
-    others.sort(key=lambda name: name in without)
-    mine = [name for name in voters if name == stands]
-    return (mine + others)[: len(voters) // 2 + 1]
+    """Sometimes compact logs aggressively, so that a new leader often has to fetch slots that it knows are chosen."""
+    every = choice(draw, (2, 3, 5))
+    return frame.with_limits(plan, snapshot_every=every, keep_slots=0, window=16) if draw() < 0.3 else plan
 
 
 def random_target(plan: Plan, draw: Draw) -> str:
@@ -182,17 +129,17 @@ def random_target(plan: Plan, draw: Draw) -> str:
 
 
 def random_length(plan: Plan, draw: Draw, kind: str, longest: float = 3.0) -> int:
-    """In most cases below one election timeout, sometimes up to ``longest`` of them. Kills may end at once. Link faults
-    last at least some heartbeats, so that they touch a message."""
+    """A fault's duration: usually below one election timeout, sometimes up to ``longest`` timeouts. A killed node may
+    restart at once. Link faults last a few heartbeats at least, so that they affect a message."""
     scale = choice(draw, (0.3, 1.0, 1.0, longest))
     shortest = max(0.1 * scale, 0.3) if KINDS[kind].device == "link" else 0.1 * scale
-    length = spread(draw, unit(plan), shortest, max(scale, shortest))
+    length = timeouts(plan, draw, shortest, max(scale, shortest))
     return 0 if draw() < 0.15 and kind in ("kill", "power") else length
 
 
 def random_params(plan: Plan, draw: Draw, kind: str) -> dict[str, Parameter]:
     """Parameters for one fault of that kind; those left out keep their defaults."""
-    timeout = unit(plan)
+    timeout = timeout_ns(plan)
     match kind:
         case "stutter":
             return {"running": round(0.05 + 0.55 * draw(), 2), "period_ns": spread(draw, timeout, 0.05, 0.5)}
@@ -204,8 +151,7 @@ def random_params(plan: Plan, draw: Draw, kind: str) -> dict[str, Parameter]:
             }
         case "partition":
             shape = weighted(
-                draw,
-                {"isolate": 3.0, "one_way": 2.0, "halves": 1.5, "majority": 1.0, "ring": 1.0, "bridge": 1.0},
+                draw, {"isolate": 3.0, "one_way": 2.0, "halves": 1.5, "majority": 1.0, "ring": 1.0, "bridge": 1.0}
             )
             direction = choice(draw, ("deaf", "mute"))
             return {"shape": shape, "direction": direction} if shape == "one_way" else {"shape": shape}
@@ -232,7 +178,7 @@ def random_params(plan: Plan, draw: Draw, kind: str) -> dict[str, Parameter]:
 
 
 def random_fault(plan: Plan, draw: Draw, kind: str, at_ns: int, longest: float = 3.0) -> Fault:
-    """A fault of that kind at that time: random target, length and parameters."""
+    """A fault with a random target, duration and parameters."""
     target = random_target(plan, draw)
     length_ns = random_length(plan, draw, kind, longest)
     return Fault(kind, target, at_ns=at_ns, duration_ns=length_ns, params=random_params(plan, draw, kind))

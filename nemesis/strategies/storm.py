@@ -7,12 +7,12 @@ from msgspec.structs import replace
 from harness.plugins.registry import plugin_for
 from nemesis.draws import choice, stream
 from nemesis.plan import Plan, Storm, Workload
-from nemesis.strategies import outside
+from nemesis.strategies import fixed_scenarios
 from nemesis.strategies.frame import Frame
 
 RATES = (60.0, 100.0, 200.0, 200.0, 400.0)
 VIRTUAL_RATES, LIGHT_RATES = (30.0, 50.0, 50.0, 80.0, 150.0), (12.0, 16.0, 16.0, 24.0, 40.0)
-"""In virtual time a run costs as much as its operations do. The load can be light if surges add to it where it matters."""
+"""In virtual time, a run's cost depends on its operations. The load can be light if bursts are added at critical moments."""
 CLIENTS, FEW_CLIENTS = (4, 8, 8, 16), (2, 3, 4, 8)
 """Many clients leave many requests unfinished on a node that is cut off, but each of them retries during an outage."""
 
@@ -25,6 +25,6 @@ def varied_load(seed: int, virtual: bool, surges: bool = False) -> Workload:
 
 def generate(seed: int, frame: Frame) -> Plan:
     if not plugin_for(frame.base).chained_faults:
-        return replace(outside.generate(seed, frame), strategy="storm")
-    plan = outside.without_faults(seed, "storm", frame)
+        return replace(fixed_scenarios.generate(seed, frame), strategy="storm")
+    plan = fixed_scenarios.without_faults(seed, "storm", frame)
     return replace(plan, storm=Storm(), workload=replace(plan.workload, pinned=plan.workload.clients > 1))

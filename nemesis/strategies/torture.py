@@ -8,7 +8,7 @@ afterwards.
 
 from __future__ import annotations
 
-import msgspec
+from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice, sample, stream
 from nemesis.faults import KINDS, Fault, Parameter
@@ -38,18 +38,18 @@ _QUIET = 0.35
 """Share of an episode without faults, at its end."""
 _TAKE_DOWN = ("kill", "power")
 _WIDE = ("majority", "others", "all")
-_HARDLY_SPEAKS = ("one", "role:proposer")
+_MAYBE_IDLE = ("one", "role:proposer")
 """Targets that may be an idle proposer, whose links carry only a few heartbeats per second."""
-_LEAST_SHARE = 0.3
+_LEAST_PROBABILITY = 0.3
 _Item = tuple[str, str, dict[str, Parameter]]
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    """What the frame leaves open is taken from its base plan, not drawn."""
+    """Settings that the frame leaves open come from its base plan, and are not random."""
     base = frame.base
     nodes = frame.nodes or (base.cluster.nodes if base.cluster.deployment == "collapsed" else base.cluster.acceptors)
     workload = frame.workload or base.workload
-    plan = msgspec.structs.replace(
+    plan = replace(
         base,
         seed=seed,
         strategy="torture",
@@ -62,7 +62,7 @@ def generate(seed: int, frame: Frame) -> Plan:
         client_links_faulty=frame.client_links_faulty or False,
     )
     draw = stream(f"{seed}/torture")
-    return msgspec.structs.replace(plan, faults=tuple(_episodes(plan, draw)))
+    return replace(plan, faults=tuple(_episodes(plan, draw)))
 
 
 def _episodes(plan: Plan, draw: Draw) -> list[Fault]:
@@ -77,25 +77,25 @@ def _episodes(plan: Plan, draw: Draw) -> list[Fault]:
     return faults
 
 
-def _episode(draw: Draw, begin_ns: int, noisy_ns: int, items: list[_Item]) -> list[Fault]:
-    """Overlapping faults, in an order in which each finds something to hit: link faults first, partitions of the whole
-    cluster last among them; then what slows and stops agents; then what takes them down, many at last."""
+def _episode(draw: Draw, begin_ns: int, faulty_ns: int, items: list[_Item]) -> list[Fault]:
+    """Overlapping faults, ordered so that each can take effect: link faults, cluster-wide partitions, slowdowns and pauses,
+    crashes of few nodes, crashes of many."""
     wide = [item for item in items if item[0] in _TAKE_DOWN and item[1] in _WIDE]
     items = [(kind, "one", params) if (kind, target, params) in wide[1:] else (kind, target, params)
              for kind, target, params in items]  # fmt: skip
-    apart_ns = min(_APART_NS, noisy_ns // (2 * len(items))) if items else 0
-    slack_ns = max(0, noisy_ns - apart_ns * len(items) - _SHORTEST_LINK_NS)
+    apart_ns = min(_APART_NS, faulty_ns // (2 * len(items))) if items else 0
+    slack_ns = max(0, faulty_ns - apart_ns * len(items) - _SHORTEST_LINK_NS)
     starts = sorted(stepped(int(draw() * slack_ns)) for _ in items)
     faults: list[Fault] = []
-    for place, (kind, target, params) in enumerate(sorted(items, key=_turn)):
-        at_ns = starts[place] + place * apart_ns
+    for index, (kind, target, params) in enumerate(sorted(items, key=_order_in_episode)):
+        at_ns = starts[index] + index * apart_ns
         shortest_ns = _SHORTEST_LINK_NS if KINDS[kind].device == "link" else _SHORTEST_NS
-        lasts_ns = min(spread(draw, _LONGEST_NS, shortest_ns / _LONGEST_NS, 1.0), noisy_ns - at_ns)
+        lasts_ns = min(spread(draw, _LONGEST_NS, shortest_ns / _LONGEST_NS, 1.0), faulty_ns - at_ns)
         faults.append(Fault(kind, target, at_ns=begin_ns + at_ns, duration_ns=lasts_ns, params=params))
     return faults
 
 
-def _turn(item: _Item) -> int:
+def _order_in_episode(item: _Item) -> int:
     kind, target, params = item
     if kind in _TAKE_DOWN:
         return 5 if target in _WIDE else 4
@@ -132,11 +132,11 @@ def _items(plan: Plan, draw: Draw, episodes: int) -> list[_Item]:
 
 
 def _params(plan: Plan, draw: Draw, kind: str, target: str) -> dict[str, Parameter]:
-    """Parameters with which the fault touches some message even where only heartbeats are sent."""
+    """Parameters with which the fault affects some message even where only heartbeats are sent."""
     params = random_params(plan, draw, kind)
-    if target in _HARDLY_SPEAKS:
+    if target in _MAYBE_IDLE:
         if kind == "throttle":
             params["per_second"] = min(int(params["per_second"]), fewer_than_heartbeats(plan.timing.heartbeat_ns))
         elif "probability" in params:
-            params["probability"] = max(float(params["probability"]), _LEAST_SHARE)
+            params["probability"] = max(float(params["probability"]), _LEAST_PROBABILITY)
     return params

@@ -31,7 +31,7 @@ from nemesis.plan import (
 )
 from nemesis.strategies import STRATEGIES, UnknownStrategy, generate
 from nemesis.strategies.frame import Frame
-from nemesis.strategies.moves import KINDS_AND_WEIGHTS, unit
+from nemesis.strategies.moves import KINDS_AND_WEIGHTS, timeout_ns
 from nemesis.triggers import parse_trigger
 
 SHORT = ("coup", "legacy", "gaps", "schism", "hangover", "heir", "twins")
@@ -151,7 +151,7 @@ def test_fast_uniform_strikes_about_every_election_timeout_with_every_kind() -> 
     kinds: set[str] = set()
     for seed in SEEDS:
         plan = generate("fast_uniform", seed)
-        timeouts = plan.duration_ns / unit(plan)
+        timeouts = plan.duration_ns / timeout_ns(plan)
         assert 0.5 * timeouts < len(plan.faults) < 1.5 * timeouts + 2
         kinds |= {fault.kind for fault in plan.faults}
     assert kinds == set(KINDS_AND_WEIGHTS)
@@ -209,8 +209,8 @@ def test_jepsen_has_one_fault_at_a_time() -> None:
         plan = generate("jepsen", seed, Frame(duration_ns=20 * SECOND))
         begins = [fault.at_ns or 0 for fault in plan.faults]
         assert len(begins) > 10
-        assert all(late - early >= 5 * unit(plan) for early, late in pairwise(begins))
-        assert all(fault.duration_ns < 5 * unit(plan) for fault in plan.faults)
+        assert all(late - early >= 5 * timeout_ns(plan) for early, late in pairwise(begins))
+        assert all(fault.duration_ns < 5 * timeout_ns(plan) for fault in plan.faults)
 
 
 @pytest.mark.parametrize("deployment", ["collapsed", "classic"])
@@ -269,7 +269,7 @@ def test_usurp_replaces_living_leaders() -> None:
         plan = generate("usurp", seed)
         assert plan.faults[0].kind == "reorder" and plan.faults[0].duration_ns == -1
         jumps = [fault for fault in plan.faults if fault.kind == "clock_jump"]
-        assert all(fault.params["offset_ns"] >= unit(plan) or fault.target != "others" for fault in jumps)
+        assert all(fault.params["offset_ns"] >= timeout_ns(plan) or fault.target != "others" for fault in jumps)
     assert any(fault.target == "others" for seed in SEEDS for fault in generate("usurp", seed).faults)
 
 
@@ -303,7 +303,7 @@ def test_coup_names_who_stands_up_and_who_elects_it() -> None:
             continue  # its ending may be a jump of clocks too
         jumps = [fault for fault in plan.faults if fault.kind == "clock_jump"]
         assert all(fault.target.startswith("agent:") for fault in jumps)
-        further = {fault.at_ns for fault in jumps if fault.params["offset_ns"] == 2 * unit(plan)}
+        further = {fault.at_ns for fault in jumps if fault.params["offset_ns"] == 2 * timeout_ns(plan)}
         assert len(further) > 3 and further == {fault.at_ns for fault in jumps}
         assert any(fault.params.get("peer") for fault in plan.faults)
 
@@ -324,7 +324,9 @@ def test_answers_to_a_former_ballot_come_when_the_same_one_stands_up_again() -> 
 def test_twins_stand_up_at_once_and_one_of_them_is_late() -> None:
     for seed in SEEDS[:10]:
         plan = generate("twins", seed)
-        both = [one for one in plan.faults if one.kind == "clock_jump" and one.params["offset_ns"] == 2 * unit(plan)]
+        both = [
+            one for one in plan.faults if one.kind == "clock_jump" and one.params["offset_ns"] == 2 * timeout_ns(plan)
+        ]
         pairs = [one.target.removeprefix("agent:").split(",") for one in both if "," in one.target]
         late = {one.target for one in plan.faults if one.kind == "delay"}
         assert pairs and late <= {f"agent:{names[-1]}" for names in pairs}
@@ -381,7 +383,7 @@ def test_a_castaway_is_a_leader_cut_off_at_work_and_then_loses_its_power_with_it
         away = [fault for fault in plan.faults if fault.kind == "partition" and fault.target == "leader"]
         away = [fault for fault in away if fault.duration_ns > 0]  # not the ending
         gone = [fault for fault in plan.faults if fault.target in ("majority", "minority")]
-        waits = plan.timing.client_retry_ns > unit(plan)
+        waits = plan.timing.client_retry_ns > timeout_ns(plan)
         deaf += waits
         assert away or gone
         directions = {fault.params.get("direction", "") for fault in away}
@@ -395,7 +397,7 @@ def test_of_a_castaway_most_voters_may_be_gone_for_longer_than_a_leader_may_lead
     plans = [generate("castaway", seed) for seed in SEEDS]
     gone = [(plan, fault) for plan in plans for fault in plan.faults if fault.target == "majority"]
     assert {fault.kind for _, fault in gone} >= {"kill", "pause", "partition"}
-    assert all(fault.duration_ns > 2 * unit(plan) for plan, fault in gone)
+    assert all(fault.duration_ns > 2 * timeout_ns(plan) for plan, fault in gone)
 
 
 def test_gaps_lose_a_value_and_let_the_one_behind_it_through_to_few() -> None:
@@ -412,7 +414,9 @@ def test_in_a_schism_less_than_a_quorum_hears_the_first_leader_and_others_the_se
     for seed in SEEDS:
         plan = generate("schism", seed, Frame(nodes=nodes, deployment="collapsed"))
         jumps = [
-            fault for fault in plan.faults if fault.kind == "clock_jump" and fault.params["offset_ns"] != 2 * unit(plan)
+            fault
+            for fault in plan.faults
+            if fault.kind == "clock_jump" and fault.params["offset_ns"] != 2 * timeout_ns(plan)
         ]
         second = jumps[1].target
         lost = [fault for fault in plan.faults if fault.kind == "drop"]
@@ -439,7 +443,7 @@ def test_the_leader_may_be_its_own_successor(name: str) -> None:
         for fault in plan.faults
         if fault.kind == "clock_jump"
         and fault.target in ("leader", "it")
-        and fault.params["offset_ns"] == 5 * unit(plan)
+        and fault.params["offset_ns"] == 5 * timeout_ns(plan)
     ]
     assert len(again) > 10
     for plan, fault in again:
@@ -456,7 +460,7 @@ def test_a_clock_may_be_set_back_just_when_an_accept_is_lost() -> None:
     back = [(plan, fault) for plan in plans for fault in plan.faults if fault.kind == "clock_jump"]
     assert 10 < len(back) < 40
     for plan, fault in back:
-        assert int(fault.params["offset_ns"]) < -2 * unit(plan) and (fault.trigger or "").endswith("sent_accept")
+        assert int(fault.params["offset_ns"]) < -2 * timeout_ns(plan) and (fault.trigger or "").endswith("sent_accept")
         assert any(one.kind == "drop" and one.trigger == fault.trigger for one in plan.faults)
 
 
@@ -466,7 +470,7 @@ def test_a_hangover_has_hardly_any_load_and_ends_with_the_heal() -> None:
     jumps = [(plan, fault) for plan in plans for fault in plan.faults if fault.kind == "clock_jump"]
     assert 10 < len(jumps) < 40
     for plan, fault in jumps:
-        assert fault.at_ns is not None and plan.duration_ns - unit(plan) * 4 <= fault.at_ns + fault.duration_ns
+        assert fault.at_ns is not None and plan.duration_ns - timeout_ns(plan) * 4 <= fault.at_ns + fault.duration_ns
         assert fault.at_ns + fault.duration_ns <= plan.duration_ns
     lost = [plan for plan in plans if any((fault.trigger or "").endswith("prepare") for fault in plan.faults)]
     assert len(lost) > 15
@@ -545,7 +549,9 @@ def test_now_and_then_who_has_just_asked_for_promises_is_gone_for_good() -> None
     told: list[tuple[Plan, list[Fault]]] = []
     for plan in plans:
         last = [
-            fault for fault in plan.faults if fault.kind == "clock_jump" and fault.params["offset_ns"] == 5 * unit(plan)
+            fault
+            for fault in plan.faults
+            if fault.kind == "clock_jump" and fault.params["offset_ns"] == 5 * timeout_ns(plan)
         ]
         told += [(plan, [one, *plan.faults[plan.faults.index(one) + 1 :]]) for one in last]
     assert 20 < len(told) < 60

@@ -1,1 +1,1 @@
-"""Checkers that read the built-in Paxos's own record: decrees, ballots, sessions."""
+"""Checkers for the recorded internals of the built-in Paxos: its log, ballots and sessions."""

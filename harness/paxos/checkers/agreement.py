@@ -1,11 +1,10 @@
 """Agreement: all learners learned and applied one value for each slot, also after restarts.
 
-This holds for any record, also an incomplete one: two rows that differ are a violation. It does not say which value is
-right, nor that anything was learned at all.
+The check works on an incomplete record too, since two rows that differ are always a violation. It does not decide which
+value is right, nor that anything was learned.
 
 Rules
-* agreement/two-values: all learners, also after restarts, learn and apply one value for each slot (Paxos Made Simple
-  2.1).
+* agreement/two-values: all learners, also after restarts, learn and apply one value for each slot (Paxos Made Simple 2.1).
 """
 
 from __future__ import annotations
@@ -30,9 +29,9 @@ NOT_SIMULATED = "the oracle ``decisions`` sees every learned value when it is le
 
 
 def disagreements(slot: Ints, value: Ints) -> Ints:
-    """Positions of rows whose value id differs from the one learned first in that slot.
+    """The indexes of the rows whose value id differs from the one learned first in that slot.
 
-    ``slot`` and ``value`` are parallel columns, in the order of learning; linear unless slots are very sparse.
+    ``slot`` and ``value`` are parallel columns, in the order of learning. The time is linear unless slots are very sparse.
     """
     import numpy as np
 
@@ -47,7 +46,7 @@ def disagreements(slot: Ints, value: Ints) -> Ints:
 
 
 def columns(case: Case) -> tuple[Ints, Ints, list[tuple[Learner, AgentEvent]]]:
-    """(slot, id of the value, where from) of every ``chosen`` and ``applied`` row, by time. Equal values, equal ids."""
+    """The slot, value id and source of every ``chosen`` and ``applied`` row, in order of time. Equal values get equal ids."""
     import numpy as np
 
     rows = [
@@ -67,12 +66,12 @@ def columns(case: Case) -> tuple[Ints, Ints, list[tuple[Learner, AgentEvent]]]:
 def check(case: Case) -> CheckResult:
     slot, value, rows = columns(case)
     violations: list[Violation] = []
-    told: set[int] = set()
+    reported: set[int] = set()
     for position in disagreements(slot, value).tolist():
         at = int(slot[position])
-        if at in told:
+        if at in reported:
             continue
-        told.add(at)
+        reported.add(at)
         learner, row = rows[position]
         chosen = case.log[at]
         violations.append(_two_values(at, chosen.learner, chosen.value, chosen.time_ns, learner, row))
@@ -83,6 +82,7 @@ def check(case: Case) -> CheckResult:
 
 def _two_values(slot: int, first: Learner, known: Any, time_ns: int, second: Learner, row: AgentEvent) -> Violation:
     who = "the same learner after a restart" if first[0] == second[0] and first != second else second[0]
+    event = {"time_ns": row.time_ns, "ballot": row.ballot, "kind": row.kind}
     return Violation(
         rule="agreement/two-values",
         sentence=(
@@ -95,12 +95,6 @@ def _two_values(slot: int, first: Learner, known: Any, time_ns: int, second: Lea
         values=(brief(known), brief(row.value)),
         details={
             "first": {"agent": first[0], "incarnation": first[1], "time_ns": time_ns},
-            "second": {
-                "agent": second[0],
-                "incarnation": second[1],
-                "time_ns": row.time_ns,
-                "ballot": row.ballot,
-                "kind": row.kind,
-            },
+            "second": {"agent": second[0], "incarnation": second[1], **event},
         },
     )

@@ -1,22 +1,23 @@
 """Applied order: agents apply the chosen values slot by slot, with the same results as all others.
 
-After each start the applied slots have no gap, from where the agent began (``started.commit``) or from a snapshot that
+Each incarnation applies consecutive slots, starting from its recovered state (``started.commit``) or from a snapshot that
 it installed. An older snapshot never replaces newer state. Checksums of results are equal at equal slots, and so are
 checksums of states (``snapshot``, ``installed``, ``stopped``).
 
 Rules
-* applied-order/gap, applied-order/repeated, applied-order/installed-backwards: slots are applied one after the other,
-  each once, and no older snapshot replaces newer state (Paxos Made Simple 3).
+* applied-order/gap, applied-order/repeated, applied-order/installed-backwards: slots are applied one after the other, each
+  once, and no older snapshot replaces newer state (Paxos Made Simple 3).
 * applied-order/not-chosen: a node applies the value that was chosen for the slot.
 * applied-order/outcomes-differ, applied-order/states-differ: equal slots give equal results and states.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Any
 
 from harness.checkers.case import Case, Learner, brief, conclude, skipped
-from harness.paxos.checkers.misled import RottenTimes
+from harness.paxos.checkers.memory_damage import DamagePeriods
 from harness.record.results import CheckResult, Violation
 from harness.record.rows import AgentEvent
 
@@ -26,20 +27,22 @@ NOT_SIMULATED = "the oracle ``decisions`` sees every applied slot when it is app
 
 
 def check(case: Case) -> CheckResult:
-    violations: list[Violation] = []
+    violations = [
+        Violation(f"applied-order/{rule}", f"{_who(learner)} {what}", row.time_ns, row.slot, agents=(learner[0],))
+        for learner, rows in case.decided.items()
+        for row, rule, what in _misapplied(case, rows)
+    ]
     applied = 0
-    for learner, rows in case.decided.items():
-        violations.extend(_walk(case, learner, rows))
-    rotten = RottenTimes(case.decided)
-    for slot, everybody in case.applied_rows.items():
-        applied += len(everybody)
-        by = [one for one in everybody if not rotten.has(one[0], one[1].time_ns)] or everybody[:1]
-        first, row = by[0]
-        for learner, other in by[1:]:
+    damaged = DamagePeriods(case.decided)
+    for slot, all_rows in case.applied_rows.items():
+        applied += len(all_rows)
+        sound_rows = [one for one in all_rows if not damaged.has(one[0], one[1].time_ns)] or all_rows[:1]
+        first, row = sound_rows[0]
+        for learner, other in sound_rows[1:]:
             if other.extra != row.extra and other.extra is not None and row.extra is not None:
                 violations.append(_outcomes_differ(slot, first, row, learner, other))
                 break
-    compared, states = _compare_states(case, rotten)
+    compared, states = _compare_states(case, damaged)
     violations.extend(states)
     violations.sort(key=lambda violation: violation.time_ns)
     stats = {"applied": applied, "states_compared": compared}
@@ -47,9 +50,8 @@ def check(case: Case) -> CheckResult:
     return conclude(NAME, ABOUT, case, (), violations, summary, stats)
 
 
-def _walk(case: Case, learner: Learner, rows: list[AgentEvent]) -> list[Violation]:
-    """Violations in the slots that one incarnation applied. Slots replayed in recovery may precede its ``started`` row."""
-    found: list[Violation] = []
+def _misapplied(case: Case, rows: list[AgentEvent]) -> Iterator[tuple[AgentEvent, str, str]]:
+    """(row, rule, description) of one incarnation's violations. Slots replayed in recovery may precede its ``started`` row."""
     position: int | None = None
     for row in rows:
         if row.kind == "started":
@@ -59,47 +61,22 @@ def _walk(case: Case, learner: Learner, rows: list[AgentEvent]) -> list[Violatio
             position = 0
         elif row.kind == "installed":
             if position is not None and row.slot < position:
-                found.append(
-                    _violation(
-                        "installed-backwards",
-                        f"{_who(learner)} installed a snapshot up to slot {row.slot} over its state of slot {position}",
-                        learner,
-                        row,
-                    )
-                )
+                what = f"installed a snapshot up to slot {row.slot} over its state of slot {position}"
+                yield row, "installed-backwards", what
             position = row.slot
         elif row.kind == "applied":
             if position is not None and row.slot != position + 1:
-                what = "again" if row.slot <= position else f"without slot {position + 1}"
-                found.append(
-                    _violation(
-                        "repeated" if row.slot <= position else "gap",
-                        f"{_who(learner)} applied slot {row.slot} {what}, but its state was at slot {position}",
-                        learner,
-                        row,
-                    )
-                )
+                rule, how = ("repeated", "again") if row.slot <= position else ("gap", f"without slot {position + 1}")
+                yield row, rule, f"applied slot {row.slot} {how}, but its state was at slot {position}"
             position = row.slot
             chosen = case.log.get(row.slot)
             if row.value is not None and chosen is not None and row.value != chosen.value:
-                found.append(
-                    _violation(
-                        "not-chosen",
-                        f"{_who(learner)} applied {brief(row.value)} in slot {row.slot}, "
-                        f"where {brief(chosen.value)} is chosen",
-                        learner,
-                        row,
-                    )
-                )
-    return found
+                what = f"applied {brief(row.value)} in slot {row.slot}, where {brief(chosen.value)} is chosen"
+                yield row, "not-chosen", what
 
 
 def _who(learner: Learner) -> str:
     return f"{learner[0]} (incarnation {learner[1]})"
-
-
-def _violation(rule: str, sentence: str, learner: Learner, row: AgentEvent) -> Violation:
-    return Violation(f"applied-order/{rule}", sentence, row.time_ns, row.slot, agents=(learner[0],))
 
 
 def _outcomes_differ(slot: int, first: Learner, row: AgentEvent, second: Learner, other: AgentEvent) -> Violation:
@@ -116,7 +93,7 @@ def _outcomes_differ(slot: int, first: Learner, row: AgentEvent, second: Learner
     )
 
 
-def _compare_states(case: Case, rotten: RottenTimes) -> tuple[int, list[Violation]]:
+def _compare_states(case: Case, damaged: DamagePeriods) -> tuple[int, list[Violation]]:
     states: dict[int, tuple[Learner, Any]] = {}
     found: list[Violation] = []
     compared = 0
@@ -129,24 +106,19 @@ def _compare_states(case: Case, rotten: RottenTimes) -> tuple[int, list[Violatio
                     slot, digest = int(row.extra.get("commit", 0)), row.extra.get("state_digest")
                 else:
                     continue
-                if digest is None or rotten.has(learner, row.time_ns):
+                if digest is None or damaged.has(learner, row.time_ns):
                     continue
                 first, known = states.setdefault(slot, (learner, digest))
                 compared += 1
                 if known != digest:
-                    found.append(
-                        Violation(
-                            rule="applied-order/states-differ",
-                            sentence=(
-                                f"after slot {slot} the state of {_who(learner)} differs from that of {_who(first)} "
-                                f"(reported when it {_HOW[row.kind]})"
-                            ),
-                            time_ns=row.time_ns,
-                            slot=slot,
-                            agents=(first[0], learner[0]),
-                            values=(repr(known), repr(digest)),
-                        )
+                    sentence = f"after slot {slot} the state of {_who(learner)} differs from that of {_who(first)} "
+                    sentence += f"(reported when it {_HOW[row.kind]})"
+                    rule, agents, values = (
+                        "applied-order/states-differ",
+                        (first[0], learner[0]),
+                        (repr(known), repr(digest)),
                     )
+                    found.append(Violation(rule, sentence, row.time_ns, slot, agents=agents, values=values))
     return compared, found
 
 

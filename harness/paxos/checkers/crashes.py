@@ -1,10 +1,10 @@
 """Crashes: a node exits only when it is asked to, or when a fault of the plan broke its disk.
 
-* An agent that saw that safety is broken, or whose code raised an exception, has failed: a violation.
-* Damage that an agent finds in its log is a violation too, unless the plan damaged that log. Kills and power cuts must
-  not cause it.
-* A disk that failed without a planned fault, and a kill by somebody else (such as the system when memory runs out), say
-  nothing about the tested system: INCONCLUSIVE. (A simulated disk fails only as planned: there it is a violation.)
+* It is a violation if a node detects broken safety, or its code raises an exception.
+* Damage that an agent finds in its log is a violation too, unless the plan damaged that log. Kills and power cuts must not
+  cause it.
+* A disk that failed without a planned fault, and an external kill (such as by the out-of-memory killer), say nothing about
+  the tested system: INCONCLUSIVE. (A simulated disk fails only as planned: there it is a violation.)
 
 Rules
 * crash/protocol-violation: no node detects a safety violation, such as two chosen values in one slot.
@@ -30,7 +30,7 @@ from harness.record.rows import AgentEvent
 
 NAME = "crashes"
 ABOUT = "No node exits on its own, unless a planned fault broke its disk."
-NOT_SIMULATED = "the simulator notes an agent that ends by itself at that moment"
+NOT_SIMULATED = "the simulator reports a crash when it happens"
 
 _DISK_FAULTS = frozenset({"disk_full", "sync_error", "corrupt"})
 
@@ -38,7 +38,7 @@ _DISK_FAULTS = frozenset({"disk_full", "sync_error", "corrupt"})
 def check(case: Case) -> CheckResult:
     violations: list[Violation] = []
     planned = 0
-    for name, incarnation, row in _ends(case):
+    for name, incarnation, row in _error_exits(case):
         kind = row.extra["type"]
         if kind == "LogCorrupted" and not _broken_by_plan(case, name, row.time_ns, frozenset({"corrupt"})):
             violations.append(_violation(name, incarnation, row, "crash/log-corrupted"))
@@ -59,14 +59,14 @@ def check(case: Case) -> CheckResult:
 
 
 def failed_disks(case: Case) -> list[str]:
-    """Disks that failed although no fault of the plan made them: above all, a disk that is really full."""
+    """Disks that failed without a planned fault, usually because they are really full."""
     if case.deterministic:
         return []
     where = ", which is in memory (for more space, use `--disk disk`, or `docker run --shm-size`)"
     return [
         f"the disk of {name}{where if case.plan.disk.kind == 'memory' else ''} failed though no fault was planned: "
         f"{row.extra['error']}"
-        for name, _, row in _ends(case)
+        for name, _, row in _error_exits(case)
         if row.extra["type"] == "StorageFault" and not _broken_by_plan(case, name, row.time_ns, _DISK_FAULTS)
     ]
 
@@ -76,17 +76,17 @@ def without_memory(case: Case) -> set[str]:
     last: dict[str, tuple[int, bool]] = {}
     for (name, incarnation), rows in case.trace.items():
         if incarnation > last.get(name, (-1, False))[0]:
-            told = [row.kind for row in rows if row.kind in ("memory_lost", "rejoined")]
-            last[name] = (incarnation, told[-1:] == ["memory_lost"])
+            events = [row.kind for row in rows if row.kind in ("memory_lost", "rejoined")]
+            last[name] = (incarnation, events[-1:] == ["memory_lost"])
     hit = {name for event in case.faults if event.kind in ("wipe", "corrupt") for name in event.targets}
     return {name for name, (_, lost) in last.items() if lost and name in hit}
 
 
 def lost_majority(case: Case) -> list[str]:
     """The abstaining voters, if the rest are no quorum. What was chosen may then be lost, and nothing new can be chosen."""
-    names, forgetful = case.roster.names, without_memory(case)
-    known = max((slot for name, slot in final_positions(case).items() if name not in forgetful), default=0)
-    lost = [names[one] for one in electorate_of(case).left_without_quorum(known + 1, [*map(names.index, forgetful)])]
+    names, abstaining = case.roster.names, without_memory(case)
+    known = max((slot for name, slot in final_positions(case).items() if name not in abstaining), default=0)
+    lost = [names[one] for one in electorate_of(case).left_without_quorum(known + 1, [*map(names.index, abstaining)])]
     if not lost:
         return []
     return [
@@ -116,7 +116,7 @@ def excused(result: CheckResult, outside: list[str]) -> CheckResult:
     )
 
 
-def _ends(case: Case) -> Iterator[tuple[str, int, Any]]:
+def _error_exits(case: Case) -> Iterator[tuple[str, int, Any]]:
     """(agent, incarnation, last row) of agents that ended with an error."""
     for (name, incarnation), rows in case.decided.items():
         for row in rows:

@@ -1,9 +1,9 @@
 """Durability: every acknowledged write is in the agreed log, and is still there after power cuts.
 
-At the end of a run the power of all agents is cut and they restart. Where each one began then (``started.commit``), and
-what it installed and applied since, shows what came back. An acknowledged write must be covered by the final state of a
-majority of the learners. If a disk was really full, or a majority of the disks was lost, the result is inconclusive. A
-write that is lost looks the same as one that is not learned again in time: in both cases clients cannot have it.
+At the end of a run the power of all agents is cut and they restart. What each one recovered (``started.commit``), installed
+and applied since then shows which writes survived. An acknowledged write must be covered by the final state of a majority
+of the learners. If a disk was really full, or a majority of the disks was lost, the result is inconclusive. A write that is
+lost looks the same as one that is not learned again in time: in both cases clients cannot have it.
 
 Rules
 * durability/acknowledged-not-chosen: a write that was acknowledged is in a slot of the log.
@@ -43,7 +43,7 @@ def check(case: Case) -> CheckResult:
         elif execution.slot > safe_slot:
             lost.append((call, execution.slot))
     case.look_for_holes()
-    violations.extend(_not_back(call, slot, positions, needed) for call, slot in lost)
+    violations.extend(_lost_write(call, slot, positions, needed) for call, slot in lost)
     stats: dict[str, Any] = {
         "acknowledged_writes": len(acknowledged),
         "final_positions": positions,
@@ -65,7 +65,7 @@ def _not_in_log(call: Call) -> Violation:
     )
 
 
-def _not_back(call: Call, slot: int, positions: dict[str, int], needed: int) -> Violation:
+def _lost_write(call: Call, slot: int, positions: dict[str, int], needed: int) -> Violation:
     states = ", ".join(f"{name} up to slot {position}" for name, position in sorted(positions.items()))
     return Violation(
         rule="durability/acknowledged-lost",

@@ -21,7 +21,7 @@ NAME = "exactly-once"
 ABOUT = "Each command is executed at most once, and skipped as a duplicate only if it was executed before."
 
 Place = tuple[int, int]
-"""(slot, place in its value)"""
+"""(slot, index in its batch)"""
 
 
 def check(case: Case) -> CheckResult:
@@ -47,15 +47,15 @@ def check(case: Case) -> CheckResult:
 def _executed_twice(case: Case, operation: OperationName, where: list[Place]) -> Violation | None:
     """The first learner that executed a command for the second time."""
     executed_before: Place | None = None
-    for slot, place in where:
-        runs = [(learner, row) for learner, row in case.applied_rows.get(slot, ()) if place not in skipped(row)]
-        if not runs:
+    for slot, index in where:
+        executions = [(learner, row) for learner, row in case.applied_rows.get(slot, ()) if index not in skipped(row)]
+        if not executions:
             continue
-        learner, row = runs[0]
+        learner, row = executions[0]
         if executed_before is None:
-            executed_before = (slot, place)
+            executed_before = (slot, index)
             continue
-        command = case.log[slot].value[place]
+        command = case.log[slot].value[index]
         return Violation(
             rule="exactly-once/executed-twice",
             sentence=(

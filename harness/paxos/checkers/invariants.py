@@ -1,7 +1,7 @@
 """Protocol rules in a recorded trace: the online checks (``all_oracles.py``), applied to the record in the order of time.
 
 They name the step that broke safety, often long before a client could notice. Where a trace ends at its limit or is
-missing, everything up to there is checked. A violation found is a violation; finding none is then INCONCLUSIVE.
+missing, everything up to there is checked. Finding no violation is then INCONCLUSIVE.
 
 Some rules can be checked only while a simulated run goes on. Their violations are noted in the record.
 """
@@ -23,13 +23,13 @@ NOT_SIMULATED = "these are the oracles that see every step of a simulated run"
 
 
 def check(case: Case) -> CheckResult:
-    collapsed = case.plan.cluster.deployment == "collapsed"
+    colocated = case.plan.cluster.deployment == "collapsed"
     oracles = OnlineOracles(
         case.roster.voters,
         case.roster.quorum,
         dict(enumerate(case.roster.names)),
-        spares=case.roster.learners if collapsed else (),
-        decree_slots=case.plan.limits.window if collapsed else 0,
+        spares=case.roster.learners if colocated else (),
+        decree_slots=case.plan.limits.window if colocated else 0,
         changes_members=changes_members(case.plan),
     )
     until = _checked_until(case)
@@ -51,8 +51,8 @@ def check(case: Case) -> CheckResult:
     if situations is None:
         situations = list(oracles.situations.all_reached())
     stats = {"events": len(rows), "judged_until_ns": until, "situations": situations}
-    found, seen = tuple(oracles.violations[:MOST_VIOLATIONS]), tuple(_seen(case))
-    if seen or (found and not _only_because_of_gaps(case)):
+    found, seen = tuple(oracles.violations[:MOST_VIOLATIONS]), tuple(_noted_by_simulator(case))
+    if seen or (found and not _trace_has_gaps(case)):
         found = tuple(sorted(found + seen, key=lambda one: one.time_ns))
         return CheckResult(NAME, Verdict.FAIL, found[0].sentence, found, stats, ABOUT)
     problems = case.problems["trace"]
@@ -64,7 +64,7 @@ def check(case: Case) -> CheckResult:
     )
 
 
-def _seen(case: Case) -> Iterator[Violation]:
+def _noted_by_simulator(case: Case) -> Iterator[Violation]:
     """Violations that the simulator saw and its record does not show."""
     for row in case.faults:
         if (row.fault, row.kind) == (-1, SEEN):
@@ -77,6 +77,6 @@ def _checked_until(case: Case) -> int | None:
     return min(cuts, default=None)
 
 
-def _only_because_of_gaps(case: Case) -> bool:
+def _trace_has_gaps(case: Case) -> bool:
     """Whether a trace is missing or damaged (not only limited), so that promises and votes seem to disappear."""
     return any("truncated at its size limit" not in problem for problem in case.problems["trace"])

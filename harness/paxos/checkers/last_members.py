@@ -1,4 +1,4 @@
-"""The members at the end of a run, according to the decrees in its log."""
+"""The members at the end of a run, according to the membership changes in its log."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from nemesis.plan import changes_members
 
 
 def electorate_of(case: Case) -> Electorate:
-    """Who votes in which slot. Without decrees these are the voters of the plan."""
+    """The voters of each slot. Without membership changes these are the plan's voters."""
     electorate = Electorate(case.roster.voters, case.roster.quorum, case.plan.limits.window)
     if not changes_members(case.plan):
         return electorate

@@ -2,17 +2,17 @@
 
 * *Progress*: each client that asked for anything after the heal got at least one answer in time. An expired session is no
   lack of progress; whether it may have expired is checked by ``sessions``. The history does not always distinguish the
-  clients of one process. Then the run's own count of clients that made progress decides (note ``settled``).
+  clients of one process. Then the run's own count of clients that made progress decides (the ``settled`` event).
 * *Convergence*: after its last restart every learner covers all slots chosen before the heal, and all acknowledged ones.
 * *Settled leadership* (only in the simulator, where no process is late by chance): some election timeouts after the heal
   the leader does not change any more, and no operation times out. No undecided slot (*gap*) is left below a decided one,
   and logs are compacted as the snapshots allow.
 
-What the machine itself broke (a disk that is really full, a kill by the system) excuses the cluster: INCONCLUSIVE. So do
-faults that took the disks of a majority of the voters.
+The result is INCONCLUSIVE if the test machine failed (a disk that is really full, an external kill), or if faults destroyed
+the disks of a majority of the voters.
 
 If the power of all agents is cut at the end, the time for convergence counts from their restart. Learners whose log a fault
-of the plan damaged may refuse to start, and nobody waits for them.
+of the plan damaged may refuse to start, and are excused.
 
 Rules
 * liveness/no-progress: after the heal every client gets an answer in time.
@@ -48,12 +48,12 @@ NOT_TAKEN = "no leader took it"
 EXPIRED = "session expired"
 """The error of an operation whose session the cluster no longer knew."""
 STUCK_WRITES = 3
-"""Fewer failed writes may each have a reason of their own."""
+"""The fewest failed writes that count as stuck. Fewer may have unrelated causes."""
 SLOTS_ON_THE_WAY = 100
 """Slots that may be applied while a snapshot is written to disk."""
 LARGE_STATE_BYTES = 1 << 18
 """A snapshot of a larger state waits until the log has outgrown it."""
-_KEEPS_THE_LOG = frozenset({"corrupt", "disk_full", "sync_error"})
+_DELAYS_COMPACTION = frozenset({"corrupt", "disk_full", "sync_error"})
 """Faults after which a snapshot may have to wait for the next one."""
 ABOUT = (
     "Within the plan's settle time after the faults are healed, every client makes progress and all learners converge."
@@ -71,21 +71,14 @@ def check(case: Case) -> CheckResult:
     timeouts = [row for row in case.operations if row.type == "info" and row.error == TIMED_OUT]
     violations = [
         *_no_progress(case, asked, timeouts, healed, bound),
-        *_not_settled(case, healed, bound),
+        *_reported_no_progress(case, healed, bound),
         *_writes_stuck(case, asked, timeouts, healed, bound),
         *_not_converged(case, healed),
-        *(_apart(case, healed) if case.deterministic or _noted(case, "not_converged") else ()),
-        *(
-            (
-                *_gap(case),
-                *_given_up(case, timeouts, healed),
-                *_unsettled(case, healed),
-                *_not_cut(case, healed),
-            )
-            if case.deterministic
-            else ()
-        ),
+        *(_lagging_learners(case, healed) if case.deterministic or _noted(case, "not_converged") else ()),
     ]
+    if case.deterministic:
+        violations += [*_gap(case), *_late_timeouts(case, timeouts, healed)]
+        violations += [*_late_elections(case, healed), *_uncompacted_logs(case, healed)]
     stats = {
         "healed_ns": healed,
         "bound_ns": bound,
@@ -103,15 +96,11 @@ def _gap(case: Case) -> Iterable[Violation]:
     """A slot below a decided one that no log has. In a complete record it was never decided."""
     if case.holes:
         slot, highest = case.holes[0], max(case.log)
-        yield Violation(
-            "liveness/gap",
-            f"slot {slot} was never decided, though slot {highest} was: no later slot can be applied",
-            case.log[highest].time_ns,
-            slot=slot,
-        )
+        sentence = f"slot {slot} was never decided, though slot {highest} was: no later slot can be applied"
+        yield Violation("liveness/gap", sentence, case.log[highest].time_ns, slot)
 
 
-def _unsettled(case: Case, healed: int) -> list[Violation]:
+def _late_elections(case: Case, healed: int) -> Iterable[Violation]:
     """Elections long after the heal, which mean that a healthy leader was deposed."""
     leaders = sorted(
         (row.time_ns, name) for (name, _), rows in case.trace.items() for row in rows if row.kind == "leader"
@@ -126,10 +115,8 @@ def _unsettled(case: Case, healed: int) -> list[Violation]:
     settled = max([healed, *noticed]) + SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns
     # Ignore the very end, when agents that were left broken return with stale state.
     late = [(time_ns, name) for time_ns, name in leaders if settled < time_ns < healed + case.plan.settle_ns]
-    if not late:
-        return []
-    return [
-        Violation(
+    if late:
+        yield Violation(
             "liveness/unsettled",
             f"{late[0][1]} took over {(late[0][0] - healed) / 1e9:.3f} s after the heal, but leadership "
             f"must settle within {SETTLED_TIMEOUTS} election timeouts",
@@ -137,27 +124,17 @@ def _unsettled(case: Case, healed: int) -> list[Violation]:
             agents=tuple(name for _, name in late[:6]),
             details={"leaders": len(late)},
         )
-    ]
 
 
-def _given_up(case: Case, timeouts: list[Operation], healed: int) -> list[Violation]:
+def _late_timeouts(case: Case, timeouts: list[Operation], healed: int) -> Iterable[Violation]:
     """An operation that timed out after the leadership had time to settle, even if others succeeded."""
     settled = healed + SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns
     ended = {(row.process, row.seq): row.time_ns for row in timeouts if row.time_ns > settled}
-    if not ended:
-        return []
-    late = healed + case.plan.settle_ns
-    vain = [one for one in case.calls if (one.process, one.seq) in ended and one.f in KNOWN and one.call_ns <= late]
-    return [
-        Violation(
-            "liveness/given-up",
-            f"{call.name} got no reply and timed out {(ended[call.process, call.seq] - healed) / 1e9:.3f} s after the heal",
-            ended[call.process, call.seq],
-            key=call.key,
-            operations=(call.as_dict(),),
-        )
-        for call in vain
-    ]
+    for call in case.calls if ended else ():
+        ended_ns = ended.get((call.process, call.seq))
+        if ended_ns is not None and call.f in KNOWN and call.call_ns <= healed + case.plan.settle_ns:
+            sentence = f"{call.name} got no reply and timed out {(ended_ns - healed) / 1e9:.3f} s after the heal"
+            yield Violation("liveness/given-up", sentence, ended_ns, key=call.key, operations=(call.as_dict(),))
 
 
 def _asked_after(case: Case, healed: int) -> dict[int, list[Call]]:
@@ -188,13 +165,13 @@ def _is_answered(call: Call) -> bool:
 def _no_progress(
     case: Case, asked: dict[int, list[Call]], timeouts: list[Operation], healed: int, bound: int
 ) -> Iterable[Violation]:
-    no_sign = _given_up_early(case, timeouts, healed, bound) | _expired(case)
+    excusable = _abandoned_early(case, timeouts, healed, bound) | _expired(case)
     for _, calls in sorted(asked.items()):
         if any(_is_answered(call) and call.ret_ns is not None and call.ret_ns <= healed + bound for call in calls):
             continue
         if case.ended_ns < healed + bound and any(call.type == "info" and call.ret_ns is None for call in calls[-1:]):
             continue  # the run ended before its time was up
-        if all(_too_late(case, call, healed + bound) or (call.process, call.seq) in no_sign for call in calls):
+        if all(_too_late(case, call, healed + bound) or (call.process, call.seq) in excusable for call in calls):
             continue
         yield Violation(
             rule="liveness/no-progress",
@@ -215,9 +192,9 @@ def _writes_stuck(
     writes = [call for call in calls if call.f not in READS]
     if any(map(_is_answered, writes)) or not any(map(_is_answered, calls)):
         return
-    no_sign = _given_up_early(case, timeouts, healed, bound) | _expired(case)
+    excusable = _abandoned_early(case, timeouts, healed, bound) | _expired(case)
     failed = [
-        one for one in writes if not _too_late(case, one, healed + bound) and (one.process, one.seq) not in no_sign
+        one for one in writes if not _too_late(case, one, healed + bound) and (one.process, one.seq) not in excusable
     ]
     if len(failed) >= STUCK_WRITES and (case.deterministic or _noted(case, "nothing_decided")):
         yield Violation(
@@ -234,11 +211,11 @@ def _noted(case: Case, kind: str) -> bool:
 
 
 def _too_late(case: Case, call: Call, deadline: int) -> bool:
-    """Invoked so late that its client would still be waiting."""
+    """Whether the call was invoked so late that its client would still be waiting at the deadline."""
     return call.call_ns > deadline - min(case.plan.timing.operation_timeout_ns, 2 * case.plan.settle_ns // 5)
 
 
-def _given_up_early(case: Case, timeouts: list[Operation], healed: int, bound: int) -> set[tuple[int, int]]:
+def _abandoned_early(case: Case, timeouts: list[Operation], healed: int, bound: int) -> set[tuple[int, int]]:
     """(process, seq) of operations abandoned while the leadership was settling. Their client may never ask again."""
     settled = healed + min(SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns, bound // 2)
     if not case.deterministic:
@@ -252,18 +229,18 @@ def _expired(case: Case) -> set[tuple[int, int]]:
     return {(row.process, row.seq) for row in case.operations if row.type == "info" and row.error == EXPIRED}
 
 
-def _who(calls: list[Call], told_apart: bool) -> str:
+def _who(calls: list[Call], is_one_client: bool) -> str:
     """The client by its names in the history, or all the clients of a process if they cannot be told apart."""
     names = list(dict.fromkeys(client_name(call.process) for call in calls))
     if len(names) == 1:
         return f"client {names[0]}"
     more = f" and {len(names) - 4} more" if len(names) > 4 else ""
-    if told_apart:
+    if is_one_client:
         return f"client {names[0]}, later {', '.join(names[1:4])}{more},"
     return f"clients {', '.join(names[:4])}{more}"
 
 
-def _not_settled(case: Case, healed: int, bound: int) -> Iterable[Violation]:
+def _reported_no_progress(case: Case, healed: int, bound: int) -> Iterable[Violation]:
     """The run waited for every client, and some made no progress."""
     for event in case.faults:
         if event.fault == -1 and event.kind == "settled" and event.evidence.get("every_client_progressed") is False:
@@ -286,7 +263,7 @@ def _left_broken(case: Case, healed: int) -> set[str]:
     return left - {""}
 
 
-def _apart(case: Case, healed: int) -> Iterable[Violation]:
+def _lagging_learners(case: Case, healed: int) -> Iterable[Violation]:
     """Learners that were behind when the load had ended, before the final power cut restarted them."""
     corrupted = {name for row in case.faults if row.kind == "corrupt" for name in row.targets}
     excused = corrupted | _left_broken(case, healed)
@@ -304,22 +281,22 @@ def _apart(case: Case, healed: int) -> Iterable[Violation]:
             )
 
 
-def _not_cut(case: Case, healed: int) -> Iterable[Violation]:
+def _uncompacted_logs(case: Case, healed: int) -> Iterable[Violation]:
     """Logs that keep growing although snapshots allow compaction. It allows for snapshots that are not durable yet, and for
-    what classic acceptors keep for lagging learners."""
+    what separate acceptors keep for lagging learners."""
     limits, roster = case.plan.limits, case.roster
     if not limits.snapshot_every or not case.positions_before_cut:
         return
-    excused = {name for row in case.faults if row.kind in _KEEPS_THE_LOG for name in row.targets}
+    excused = {name for row in case.faults if row.kind in _DELAYS_COMPACTION for name in row.targets}
     excused |= _left_broken(case, healed) | without_memory(case)
     slack = 2 * (limits.keep_slots + 2 * limits.snapshot_every) + SLOTS_ON_THE_WAY
     floors = case.floors_before_cut
     for name, slot in case.positions_before_cut.items():
         floor = floors.get(name, 0)
         if name not in excused and slot - floor > slack and slot - _next_snapshot(case, floor) > slack:
-            yield _grows(case, name, floor, slot)
-    told = {name: 0 if name in excused else floors.get(name, 0) for name in roster.learner_names}
-    held = sorted(told.values(), reverse=True)
+            yield _not_compacted(case, name, floor, slot)
+    floor_of = {name: 0 if name in excused else floors.get(name, 0) for name in roster.learner_names}
+    held = sorted(floor_of.values(), reverse=True)
     stable = held[len(held) // 2]
     for agent in sorted(roster.voters):
         name = roster.names[agent]
@@ -327,7 +304,7 @@ def _not_cut(case: Case, healed: int) -> Iterable[Violation]:
         if name in roster.learner_names or name in excused or stable - floor <= slack:
             continue
         if stable - _next_snapshot(case, floor) > slack:
-            yield _grows(case, name, floor, stable)
+            yield _not_compacted(case, name, floor, stable)
 
 
 def _next_snapshot(case: Case, floor: int) -> int:
@@ -350,7 +327,7 @@ def _next_snapshot(case: Case, floor: int) -> int:
     return floor if covered + grown <= LARGE_STATE_BYTES else max(case.log)
 
 
-def _grows(case: Case, name: str, floor: int, slot: int) -> Violation:
+def _not_compacted(case: Case, name: str, floor: int, slot: int) -> Violation:
     return Violation(
         rule="liveness/log-not-cut",
         sentence=f"{name} still keeps all values above slot {floor}, though a snapshot every {case.plan.limits.snapshot_every} "

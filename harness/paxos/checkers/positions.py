@@ -7,7 +7,7 @@ from harness.record.rows import AgentEvent
 
 
 def final_positions(case: Case) -> dict[str, int]:
-    """Learner -> the slots that its state covers at the end of the record."""
+    """Learner -> the last slot that its state covers at the end of the record."""
     last: dict[str, tuple[int, int]] = {}
     for (name, incarnation), rows in case.decided.items():
         if name in case.roster.learner_names and incarnation >= last.get(name, (-1, 0))[0]:
@@ -16,7 +16,7 @@ def final_positions(case: Case) -> dict[str, int]:
 
 
 def position_after(rows: list[AgentEvent]) -> int:
-    """The slots that the state covers after these rows of one incarnation."""
+    """The last slot that the state covers after these rows of one incarnation."""
     position = 0
     for row in rows:
         if row.kind == "applied" or row.kind == "installed":

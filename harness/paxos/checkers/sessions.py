@@ -1,9 +1,9 @@
 """Sessions: a command is refused as expired only if its session has been evicted, and is not executed afterwards.
 
-There are at most ``limits.max_sessions`` sessions. The one unused for longest is removed, in the order of the log. So
-counting the sessions that were used since a client's last command shows whether its own must still be there, or must be
-gone, without asking any agent. Where a skipped command may or may not count as a use, the count is the one that excuses
-the system. A command belongs to the session that its client used last, or to the only one that it opened.
+There are at most ``limits.max_sessions`` sessions. The least recently used one, in log order, is evicted. So counting the
+sessions that were used since a client's last command shows whether its own must still be there, or must be gone, without
+asking any agent. Where a skipped command may or may not count as a use, the check assumes whichever excuses the system. A
+command belongs to the session that its client used last, or to the only one that it opened.
 
 Rules
 * sessions/opened-twice: a request for a session opens only one.
@@ -29,21 +29,21 @@ class _Uses:
 
     def __init__(self, most: int) -> None:
         self.most = most
-        self.named: dict[int, int] = {}
+        self.used: dict[int, int] = {}
         """Client -> position of its last command, executed or not."""
         self.executed: dict[int, int] = {}
         """Client -> position of its last command that was executed."""
 
-    def lasts(self, client: int) -> bool:
+    def must_exist(self, client: int) -> bool:
         """Whether its session is certainly there: too few other sessions were used since its last command was executed."""
         since = self.executed.get(client)
         if since is None:
             return False
-        return sum(number > since for other, number in self.named.items() if other != client) < self.most
+        return sum(number > since for other, number in self.used.items() if other != client) < self.most
 
     def is_gone(self, client: int) -> bool:
         """Whether its session is certainly gone: as many others as may exist were used since its last command."""
-        since = self.named.get(client)
+        since = self.used.get(client)
         if since is None or len(self.executed) <= self.most:
             return False
         return sum(number > since for other, number in self.executed.items() if other != client) >= self.most
@@ -51,7 +51,7 @@ class _Uses:
 
 def check(case: Case) -> CheckResult:
     uses = _Uses(case.plan.limits.max_sessions)
-    named, executed = uses.named, uses.executed
+    used, executed = uses.used, uses.executed
     opened: dict[int, list[int]] = {}
     session_of: dict[int, int] = {}
     violations: list[Violation] = []
@@ -62,7 +62,7 @@ def check(case: Case) -> CheckResult:
         client = command.client
         if command.f == "open":
             if why is None:
-                if uses.lasts(client):
+                if uses.must_exist(client):
                     before = opened.get(client, [entry.slot])[-1]
                     violations.append(_opened_twice(command, entry.slot, before, *entry.applied))
                 opened.setdefault(client, []).append(entry.slot)
@@ -71,11 +71,11 @@ def check(case: Case) -> CheckResult:
             if len(executed) > uses.most and uses.is_gone(client):
                 violations.append(_outlived(command, entry.slot, uses.most, *entry.applied))
             session_of[client] = command.session
-        elif why == "expired" and uses.lasts(client):
+        elif why == "expired" and uses.must_exist(client):
             only = client not in session_of and len(opened.get(client, ())) == 1
             if only or session_of.get(client) == command.session:
                 violations.append(_expired_early(command, entry.slot, uses.most, *entry.applied))
-        named[client] = now
+        used[client] = now
         if why is None:
             executed[client] = now
     summary = f"{len(opened)} sessions, none expired early or late"

@@ -62,7 +62,7 @@ def asks_for(call: Call, command: Command) -> bool:
 
 
 def _as_asked(guard: Any) -> Any:
-    """Clients leave the epoch open, and bind it later."""
+    """Clients leave the epoch of a guard open, and bind it later."""
     return [[test, key, None if test == "epoch" else operand] for test, key, operand in guard]
 
 

@@ -1,14 +1,14 @@
 """Witness: the agreed log proves that the history is linearizable, if clients got the answers that it gives.
 
 Replaying the log on the model must give every client its answer, and the log's order must respect real time: an operation
-that ended before another began comes before it. This takes time in proportion to the log. A pass proves linearizability. A
-failure means that the log is no legal order; the check of the history alone says whether clients could notice. If leaders
+that ended before another began comes before it. This takes linear time. A pass proves linearizability. A failure means that
+the log is not a legal order; ``linearizable``, which sees only the history, says whether clients could notice. If leaders
 may answer reads from their state, the log says nothing of reads, and only that check covers them.
 
 Rules
 * witness/answer-without-slot: every operation that got a reply is in the agreed log.
 * witness/answer-differs: replaying the log in order gives the result that the client got. A read that was retried may have
-  been chosen in several slots, and is answered from one of them. Answers from a damaged entry are excused (``misled.py``).
+  been chosen in several slots, and is answered from one of them. Corrupted memory excuses an answer (``memory_damage.py``).
 * witness/failed-but-executed: an operation that was reported as failed is not executed.
 * witness/real-time-order: an operation that ended before another began comes before it in the log (Herlihy and Wing 1990).
 """
@@ -46,14 +46,8 @@ def _missing(case: Case) -> list[Violation]:
         if call.type == "ok" and execution is None and call.index not in case.acknowledged:
             found.append(_violation("answer-without-slot", f"{call.name} was answered, but no slot executed it", call))
         elif call.type == "fail" and execution is not None:
-            found.append(
-                _violation(
-                    "failed-but-executed",
-                    f"{call.name} was reported as failed, but slot {execution.slot} executed it",
-                    call,
-                    execution,
-                )
-            )
+            sentence = f"{call.name} was reported as failed, but slot {execution.slot} executed it"
+            found.append(_violation("failed-but-executed", sentence, call, execution))
     return found
 
 

@@ -1,41 +1,41 @@
-"""Checksums: a portfolio plan in which replicas compare their states, and usually one's memory is damaged.
+"""Checksums: a portfolio plan in which replicas compare their states, and usually one replica's memory is corrupted.
 
 Everything is healed at the end, because only a majority can determine whose state is damaged.
 """
 
 from __future__ import annotations
 
-import msgspec
+from msgspec.structs import replace
 
 from harness.paxos.strategies.members import can_change, with_changes
 from nemesis.draws import Draw, between, choice, stream
 from nemesis.faults import Fault, Parameter
 from nemesis.plan import Heal, Plan, playing
 from nemesis.strategies import generate as generate_by_name
-from nemesis.strategies.frame import Frame, spread
-from nemesis.strategies.moves import unit
+from nemesis.strategies.frame import Frame
+from nemesis.strategies.moves import timeouts
 from nemesis.triggers import ordinal
 
 SHARE = 0.04
 """The share of the portfolio's plans."""
 _DAMAGED = 0.8
-"""Share of these plans in which memory is damaged."""
-_DOUBTED = 0.4
+"""The share of these plans in which memory is corrupted."""
+_MINORITY_AWAY = 0.4
 """The share of those in which a minority is away at that time, so that there may be no majority checksum."""
 _CHANGES = 0.2
-"""Share of the plans of this strategy in which the members change instead."""
+"""The share of this strategy's plans in which the membership changes instead."""
 _MOMENTS = ("applied", "applied", "chosen", "snapshot", "checksum")
 
 
 def generate(seed: int, frame: Frame) -> Plan:
     plan = generate_by_name("portfolio", seed, frame)
     if not can_compare(plan) and frame.deployment is None:
-        plan = generate_by_name("portfolio", seed, msgspec.structs.replace(frame, deployment="collapsed"))
+        plan = generate_by_name("portfolio", seed, replace(frame, deployment="collapsed"))
     if not plan.limits.checksum_every and frame.limits is None and can_compare(plan):
         if can_change(plan) and stream(f"{seed}/other judges")() < _CHANGES:
             plan = with_changes(plan, frame)
         plan = with_checksums(plan, damages=can_compare(plan))
-    return msgspec.structs.replace(plan, strategy="checksums")
+    return replace(plan, strategy="checksums")
 
 
 def draws_checksums(plan: Plan, frame: Frame) -> bool:
@@ -53,28 +53,22 @@ def with_checksums(plan: Plan, *, damages: bool = True) -> Plan:
     draw = stream(f"{plan.seed}/checksums")
     often, seldom = choice(draw, (1, 2, 5, 10)), choice(draw, (20, 50))
     # Checksums are rarer where they are expensive: with costs, or if each takes a slot of its own.
-    dear = plan.costs is not None or plan.limits.batch_commands == 1
-    limits = msgspec.structs.replace(plan.limits, checksum_every=seldom if dear else often)
+    expensive = plan.costs is not None or plan.limits.batch_commands == 1
+    limits = replace(plan.limits, checksum_every=seldom if expensive else often)
     faults = [damage(plan, draw)] if draw() < _DAMAGED and damages else []
-    if faults and draw() < _DOUBTED:
-        away_ns = spread(draw, unit(plan), 1.0, 4.0)
+    if faults and draw() < _MINORITY_AWAY:
+        away_ns = timeouts(plan, draw, 1.0, 4.0)
         kind = choice(draw, ("pause", "kill"))
-        faults.append(msgspec.structs.replace(faults[0], kind=kind, target="minority", duration_ns=away_ns, params={}))
+        faults.append(replace(faults[0], kind=kind, target="minority", duration_ns=away_ns, params={}))
     heal: Heal = "all" if faults else plan.heal
-    return msgspec.structs.replace(
-        plan, limits=limits, heal=heal, faults=(*plan.faults[:-1], *faults, *plan.faults[-1:])
-    )
+    return replace(plan, limits=limits, heal=heal, faults=(*plan.faults[:-1], *faults, *plan.faults[-1:]))
 
 
 def damage(plan: Plan, draw: Draw) -> Fault:
-    """One entry of one learner changes when it has applied a few slots."""
+    """Corrupt one entry of one learner's state, once it has applied a few slots."""
     params: dict[str, Parameter] = {"part": choice(draw, ("entry", "entry", "session"))}
     if draw() < 0.3:
-        return Fault(
-            "rot",
-            "leader" if plan.cluster.deployment == "collapsed" else "role:learner",
-            at_ns=int(plan.duration_ns * (0.2 + 0.7 * draw())),
-            params=params,
-        )
+        target = "leader" if plan.cluster.deployment == "collapsed" else "role:learner"
+        return Fault("rot", target, at_ns=int(plan.duration_ns * (0.2 + 0.7 * draw())), params=params)
     trigger = f"{ordinal(between(draw, 5, 80))} learner {choice(draw, _MOMENTS)}"
     return Fault("rot", "it", trigger=trigger, params=params)

@@ -5,7 +5,7 @@ Such an operation must be refused if the leader changes before it is executed.
 
 from __future__ import annotations
 
-import msgspec
+from msgspec.structs import replace
 
 from harness.paxos.strategies.multi_ops import MIX
 from nemesis.draws import choice, stream
@@ -21,14 +21,14 @@ def generate(seed: int, frame: Frame) -> Plan:
     plan = generate_by_name("portfolio", seed, frame)
     if frame.workload is None:
         plan = with_epochs(plan)
-    return msgspec.structs.replace(plan, strategy="epochs")
+    return replace(plan, strategy="epochs")
 
 
 def draws_epochs(plan: Plan, frame: Frame) -> bool:
-    """Whether the portfolio's plan of this seed has epochs. Never if its load is given."""
+    """Whether the portfolio's plan of this seed has epochs. It never does if the caller fixed the workload."""
     return frame.workload is None and plan.costs is None and stream(f"{plan.seed}/binds")() < SHARE
 
 
 def with_epochs(plan: Plan) -> Plan:
     bound = choice(stream(f"{plan.seed}/epochs"), (0.5, 1.0, 1.0))
-    return msgspec.structs.replace(plan, workload=msgspec.structs.replace(plan.workload, mix=dict(MIX), bound=bound))
+    return replace(plan, workload=replace(plan.workload, mix=dict(MIX), bound=bound))

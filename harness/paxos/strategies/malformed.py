@@ -19,10 +19,10 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def draws_malformed(plan: Plan, frame: Frame) -> bool:
-    """Whether the portfolio's plan of this seed has them. Never if its load is given."""
+    """Whether the portfolio's plan of this seed has such requests. It never does if the caller fixed the workload."""
     return frame.workload is None and stream(f"{plan.seed}/malformed")() < SHARE
 
 
 def with_malformed(plan: Plan) -> Plan:
-    """Fewer in plans with costs, because some of these requests are long."""
+    """Send fewer in plans with costs, because some of these requests are long."""
     return replace(plan, workload=replace(plan.workload, malformed=0.5 if plan.costs is None else 0.02))

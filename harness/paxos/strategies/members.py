@@ -1,39 +1,40 @@
 """Members: a portfolio plan in which an operator adds, removes and replaces members at bad moments.
 
-A change is decided in one slot, and in force ``window`` slots later. Bugs need a fault in between, or a node that missed
-the change. So leaders fail just after applying a decree, remaining members are isolated during a removal, and changes
-follow each other as soon as allowed.
+A change (a *decree*) is chosen in one slot, and in force ``window`` slots later. Bugs need a fault in between, or a node
+that missed the change. So leaders fail just after applying a decree, remaining members are isolated during a removal, and
+changes follow each other as soon as allowed.
 """
 
 from __future__ import annotations
 
-import msgspec
+from msgspec.structs import replace
 
+from harness.paxos.strategies.elections import campaign_first
 from nemesis.draws import Draw, between, choice, stream, weighted
 from nemesis.faults import Fault, Parameter
 from nemesis.plan import Plan, changes_members, playing
 from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame, spread
-from nemesis.strategies.moves import hop, perhaps_short_logs, stands_first, unit
+from nemesis.strategies.moves import before_end, hop, hops, nth, perhaps_short_logs, timeout_ns, timeouts
 from nemesis.triggers import ordinal
 
 SHARE = 0.06
 """The share of the portfolio's plans."""
-_PATIENCE = (6.0, 25.0)
+_RETRY_TIMEOUTS = (6.0, 25.0)
 """How long an operator retries, in election timeouts."""
 _KEPT = (0.0, 0.2, 0.5, 1.0)
 """The share of the base plan's faults that is kept. With all of them, leaders change too often for many decrees."""
 _WIPED = 0.2
-"""Share in which an agent loses its disk."""
+"""The share in which an agent loses its disk."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:
     if frame.deployment is None:
-        frame = msgspec.structs.replace(frame, deployment="collapsed")
+        frame = replace(frame, deployment="collapsed")
     plan = generate_by_name("portfolio", seed, frame)
     if not changes_members(plan) and can_change(plan):
         plan = with_changes(plan, frame)
-    return msgspec.structs.replace(plan, strategy="members")
+    return replace(plan, strategy="members")
 
 
 def draws_changes(plan: Plan) -> bool:
@@ -55,138 +56,132 @@ def with_changes(plan: Plan, frame: Frame) -> Plan:
     wipes = draw() < _WIPED or any(fault.kind == "wipe" for fault in others)
     faults = []
     for number in range(between(draw, 1, 4)):
-        # The next one as soon as one was decided, or at any time.
+        # Start the next change as soon as one was chosen, or at a random time.
         trigger = f"{ordinal(between(draw, 1, 4 * number))} members" if number and draw() < 0.5 else None
         at_ns = spread(draw, plan.duration_ns, 0.02, 0.7) if trigger is None else None
-        faults.append(_asked(plan, draw, at_ns, trigger))
+        faults.append(_change_request(plan, draw, at_ns, trigger))
     if wipes:
         faults.append(_lost_disk(plan, draw))
     for _ in range(between(draw, 2, 4)):
-        faults += choice(draw, _MOMENTS)(plan, draw)
+        faults += choice(draw, _SCENARIOS)(plan, draw)
     if wipes and plan.cluster.nodes <= 3:  # neither of two members may lose its disk
         faults = [fault for fault in faults if fault.params.get("change") != "remove"]
-    last_ns = plan.duration_ns - 1  # some plans are short
-    faults = [
-        fault if fault.at_ns is None else msgspec.structs.replace(fault, at_ns=min(fault.at_ns, last_ns))
-        for fault in faults
-    ]
+    faults = [one if one.at_ns is None else replace(one, at_ns=before_end(plan, one.at_ns)) for one in faults]
     plan = perhaps_short_logs(plan, draw, frame)
-    cluster = msgspec.structs.replace(plan.cluster, spares=spares)
-    return msgspec.structs.replace(plan, cluster=cluster, heal="all", faults=(*others, *faults, *plan.faults[-1:]))
+    cluster = replace(plan.cluster, spares=spares)
+    return replace(plan, cluster=cluster, heal="all", faults=(*others, *faults, *plan.faults[-1:]))
 
 
-def _asked(plan: Plan, draw: Draw, at_ns: int | None, trigger: str | None) -> Fault:
+def _change_request(plan: Plan, draw: Draw, at_ns: int | None, trigger: str | None) -> Fault:
     """An operator asks for one change."""
     change = weighted(draw, {"add": 2.0, "remove": 2.0, "replace": 3.0})
     target = "one" if change == "add" else choice(draw, ("leader", "leader", "one", "one", "agent:r0", "agent:r1"))
-    length_ns = spread(draw, unit(plan), *_PATIENCE)
+    length_ns = timeouts(plan, draw, *_RETRY_TIMEOUTS)
     return Fault("members", target, at_ns=at_ns, trigger=trigger, duration_ns=length_ns, params={"change": change})
 
 
-def _between_decree_and_force(plan: Plan, draw: Draw) -> list[Fault]:
+def _fault_before_change_takes_effect(plan: Plan, draw: Draw) -> list[Fault]:
     """An agent fails just after applying the decree. The leader is the first to apply it."""
     kind = choice(draw, ("kill", "pause", "partition", "power"))
-    whom, params = choice(draw, ("it", "it", "leader", "others", "minority")), _params(draw, kind)
-    trigger = f"{ordinal(between(draw, 1, choice(draw, (2, 12))))} members"
-    after_ns = choice(draw, (0, 0, spread(draw, unit(plan), 0.0, 0.5)))
-    length_ns = spread(draw, unit(plan), 0.5, 6.0)
-    return [Fault(kind, whom, trigger=trigger, after_ns=after_ns, duration_ns=length_ns, params=params)]
+    target, params = choice(draw, ("it", "it", "leader", "others", "minority")), _params(draw, kind)
+    trigger = f"{nth(draw, 2, 12)} members"
+    after_ns = choice(draw, (0, 0, timeouts(plan, draw, 0.0, 0.5)))
+    length_ns = timeouts(plan, draw, 0.5, 6.0)
+    return [Fault(kind, target, trigger=trigger, after_ns=after_ns, duration_ns=length_ns, params=params)]
 
 
-def _away_meanwhile(plan: Plan, draw: Draw) -> list[Fault]:
+def _removed_while_away(plan: Plan, draw: Draw) -> list[Fault]:
     """A member is removed while isolated, and returns unaware just after the leader has failed."""
-    at_ns, away_ns = spread(draw, plan.duration_ns, 0.02, 0.4), spread(draw, unit(plan), 4.0, 9.0)
+    at_ns, away_ns = spread(draw, plan.duration_ns, 0.02, 0.4), timeouts(plan, draw, 4.0, 9.0)
     name = f"agent:{choice(draw, playing(plan.cluster, 'acceptor'))}"
     change, kind = choice(draw, ("remove", "replace")), choice(draw, ("kill", "pause", "partition"))
-    gone_ns = min(at_ns + away_ns - spread(draw, unit(plan), 0.5, 1.5), plan.duration_ns - 1)
+    gone_ns = before_end(plan, at_ns + away_ns - timeouts(plan, draw, 0.5, 1.5))
     return [
         Fault("partition", name, at_ns=at_ns, duration_ns=away_ns),
         Fault("members", name, at_ns=at_ns, duration_ns=away_ns, params={"change": change}),
-        Fault(kind, "leader", at_ns=gone_ns, duration_ns=spread(draw, unit(plan), 3.0, 6.0)),
+        Fault(kind, "leader", at_ns=gone_ns, duration_ns=timeouts(plan, draw, 3.0, 6.0)),
     ]
 
 
 def _added_while_away(plan: Plan, draw: Draw) -> list[Fault]:
     """An agent that is to be added is down, or hears nothing. It must not count before it is back."""
     name, kind = f"agent:r{plan.cluster.nodes}", choice(draw, ("kill", "pause", "partition"))
-    at_ns, away_ns = spread(draw, plan.duration_ns, 0.02, 0.3), spread(draw, unit(plan), 6.0, 10.0)
-    asked_ns = min(at_ns + away_ns - spread(draw, unit(plan), 0.5, 2.0), plan.duration_ns - 1)
+    at_ns, away_ns = spread(draw, plan.duration_ns, 0.02, 0.3), timeouts(plan, draw, 6.0, 10.0)
+    asked_ns = before_end(plan, at_ns + away_ns - timeouts(plan, draw, 0.5, 2.0))
     return [
         Fault(kind, name, at_ns=at_ns, duration_ns=away_ns),
-        Fault(
-            "members", name, at_ns=asked_ns, duration_ns=spread(draw, unit(plan), 3.0, 9.0), params={"change": "add"}
-        ),
+        Fault("members", name, at_ns=asked_ns, duration_ns=timeouts(plan, draw, 3.0, 9.0), params={"change": "add"}),
     ]
 
 
-def _needed(plan: Plan, draw: Draw) -> list[Fault]:
+def _needed_member_removed(plan: Plan, draw: Draw) -> list[Fault]:
     """Some members are down, and the operator removes one that the quorum needs."""
-    at_ns, away_ns = spread(draw, plan.duration_ns, 0.02, 0.5), spread(draw, unit(plan), 4.0, 9.0)
-    asked_ns = min(at_ns + spread(draw, unit(plan), 2.2, 3.5), plan.duration_ns - 1)
+    at_ns, away_ns = spread(draw, plan.duration_ns, 0.02, 0.5), timeouts(plan, draw, 4.0, 9.0)
+    asked_ns = before_end(plan, at_ns + timeouts(plan, draw, 2.2, 3.5))
     return [
         Fault(choice(draw, ("kill", "pause")), "minority", at_ns=at_ns, duration_ns=away_ns),
-        Fault("members", "one", at_ns=asked_ns, duration_ns=unit(plan), params={"change": "remove"}),
+        Fault("members", "one", at_ns=asked_ns, duration_ns=timeout_ns(plan), params={"change": "remove"}),
     ]
 
 
-def _second_comes_soon(plan: Plan, draw: Draw) -> list[Fault]:
+def _overlapping_changes(plan: Plan, draw: Draw) -> list[Fault]:
     """Two operators ask, and slow disks delay the first decree coming into force."""
     at_ns = spread(draw, plan.duration_ns, 0.05, 0.7)
-    slow: dict[str, Parameter] = {"delay_ns": spread(draw, unit(plan), 0.2, 0.7)}
-    trigger = f"{ordinal(between(draw, 1, choice(draw, (1, 6))))} members"
+    slow: dict[str, Parameter] = {"delay_ns": timeouts(plan, draw, 0.2, 0.7)}
+    trigger = f"{nth(draw, 1, 6)} members"
     return [
-        *(_asked(plan, draw, at_ns, None) for _ in range(2)),
-        Fault("slow_sync", "all", trigger=trigger, duration_ns=spread(draw, unit(plan), 1.0, 3.0), params=slow),
+        *(_change_request(plan, draw, at_ns, None) for _ in range(2)),
+        Fault("slow_sync", "all", trigger=trigger, duration_ns=timeouts(plan, draw, 1.0, 3.0), params=slow),
     ]
 
 
-def _at_its_proposal(plan: Plan, draw: Draw) -> list[Fault]:
+def _leader_fails_after_proposing(plan: Plan, draw: Draw) -> list[Fault]:
     """With two operators, the leader fails just after proposing a change, which the next leader may or may not find."""
     at_ns = spread(draw, plan.duration_ns, 0.1, 0.8)
-    gone_ns = min(at_ns + spread(draw, hop(plan), 1.0, 7.0), plan.duration_ns - 1)
-    kind, length_ns = choice(draw, ("kill", "pause", "partition")), spread(draw, unit(plan), 0.5, 4.0)
+    gone_ns = before_end(plan, at_ns + hops(plan, draw, 1.0, 7.0))
+    kind, length_ns = choice(draw, ("kill", "pause", "partition")), timeouts(plan, draw, 0.5, 4.0)
     return [
-        *(_asked(plan, draw, at_ns, None) for _ in range(2)),
+        *(_change_request(plan, draw, at_ns, None) for _ in range(2)),
         Fault(kind, "leader", at_ns=gone_ns, duration_ns=length_ns),
     ]
 
 
 def _alone_with_spares(plan: Plan, draw: Draw) -> list[Fault]:
-    """A leader hears only non-members."""
+    """A leader can reach only non-members."""
     name = choice(draw, playing(plan.cluster, "acceptor"))
-    at_ns, length_ns = spread(draw, unit(plan), 2.0, 5.0), spread(draw, unit(plan), 3.0, 6.0)
+    at_ns, length_ns = timeouts(plan, draw, 2.0, 5.0), timeouts(plan, draw, 3.0, 6.0)
     return [
-        stands_first(plan, name),
+        campaign_first(plan, name),
         Fault("partition", f"agent:{name},r{plan.cluster.nodes}", at_ns=at_ns, duration_ns=length_ns),
     ]
 
 
 def _undo_at_stale_leader(plan: Plan, draw: Draw) -> list[Fault]:
     """A leader is paused through a change while its clock hardly moves. Then an operator asks it to undo that change."""
-    spare, at_ns = f"agent:r{plan.cluster.nodes}", spread(draw, unit(plan), 1.0, 2.0)
-    away_ns = spread(draw, unit(plan), 5.0, 8.0)
-    longer_ns = away_ns + unit(plan)
+    spare, at_ns = f"agent:r{plan.cluster.nodes}", timeouts(plan, draw, 1.0, 2.0)
+    away_ns = timeouts(plan, draw, 5.0, 8.0)
+    longer_ns = away_ns + timeout_ns(plan)
     return [
-        stands_first(plan, "r0"),  # operators ask this one first
+        campaign_first(plan, "r0"),  # operators ask this one first
         Fault("clock_drift", "agent:r0", at_ns=at_ns, duration_ns=longer_ns, params={"rate": 0.1}),
         Fault("partition", "agent:r0", at_ns=at_ns, duration_ns=longer_ns),
         Fault("pause", "agent:r0", at_ns=at_ns, duration_ns=away_ns),
         Fault("members", spare, at_ns=at_ns, duration_ns=away_ns - hop(plan), params={"change": "add"}),
-        Fault("members", spare, at_ns=at_ns + away_ns, duration_ns=4 * unit(plan), params={"change": "remove"}),
+        Fault("members", spare, at_ns=at_ns + away_ns, duration_ns=4 * timeout_ns(plan), params={"change": "remove"}),
     ]
 
 
 def _all_power_fails(plan: Plan, draw: Draw) -> list[Fault]:
     """After a power cut of all nodes, each must still know the membership."""
-    trigger, after_ns = f"{ordinal(between(draw, 1, 6))} members", spread(draw, unit(plan), 0.0, 2.0)
-    length_ns, params = spread(draw, unit(plan), 0.0, 1.0), _params(draw, "power")
+    trigger, after_ns = f"{ordinal(between(draw, 1, 6))} members", timeouts(plan, draw, 0.0, 2.0)
+    length_ns, params = timeouts(plan, draw, 0.0, 1.0), _params(draw, "power")
     return [Fault("power", "all", trigger=trigger, after_ns=after_ns, duration_ns=length_ns, params=params)]
 
 
 def _lost_disk(plan: Plan, draw: Draw) -> Fault:
     """An agent loses its memory about when the members change."""
-    trigger, after_ns = f"{ordinal(between(draw, 1, 6))} members", spread(draw, unit(plan), 0.0, 2.0)
-    return Fault("wipe", "it", trigger=trigger, after_ns=after_ns, duration_ns=spread(draw, unit(plan), 0.0, 1.0))
+    trigger, after_ns = f"{ordinal(between(draw, 1, 6))} members", timeouts(plan, draw, 0.0, 2.0)
+    return Fault("wipe", "it", trigger=trigger, after_ns=after_ns, duration_ns=timeouts(plan, draw, 0.0, 1.0))
 
 
 def _params(draw: Draw, kind: str) -> dict[str, Parameter]:
@@ -197,14 +192,14 @@ def _params(draw: Draw, kind: str) -> dict[str, Parameter]:
     return {}
 
 
-_MOMENTS = (
-    _between_decree_and_force,
-    _between_decree_and_force,
-    _away_meanwhile,
+_SCENARIOS = (
+    _fault_before_change_takes_effect,
+    _fault_before_change_takes_effect,
+    _removed_while_away,
     _added_while_away,
-    _needed,
-    _at_its_proposal,
-    _second_comes_soon,
+    _needed_member_removed,
+    _leader_fails_after_proposing,
+    _overlapping_changes,
     _alone_with_spares,
     _undo_at_stale_leader,
     _all_power_fails,

@@ -20,7 +20,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def draws_multi_ops(plan: Plan, frame: Frame) -> bool:
-    """Whether the portfolio's plan of this seed has them. Never if its load is given."""
+    """Whether the portfolio's plan of this seed has such operations. It never does if the caller fixed the workload."""
     return frame.workload is None and stream(f"{plan.seed}/at once")() < SHARE
 
 

@@ -6,14 +6,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from itertools import product
 
-import msgspec
+from msgspec.structs import replace
 
-from nemesis.draws import between, choice, stream
+from nemesis.draws import between, choice
 from nemesis.faults import Fault
 from nemesis.plan import Plan, members
-from nemesis.strategies.frame import Frame, framed, spread
-from nemesis.strategies.moves import random_length, unit
+from nemesis.strategies.frame import Frame, begin, spread
+from nemesis.strategies.moves import nth, random_length, timeout_ns
 from nemesis.triggers import ordinal
 
 BOUNDARIES = ("appended", "synced")
@@ -28,34 +29,23 @@ def sweep(
     ``boundaries``: (agent name, appended or synced) -> its count in a run of ``plan``. The power cut comes before the
     plan's own faults, and lasts one election timeout.
     """
-    for agent, counts in boundaries.items():
-        for event in BOUNDARIES:
-            for number in range(1, counts.get(event, 0) + 1):
-                for target in targets:
-                    for unsynced in UNSYNCED:
-                        cut = _cut(agent, event, number, target, unsynced, unit(plan))
-                        yield msgspec.structs.replace(plan, strategy="power_sweep", faults=(cut, *plan.faults))
+    for (agent, counts), event in product(boundaries.items(), BOUNDARIES):
+        for number, target, unsynced in product(range(1, counts.get(event, 0) + 1), targets, UNSYNCED):
+            cut = _cut(agent, event, ordinal(number), target, unsynced, timeout_ns(plan))
+            yield replace(plan, strategy="power_sweep", faults=(cut, *plan.faults))
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    plan = framed(seed, "power_sweep", frame)
-    draw = stream(f"{seed}/power_sweep")
+    plan, draw = begin(seed, "power_sweep", frame)
     agent = choice(draw, [name for name, role in members(plan.cluster) if role != "learner"])
-    cut = _cut(
-        agent,
-        choice(draw, BOUNDARIES),
-        between(draw, 1, choice(draw, (5, 30, 150))),
-        choice(draw, ("it", "it", "all")),
-        choice(draw, UNSYNCED),
-        random_length(plan, draw, "power"),
-    )
-    faults = [cut]
+    event, which, target = choice(draw, BOUNDARIES), nth(draw, 5, 30, 150), choice(draw, ("it", "it", "all"))
+    faults = [_cut(agent, event, which, target, choice(draw, UNSYNCED), random_length(plan, draw, "power"))]
     for _ in range(between(draw, 0, 3)):
         at_ns = spread(draw, plan.duration_ns, 0.05, 0.9)
         faults.append(Fault("kill", "leader", at_ns=at_ns, duration_ns=random_length(plan, draw, "kill")))
-    return msgspec.structs.replace(plan, faults=tuple(faults))
+    return replace(plan, faults=tuple(faults))
 
 
-def _cut(agent: str, event: str, number: int, target: str, unsynced: str, length_ns: int) -> Fault:
-    trigger = f"{ordinal(number)} agent {agent} {event}"
+def _cut(agent: str, event: str, which: str, target: str, unsynced: str, length_ns: int) -> Fault:
+    trigger = f"{which} agent {agent} {event}"
     return Fault("power", target, trigger=trigger, duration_ns=length_ns, params={"unsynced": unsynced})

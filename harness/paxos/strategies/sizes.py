@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 
-import msgspec
+from msgspec.structs import replace
 
 from nemesis.draws import choice, stream
 from nemesis.plan import SECOND, Costs, Plan, Workload
@@ -41,13 +41,13 @@ def generate(seed: int, frame: Frame) -> Plan:
     if frame.workload is None and draw() < _LARGE:
         (keys, value_bytes), rate = choice(draw, _LARGE_VALUES), choice(draw, _LARGE_RATES)
         sized = _with_time_to_settle(sized, frame)
-        workload = msgspec.structs.replace(sized.workload, clients=64, rate=rate, keys=keys, value_bytes=value_bytes)
-        sized = msgspec.structs.replace(sized, workload=within_capacity(workload, sized.costs or Costs(), sized))
-    return msgspec.structs.replace(sized, strategy="sizes")
+        workload = replace(sized.workload, clients=64, rate=rate, keys=keys, value_bytes=value_bytes)
+        sized = replace(sized, workload=within_capacity(workload, sized.costs or Costs(), sized))
+    return replace(sized, strategy="sizes")
 
 
 def draws_sizes(seed: int, frame: Frame) -> bool:
-    """Whether the portfolio's plan of this seed has real sizes. Never if its load or its limits are given."""
+    """Whether the portfolio's plan of this seed has costs. It never does if the caller fixed the workload or the limits."""
     return frame.workload is None and frame.limits is None and stream(f"{seed}/sized")() < SHARE
 
 
@@ -58,32 +58,30 @@ def with_sizes(plan: Plan, frame: Frame) -> Plan:
         slower=choice(draw, (1.0, 1.0, 2.0, 4.0)),
         link_bytes_per_second=choice(draw, (125_000_000, 125_000_000, 12_500_000)),
     )
-    plan = _with_patience_for(costs, plan, frame)
+    plan = _with_client_timeout_for(costs, plan, frame)
     (keys, value_bytes), rate = choice(draw, _VALUES), choice(draw, _RATES)
     clients, kept = choice(draw, (8, 16, 64)), choice(draw, (30, 100, 100))
-    workload = msgspec.structs.replace(
+    workload = replace(
         plan.workload, clients=clients, rate=rate, settle_rate=settle_share(rate), keys=keys, value_bytes=value_bytes
     )
-    limits = msgspec.structs.replace(
+    limits = replace(
         plan.limits, window=16, batch_commands=64, batch_bytes=65_536, snapshot_every=kept, page_bytes=65_536,
         queue_commands=4096, max_sessions=4096, checksum_every=plan.limits.checksum_every and kept,
     )  # fmt: skip
     workload = within_capacity(workload, costs, plan)
-    return msgspec.structs.replace(
-        plan, costs=costs, workload=frame.workload or workload, limits=frame.limits or limits
-    )
+    return replace(plan, costs=costs, workload=frame.workload or workload, limits=frame.limits or limits)
 
 
 def _with_time_to_settle(plan: Plan, frame: Frame) -> Plan:
     settle_ns = max(plan.settle_ns, _SETTLE_TIMEOUTS * plan.timing.election_timeout_ns)
-    return msgspec.structs.replace(plan, settle_ns=frame.settle_ns or settle_ns)
+    return replace(plan, settle_ns=frame.settle_ns or settle_ns)
 
 
-def _with_patience_for(costs: Costs, plan: Plan, frame: Frame) -> Plan:
+def _with_client_timeout_for(costs: Costs, plan: Plan, frame: Frame) -> Plan:
     """Lengthen short client timeouts, which a slow machine can exceed without any fault during a snapshot or a checksum."""
     least_ns = int(costs.slower * plan.timing.election_timeout_ns)
     timeout_ns = max(plan.timing.operation_timeout_ns, min(least_ns, frame.base.timing.operation_timeout_ns))
-    return msgspec.structs.replace(plan, timing=msgspec.structs.replace(plan.timing, operation_timeout_ns=timeout_ns))
+    return replace(plan, timing=replace(plan.timing, operation_timeout_ns=timeout_ns))
 
 
 def within_capacity(workload: Workload, costs: Costs, plan: Plan) -> Workload:
@@ -91,7 +89,7 @@ def within_capacity(workload: Workload, costs: Costs, plan: Plan) -> Workload:
     each_ns = operation_ns(workload, costs)
     rate = min(workload.rate, _BUSY_SHARE * SECOND / each_ns, rate_for_lists(workload, costs, plan))
     clients = max(1, min(workload.clients, int(plan.timing.client_retry_ns / each_ns)))
-    return msgspec.structs.replace(workload, rate=rate, clients=clients)
+    return replace(workload, rate=rate, clients=clients)
 
 
 def operation_ns(workload: Workload, costs: Costs) -> float:
@@ -103,11 +101,11 @@ def operation_ns(workload: Workload, costs: Costs) -> float:
 
 
 def rate_for_lists(workload: Workload, costs: Costs, plan: Plan) -> float:
-    """Operations a second at which the lists can still be read when they are longest."""
+    """The highest rate at which reading the lists, at their longest, stays within ``_LISTS_SHARE``."""
     total = sum(workload.mix.values())
     reads, appends = workload.mix.get("read", 0.0) / total, workload.mix.get("append", 0.0) / total
     load_s = (plan.duration_ns + plan.settle_ns) / SECOND
-    list_kb_a_rate = appends * load_s * workload.value_bytes / workload.keys / 1000
+    list_kb_per_rate = appends * load_s * workload.value_bytes / workload.keys / 1000
     kb_s = max(costs.coding_ns_per_kb * costs.slower / SECOND, 1000 / costs.link_bytes_per_second)
-    busy_s_a_rate_squared = reads * list_kb_a_rate * kb_s
-    return math.sqrt(_LISTS_SHARE / busy_s_a_rate_squared) if busy_s_a_rate_squared else math.inf
+    busy_per_rate_squared = reads * list_kb_per_rate * kb_s
+    return math.sqrt(_LISTS_SHARE / busy_per_rate_squared) if busy_per_rate_squared else math.inf

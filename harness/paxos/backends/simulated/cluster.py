@@ -24,7 +24,7 @@ from harness.paxos.backends.simulated.processor import Processor
 from harness.paxos.backends.simulated.rehearsal import Rehearsals
 from harness.paxos.backends.simulated.seen_messages import SeenMessages, long_sync_ns
 from harness.paxos.backends.simulated.sized_network import SizedNetwork
-from harness.paxos.checkers import endgame
+from harness.paxos.checkers import end_of_run
 from harness.paxos.clients.open_loop import OpenLoop
 from harness.paxos.oracles.all_oracles import OnlineOracles
 from harness.paxos.oracles.oracle import Handler, ignore, in_turn
@@ -105,7 +105,7 @@ class Options(TypedDict, total=False):
 
 
 def _make_oracles(
-    plan: Plan, names: Mapping[int, str], ledger: endgame.Ledger, *, as_recorded: bool = False
+    plan: Plan, names: Mapping[int, str], ledger: end_of_run.Ledger, *, as_recorded: bool = False
 ) -> OnlineOracles:
     """All online checks, with what they need to know of the plan. ``ledger`` handles chosen and applied values first."""
     voters = frozenset(agents_playing(plan, "acceptor"))
@@ -184,7 +184,7 @@ class SimulatedCluster:
                 process.processor = processors[process.id]
             self.network = SizedNetwork(plan, plan.costs, self.loop, self._deliver_sized, processors)
         names = {spec.id: spec.name for spec in specs}
-        self.ledger = endgame.Ledger(names, frozenset(agents_playing(plan, "learner")))
+        self.ledger = end_of_run.Ledger(names, frozenset(agents_playing(plan, "learner")))
         self.oracles = _make_oracles(plan, names, self.ledger, as_recorded=as_recorded)
         self._judges = oracles
         self.rehearsals = Rehearsals(plan.seed, self.oracles.recall)
@@ -360,13 +360,13 @@ class SimulatedCluster:
 
     def _observer(self, kind: str) -> Handler:
         """The handler that passes this kind of event to the checks and the record. The digest does not depend on it."""
-        judge: Handler = self._handlers.get(kind, ignore)
+        check_end_of_run: Handler = self._handlers.get(kind, ignore)
         recording = self.recording
         if recording is None:
-            return judge
+            return check_end_of_run
 
         def observed(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-            judge(agent, inc, time_ns, ballot, slot, value, extra)
+            check_end_of_run(agent, inc, time_ns, ballot, slot, value, extra)
             rows = recording.events.setdefault((self.processes[agent].name, inc), [])
             rows.append(AgentEvent(time_ns, kind, None if ballot == NO_BALLOT else ballot, slot, value, extra))
 

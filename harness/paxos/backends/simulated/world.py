@@ -17,7 +17,7 @@ import msgspec
 from harness.paxos.backends.simulated.cluster import Options, Recording, Stopped
 from harness.paxos.backends.simulated.faults import RESTART_NS, FaultyCluster
 from harness.paxos.backends.simulated.processor import KB
-from harness.paxos.checkers import endgame
+from harness.paxos.checkers import end_of_run
 from harness.record.results import Violation
 from harness.record.rows import FaultEvent
 from nemesis.plan import SECOND, Plan
@@ -219,7 +219,7 @@ class SimulatedWorld(FaultyCluster):
         broken = self.conductor.broken()
         if self.last_leader in broken:
             return
-        for agent in sorted(self.ledger.forgetful):
+        for agent in sorted(self.ledger.abstaining):
             process = self.processes[agent]
             expected = process.config.by_decree and process.up and agent in self.members[1] and agent not in broken
             if expected and not self._majority_is_lost():
@@ -237,14 +237,14 @@ class SimulatedWorld(FaultyCluster):
 
     def _majority_is_lost(self) -> bool:
         """Too many voters have lost their disks for a quorum, so no progress can be expected."""
-        lost = [one for one in self.ledger.forgetful if self.processes[one].disk_was_damaged]
+        lost = [one for one in self.ledger.abstaining if self.processes[one].disk_was_damaged]
         known = max((slot for one, (_, slot) in self.oracles.positions().items() if one not in lost), default=0)
         return bool(self.oracles.electorate.left_without_quorum(known + 1, lost))
 
     def _check_end(self) -> None:
         self.ledger.position = self.oracles.positions()
-        case = endgame.case_of(self.plan, self.ledger, self.history, self.faults, self.clients.places)
-        self.endings = endgame.judge(case)
+        case = end_of_run.case_of(self.plan, self.ledger, self.history, self.faults, self.clients.places)
+        self.endings = end_of_run.check_end_of_run(case)
 
     def _stop(self) -> None:
         for process in self.processes:

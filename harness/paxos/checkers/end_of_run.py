@@ -1,0 +1,156 @@
+"""The checks at the end of a simulated run. They work on the in-memory record and cost almost nothing.
+
+The oracles see single steps; these checkers see the whole run. They compare replies with the agreed log (witness, local
+reads) and check exactly-once execution, sessions, validity, durability and liveness. They are the checkers of recorded
+runs, given a ``Case`` that was never on disk. It has only the first learner of each slot, since the oracles already compare
+learners.
+
+Two checks are skipped: ``evidence`` (that faults took effect), because a plan need not have faults, and linearizability,
+unless reads bypass the log.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from harness.checkers.case import Case, Chosen, Learner, rule_of_problem
+from harness.checkers.recorded import linearizable
+from harness.paxos.checkers.registry import SIMULATED
+from harness.paxos.oracles.oracle import handlers_of
+from harness.record.results import Violation
+from harness.record.rows import AgentEvent, FaultEvent, Operation, RecordedRun
+from nemesis.plan import Plan
+
+CHECKS = SIMULATED
+"""The registered checkers that also work on the in-memory record."""
+
+
+class Ledger:
+    """Collects what the final checks need. ``handlers`` see every event, and ``first`` only the first event of each slot."""
+
+    def __init__(self, names: Mapping[int, str], learners: frozenset[int]) -> None:
+        self.names = names
+        self.learners = learners
+        self.log: dict[int, Chosen] = {}
+        self.applied: dict[int, list[tuple[Learner, AgentEvent]]] = {}
+        """Slot -> the first agent that applied it, as in ``Case.applied_rows``."""
+        self.position: dict[int, tuple[int, int]] = {}
+        """Agent -> (incarnation, slot its state covers)."""
+        self.before_cut: dict[int, int] = {}
+        """``position`` when the final power cut began."""
+        self.floor: dict[int, int] = {}
+        """Agent -> the slot up to which its log is compacted."""
+        self.floor_before_cut: dict[int, int] = {}
+        self.leaders: list[tuple[int, int]] = []
+        """(time, agent) of each election won."""
+        self.damaged: list[tuple[int, int]] = []
+        """(time, agent) whenever an agent finds its state damaged or in doubt."""
+        self.abstaining: set[int] = set()
+        """Agents that abstain because they lost their memory."""
+        self.first = {"chosen": self.on_chosen, "applied": self.on_applied}
+        handlers = handlers_of(self, state_doubted=self.on_state_damaged)
+        self.handlers = {kind: handler for kind, handler in handlers.items() if kind not in self.first}
+
+    def mark_cut(self) -> None:
+        """The final power cut is about to begin."""
+        self.before_cut = {agent: slot for agent, (_, slot) in self.learner_positions()}
+        self.floor_before_cut = dict(self.floor)
+
+    def learner_positions(self) -> list[tuple[int, tuple[int, int]]]:
+        return [(agent, where) for agent, where in self.position.items() if agent in self.learners]
+
+    def on_chosen(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        if slot not in self.log:
+            self.log[slot] = Chosen(value, (self.names[agent], inc), time_ns, ballot)
+
+    def on_applied(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.position[agent] = (inc, slot)
+        if slot not in self.applied:
+            row = AgentEvent(time_ns, "applied", None, slot, value, extra)
+            self.applied[slot] = [((self.names[agent], inc), row)]
+
+    def on_installed(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.position[agent] = (inc, slot)
+
+    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        if agent in self.learners:
+            self.position[agent] = (inc, int(extra["commit"]))
+            self.floor[agent] = int(extra["commit"])
+
+    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.leaders.append((time_ns, agent))
+
+    def on_state_damaged(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.damaged.append((time_ns, agent))
+
+    def on_cut(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.floor[agent] = max(slot, self.floor.get(agent, 0))
+
+    def on_memory_lost(
+        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+    ) -> None:
+        self.abstaining.add(agent)
+
+    def on_rejoined(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.abstaining.discard(agent)
+
+    def on_recovered(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.floor[agent] = slot
+
+
+class _InMemoryRun(RecordedRun):
+    in_memory = True
+
+    def __init__(self, history: list[Operation], faults: list[FaultEvent]) -> None:
+        super().__init__(Path())
+        self._history = history
+        self._faults = faults
+
+    def history(self) -> list[Operation]:
+        return self._history
+
+    def faults(self) -> list[FaultEvent]:
+        return self._faults
+
+
+def case_of(
+    plan: Plan, ledger: Ledger, history: list[Operation], faults: list[FaultEvent], places: Mapping[int, int]
+) -> Case:
+    """``places``: process number of the history -> logical client."""
+    case = Case(_InMemoryRun(history, faults), plan)
+    case.deterministic = True
+    case.places = places
+    case.positions_before_cut = {ledger.names[agent]: slot for agent, slot in ledger.before_cut.items()}
+    case.floors_before_cut = {ledger.names[agent]: slot for agent, slot in ledger.floor_before_cut.items()}
+    # The log holds the agents' own command objects, whose fields have the same names as recorded ones.
+    case.log = {slot: ledger.log[slot] for slot in sorted(ledger.log)}
+    case.applied_rows = ledger.applied
+    case.trace = {
+        (name, 0): [AgentEvent(time_ns, "leader") for time_ns, agent in ledger.leaders if ledger.names[agent] == name]
+        for name in ledger.names.values()
+    }
+    case.decided = {
+        (ledger.names[agent], inc): [AgentEvent(0, "started", extra={"commit": slot})]
+        for agent, (inc, slot) in ledger.learner_positions()
+    }
+    for agent in ledger.abstaining:
+        case.trace[ledger.names[agent], 0].append(AgentEvent(0, "memory_lost"))
+    for time_ns, agent in ledger.damaged:
+        case.trace[ledger.names[agent], 0].append(AgentEvent(time_ns, "state_doubted"))
+    return case
+
+
+def check_end_of_run(case: Case) -> list[Violation]:
+    """Run the final checks. Nothing is lost in memory, so a missing row is a violation."""
+    found: list[Violation] = []
+    for check in CHECKS:
+        found.extend(check(case).violations)
+    if case.plan.cluster.reads != "log":
+        found.extend(linearizable.check(case).violations)
+    for part, problems in case.problems.items():
+        found.extend(Violation(rule_of_problem(part, problem), problem) for problem in problems)
+    return found

@@ -1,0 +1,118 @@
+"""Wrong answers that corrupted memory explains: the fault ``rot`` changed an entry, and a client asked before that was
+noticed.
+
+Such an answer is wrong, but the protocol is not. It is excused only if all of this holds:
+
+* it came from the damaged agent, after the damage;
+* the agreed log, replayed with exactly this entry changed after exactly that slot, gives this very answer;
+* the log without the damage does not.
+
+Any other wrong answer remains a violation. That the damage is noticed in time is checked by ``oracles/checksums.py``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from harness.checkers.case import Call, Case, Learner
+from harness.checkers.model import KNOWN, KeyValueModel, Outcome, difference
+from harness.record.rows import AgentEvent
+
+REPAIRS = frozenset({"state_damaged", "installed"})
+"""The events that replace a damaged state."""
+
+
+def misled(case: Case) -> frozenset[int]:
+    """Indexes of the calls whose answers only the damage explains."""
+    found: set[int] = set()
+    for event in case.faults:
+        if event.kind == "rot" and event.edge == "begin":
+            for name in event.targets:
+                entry = event.evidence.get(name, {})
+                calls = {
+                    call.index: call
+                    for call in case.calls
+                    if call.type == "ok" and call.node == case.roster.names.index(name) and call.ret_ns is not None
+                    if call.ret_ns >= event.time_ns
+                }
+                if "key" in entry:
+                    found.update(_explained_by_entry(case, calls, entry))
+                elif "client" in entry:
+                    found.update(one.index for one in calls.values() if _is_cached_answer(one, entry))
+    return frozenset(found)
+
+
+def _explained_by_entry(case: Case, calls: dict[int, Call], entry: dict[str, Any]) -> Iterator[int]:
+    """The log is replayed with and without the damage, side by side."""
+    right, wrong = KeyValueModel(), KeyValueModel()
+    damaged, explained, sound = False, set[int](), set[int]()
+    damaged_values: dict[str, list[Any]] = {}
+    """Key -> values that only the damaged state has held."""
+    reads = sorted((call for call in case.local_reads if call.index in calls), key=lambda call: call.seen, reverse=True)
+
+    def read_up_to(slot: int) -> None:
+        while reads and reads[-1].seen < slot:
+            call = reads.pop()
+            for model, which in ((right, sound), (wrong, explained)):
+                if call.result == model.state.get(call.key):
+                    which.add(call.index)
+
+    for one in case.entries:
+        if not damaged and one.slot > entry["after"]:
+            read_up_to(entry["after"])
+            wrong.state[entry["key"]], damaged = entry["value"], True
+            damaged_values[entry["key"]] = [entry["value"]]
+        read_up_to(one.slot)
+        command = one.command
+        if command.f not in KNOWN or (one.skip is not None and not (one.skip == "duplicate" and command.f == "read")):
+            continue
+        key = command.key
+        outcomes = [model.step(command.f, command.key, command.value, command.expected) for model in (right, wrong)]
+        if damaged and wrong.state.get(key) != right.state.get(key):
+            damaged_values.setdefault(key, []).append(wrong.state.get(key))
+        if one.call is not None and one.call.index in calls:
+            for outcome, which in zip(outcomes, (sound, explained), strict=True):
+                if _fits(one.call, outcome):
+                    which.add(one.call.index)
+    if not damaged:
+        wrong.state[entry["key"]] = entry["value"]
+    read_up_to(1 << 62)
+    yield from explained - sound
+    if case.plan.cluster.reads != "log":  # the log does not show which state answered a read
+        yield from (
+            call.index
+            for call in calls.values()
+            if call.f == "read" and call.result in damaged_values.get(call.key, ())
+        )
+
+
+def _fits(call: Call, outcome: Outcome) -> bool:
+    return difference(call.f, call.result, call.applied, call.seen, outcome) is None
+
+
+def _is_cached_answer(call: Call, entry: dict[str, Any]) -> bool:
+    """A retry was answered with the damaged result in its session."""
+    if (call.process, call.seq) != (entry["client"], entry["seq"]):
+        return False
+    answer = entry["answer"]
+    if call.f == "cas":
+        return [call.applied, call.seen] == list(answer)
+    return bool(answer == (call.seen if call.f == "append" else call.result))
+
+
+class DamagePeriods:
+    """The periods in which a learner's state was damaged, according to the record."""
+
+    def __init__(self, decided: dict[Learner, list[AgentEvent]]) -> None:
+        self._times: dict[Learner, tuple[int, int]] = {}
+        for learner, rows in decided.items():
+            begun = next((index for index, row in enumerate(rows) if row.kind == "state_rotted"), None)
+            if begun is not None:
+                repaired = (row.time_ns for row in rows[begun:] if row.kind in REPAIRS)
+                self._times[learner] = (rows[begun].time_ns, next(repaired, 1 << 62))
+
+    def has(self, learner: Learner, time_ns: int) -> bool:
+        """Whether this learner's state was damaged at that time."""
+        begin_ns, end_ns = self._times.get(learner, (0, -1))
+        return begin_ns <= time_ns < end_ns

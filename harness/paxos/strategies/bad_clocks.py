@@ -1,0 +1,72 @@
+"""Bad clocks: state left over from a faulty period must not block agents after the heal.
+
+Elections fail repeatedly until the heal. Or most clocks run ahead under one leader, and are set back when it is gone.
+Agents are then left with long backoffs, a dead leader that seems recently heard, or retransmissions that seem far off.
+Little time remains after the heal, and often only one agent can lead. The load is small, so such runs are cheap.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from nemesis.draws import Draw, between, choice, sample
+from nemesis.faults import Fault, Parameter
+from nemesis.plan import Plan, playing
+from nemesis.strategies.frame import Frame, begin, network_noise, stepped
+from nemesis.strategies.moves import agents, before_end, timeout_ns, timeouts, with_random_duration
+from nemesis.triggers import ordinal
+
+_LOST = (12.0, 32.0)
+"""Length of a run with lost elections, in election timeouts: two or three for each candidate, whose waits grow."""
+_SET_BACK = (8.0, 16.0)
+"""Length of a run in which clocks are set back at the end, in election timeouts."""
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    plan, draw = begin(seed, "bad-clocks", frame)
+    lost = draw() < 0.6
+    clients, rate, one_proposer = choice(draw, (1, 2)), choice(draw, (15.0, 30.0)), draw() < 0.7
+    plan = frame.with_load(plan, clients=clients, rate=rate, settle_rate=1.0)
+    if one_proposer and frame.nodes is None and plan.cluster.deployment == "classic":
+        plan = replace(plan, cluster=replace(plan.cluster, proposers=1))
+    plan = with_random_duration(plan, draw, frame, *(_LOST if lost else _SET_BACK))
+    plan = replace(plan, heal=choice(draw, ("majority", plan.heal)))
+    faults = network_noise(plan, draw) if draw() < 0.3 else []
+    faults += (_lost_elections if lost else _clocks_set_back)(plan, draw)
+    return replace(plan, faults=tuple(faults))
+
+
+def _lost_elections(plan: Plan, draw: Draw) -> list[Fault]:
+    """Every candidate gets its pre-votes and then loses phase 1 to lost or slow promises, so backoffs grow."""
+    first, way = choice(draw, (1, 1, 2)), choice(draw, ("in", "in", "out"))
+    begin_ns = before_end(plan, timeouts(plan, draw, 1.0, 3.0))
+    kind, length_ns = choice(draw, ("partition", "partition", "pause", "kill")), timeouts(plan, draw, 1.0, 4.0)
+    faults = [Fault(kind, "leader", at_ns=begin_ns, duration_ns=length_ns)] if first == 2 else []
+    slow: dict[str, Parameter] = {"delay_ns": timeouts(plan, draw, 1.0, 2.5)}
+    if draw() < 0.2:
+        return [*faults, Fault("slow_sync", "all", at_ns=begin_ns, duration_ns=-1, params=slow)]
+    for number in range(first, first + 16):
+        early = number < first + len(playing(plan.cluster, "proposer"))
+        lasts_ns = timeouts(plan, draw, 1.0, 2.5) if early else timeouts(plan, draw, 4.0, 12.0)
+        lost: dict[str, Parameter] = {"probability": choice(draw, (1.0, 1.0, 1.0, 0.9)), "way": way}
+        faults.append(Fault("drop", "it", trigger=f"{ordinal(number)} prepare", duration_ns=lasts_ns, params=lost))
+    return faults
+
+
+def _clocks_set_back(plan: Plan, draw: Draw) -> list[Fault]:
+    """Most clocks run further ahead than the settle time. The leader fails, and they are set back before an election."""
+    names = playing(plan.cluster, "proposer")
+    voters = playing(plan.cluster, "acceptor")
+    jump: dict[str, Parameter] = {"offset_ns": stepped(int(timeout_ns(plan) * 5 * 20 ** draw()))}
+    set_back_ns = plan.duration_ns - timeouts(plan, draw, 0.0, choice(draw, (0.5, 4.0)))
+    begin_ns = max(0, set_back_ns - timeouts(plan, draw, 3.0, 6.0))
+    gone_ns = max(0, set_back_ns - timeouts(plan, draw, 0.0, choice(draw, (0.5, 1.5))))
+    majority = sample(draw, voters, between(draw, len(voters) // 2 + 1, len(voters)))
+    jumping = choice(draw, ("all", agents(majority)))
+    target = choice(draw, ("leader", "leader", f"agent:{choice(draw, names)}"))
+    kind = choice(draw, ("kill", "partition", "pause"))
+    length_ns = choice(draw, (-1, timeouts(plan, draw, 1.0, 3.0)))
+    return [
+        Fault("clock_jump", jumping, at_ns=begin_ns, duration_ns=max(100_000, set_back_ns - begin_ns), params=jump),
+        Fault(kind, target, at_ns=gone_ns, duration_ns=length_ns),
+    ]

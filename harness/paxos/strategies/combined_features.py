@@ -1,0 +1,59 @@
+"""Combined features: several optional features in one plan, such as membership changes and lost disks with leases,
+checksums and epochs.
+
+Each feature may be correct alone and wrong in combination: a node that forgot a leader confirms a read, or a snapshot omits
+the members. Chosen independently, they would hardly ever meet.
+"""
+
+from __future__ import annotations
+
+from pkgutil import resolve_name
+
+from msgspec.structs import replace
+
+from harness.paxos.strategies.checksums import can_compare, with_checksums
+from harness.paxos.strategies.damaged_disk import can_forget, with_lost_memory
+from harness.paxos.strategies.members import can_change, with_changes
+from harness.paxos.strategies.multi_ops import with_multi_ops
+from harness.paxos.strategies.reads import with_old_leaders
+from nemesis.draws import choice, stream
+from nemesis.plan import Plan, Reads
+from nemesis.strategies.frame import Frame
+from nemesis.strategies.names import released
+from nemesis.strategies.read_modes import with_reads
+
+SHARE = 0.1
+"""The share of the portfolio's plans with co-located roles."""
+_EACH = 0.5
+"""The probability of each feature."""
+_MODES: tuple[Reads, ...] = ("log", "index", "lease")
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    """Reaches the portfolio by name, because the portfolio imports this module."""
+    plain = resolve_name("harness.paxos.strategies.portfolio:plain")
+    frame = replace(frame, deployment=frame.deployment or "collapsed")
+    return replace(with_several(plain(seed, frame), frame), strategy=released("combined-features"))
+
+
+def draws_several(plan: Plan) -> bool:
+    """Whether the portfolio's plan of this seed has several features."""
+    return plan.cluster.deployment == "collapsed" and stream(f"{plan.seed}/several")() < SHARE
+
+
+def with_several(plan: Plan, frame: Frame) -> Plan:
+    draw = stream(f"{plan.seed}/together")
+    old_leaders, lost_disk, changes, epochs, checksums = (draw() < _EACH for _ in range(5))
+    drawn: Reads = choice(draw, _MODES)
+    way = frame.reads or drawn
+    if old_leaders and way != "log":
+        plan = with_old_leaders(plan, way, frame)
+    if lost_disk and can_forget(plan):
+        plan = with_lost_memory(plan)
+    if changes and can_change(plan):
+        plan = with_changes(plan, frame)
+    if epochs and frame.workload is None:
+        plan = with_multi_ops(replace(plan, workload=replace(plan.workload, bound=0.5)))
+    if checksums and frame.limits is None:
+        plan = with_checksums(plan, damages=can_compare(plan))
+    return with_reads(plan, way)

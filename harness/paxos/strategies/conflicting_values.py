@@ -1,0 +1,110 @@
+"""Conflicting values: two leaders leave different values in one slot, each at few voters, and a third leader finds both.
+
+Phase 1 must then take the highest-ballot vote, whichever is reported first or more often. Random runs rarely get there. So
+the first leader reaches less than a quorum, and those voters leave. The second is elected without them, reaches one voter,
+and crashes. Then the first voters return and the others leave. Sometimes the third leader reaches few too.
+
+In other plans the second leader's voters heard only later slots, so it closes a gap with a no-op, which counts like any
+vote.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from harness.paxos.strategies.elections import bare_quorum, campaign_first, force_election
+from nemesis.draws import Draw, between, choice, sample
+from nemesis.faults import Fault, Parameter
+from nemesis.plan import Plan, playing
+from nemesis.strategies.frame import Frame, begin
+from nemesis.strategies.moves import BACK_NS, DOWN_NS, hop, hops, timeout_ns, with_few_open_slots, with_random_duration
+from nemesis.strategies.permanent_faults import permanent_fault
+
+_RUN = (3.0, 6.0)
+"""Length of a run in election timeouts. The sequence needs one or two; its effects may come later."""
+_OVER_A_GAP, _WITHOUT_FIRST = 0.4, 0.2
+"""The shares of plans in which the second leader finds a gap, and in which the third is elected without the first's voters."""
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    plan, draw = begin(seed, "conflicting-values", frame)
+    plan = with_few_open_slots(plan, draw, frame, (0, 0, 1, 3))
+    if frame.nodes is None and plan.cluster.proposers < 2:
+        plan = replace(plan, cluster=replace(plan.cluster, proposers=2))
+    plan = with_random_duration(plan, draw, frame, *_RUN)
+    return replace(plan, faults=(*scenario(plan, draw), *permanent_fault(plan, draw)))
+
+
+def scenario(plan: Plan, draw: Draw) -> list[Fault]:
+    """The scenario from the first leader to the third, in one of the first slots."""
+    proposers, voters = playing(plan.cluster, "proposer"), playing(plan.cluster, "acceptor")
+    first, second, other = (sample(draw, proposers, 3) * 3)[:3]
+    third, slot = choice(draw, (first, second, other)), between(draw, 1, choice(draw, (2, 6)))
+    first_accept, second_accept = (f"agent {name} sent_accept slot {slot}" for name in (first, second))
+    reached_first = _reached(
+        draw, first, [name for name in voters if name != second], between(draw, 1, len(voters) // 2)
+    )
+    reached_second = _reached(draw, second, [name for name in voters if name not in reached_first], 1)
+    gone = [first, *(name for name in reached_first if name != first)]
+    quorum, election_ns = bare_quorum(plan, draw, second, gone), hops(plan, draw, 2.0, 4.0)
+    sees_a_gap = [name for name in quorum if name != second][:1] if draw() < _OVER_A_GAP else []
+    faults = [
+        campaign_first(plan, first),
+        *_reach_only(plan, draw, first, reached_first, first_accept, sees_a_gap),
+        *_isolate(plan, gone, first_accept, 2 * hop(plan), election_ns + hops(plan, draw, 10.0, 16.0)),
+        *force_election(plan, draw, second, quorum, first_accept, election_ns),
+        *_reach_only(plan, draw, second, reached_second, second_accept),
+    ]
+    failure = _leader_fails(plan, draw, second, second_accept)
+    back = reached_second if draw() < _WITHOUT_FIRST else [*reached_first, *reached_second]
+    quorum = bare_quorum(plan, draw, third, [name for name in voters if name not in back])
+    rest = [name for name in voters if name not in (*quorum, second)]
+    election_ns = failure.after_ns + BACK_NS + hops(plan, draw, 4.0, 10.0)
+    faults += [
+        failure,
+        *_isolate(plan, rest, second_accept, 0, election_ns + hops(plan, draw, 8.0, 30.0)),
+        *force_election(plan, draw, third, quorum, second_accept, election_ns),
+    ]
+    if draw() < 0.4:
+        faults += _reach_only(plan, draw, third, _reached(draw, third, voters, 1), f"3rd sent_accept slot {slot}")
+    return faults
+
+
+def _reached(draw: Draw, leader: str, voters: list[str], how_many: int) -> list[str]:
+    """The voters that a leader reaches: itself, if it votes, and random others."""
+    mine = [name for name in voters if name == leader]
+    return [*mine, *sample(draw, [name for name in voters if name != leader], how_many - len(mine))]
+
+
+def _reach_only(
+    plan: Plan, draw: Draw, leader: str, reached: list[str], trigger: str, miss_one: Sequence[str] = ()
+) -> list[Fault]:
+    """From the trigger on, drop the leader's messages to all voters except ``reached``. ``miss_one`` lose only one."""
+    length_ns = hops(plan, draw, 6.0, 12.0)
+    lost: dict[str, Parameter] = {"probability": 1.0, "way": "out"}
+    drop = Fault("drop", f"agent:{leader}", trigger=trigger, duration_ns=length_ns)
+    return [
+        replace(drop, params=lost | {"peer": name} | ({"limit": 1} if name in miss_one else {}))
+        for name in playing(plan.cluster, "acceptor")
+        if name != leader and name not in reached
+    ]
+
+
+def _isolate(plan: Plan, names: list[str], trigger: str, after_ns: int, length_ns: int) -> list[Fault]:
+    """Each of these agents is cut off from all others."""
+    return [
+        Fault("partition", f"agent:{name}", trigger=trigger, after_ns=after_ns, duration_ns=length_ns - after_ns)
+        for name in names
+    ]
+
+
+def _leader_fails(plan: Plan, draw: Draw, leader: str, trigger: str) -> Fault:
+    """The leader crashes or steps down, soon after its Accepts were sent."""
+    kind, after_ns = choice(draw, ("kill", "kill", "power", "clock_jump")), hops(plan, draw, 2.0, 4.0)
+    length_ns = hops(plan, draw, 2.0, 4.0) if kind == "clock_jump" else DOWN_NS
+    params: dict[str, Parameter] = {}
+    if kind != "kill":
+        params = {"unsynced": "lost"} if kind == "power" else {"offset_ns": 2 * timeout_ns(plan)}
+    return Fault(kind, f"agent:{leader}", trigger=trigger, after_ns=after_ns, duration_ns=length_ns, params=params)

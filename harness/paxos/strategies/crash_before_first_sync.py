@@ -1,0 +1,53 @@
+"""Crash before first sync: repeated restarts overwrite the tail of an agent's log.
+
+Syncs are slow and writes many, so a power cut keeps a random subset of the unsynced ones. What the restarted agent
+truncates must be gone for good before it writes there. So its power fails again during its first sync, several times in a
+row.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from nemesis.draws import Draw, between, choice, weighted
+from nemesis.faults import Fault, Parameter
+from nemesis.plan import Plan, playing
+from nemesis.strategies.frame import Frame, begin, network_noise, spread
+from nemesis.strategies.moves import BACK_NS, DOWN_NS, before_end, timeouts
+from nemesis.strategies.permanent_faults import permanent_fault
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    plan, draw = begin(seed, "crash-before-first-sync", frame)
+    plan = _many_writes(plan, draw, frame)
+    slow_ns = timeouts(plan, draw, 0.1, choice(draw, (0.4, 0.8)))
+    faults = network_noise(plan, draw)
+    faults.append(Fault("slow_sync", "all", at_ns=0, duration_ns=-1, params={"delay_ns": slow_ns}))
+    at_ns = timeouts(plan, draw, 0.5, 3.0)
+    while at_ns < plan.duration_ns:
+        agent = choice(draw, playing(plan.cluster, "acceptor"))
+        faults += _short_incarnations(plan, draw, agent, at_ns, slow_ns)
+        at_ns += timeouts(plan, draw, 0.5, 2.0)
+    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))
+
+
+def _many_writes(plan: Plan, draw: Draw, frame: Frame) -> Plan:
+    """Write one record per command, most of the same length, and keep writing during syncs."""
+    mix = dict(choice(draw, ({"write": 1.0}, {"append": 1.0}, plan.workload.mix)))
+    clients, rate = choice(draw, (4, 8, 8)), choice(draw, (200.0, 400.0))
+    plan = frame.with_load(plan, clients=clients, rate=rate, mix=mix, value_bytes=16)
+    plan = frame.with_limits(plan, window=choice(draw, (4, 16, 16)), batch_commands=choice(draw, (1, 1, 1, 4)))
+    return replace(plan, disk=replace(plan.disk, sync_blocks=False))
+
+
+def _short_incarnations(plan: Plan, draw: Draw, agent: str, at_ns: int, slow_ns: int) -> list[Fault]:
+    """Several short incarnations of one agent, or sometimes of all."""
+    target = choice(draw, (f"agent:{agent}", f"agent:{agent}", f"agent:{agent}", "all"))
+    faults: list[Fault] = []
+    for _ in range(between(draw, 2, 6)):
+        kind = weighted(draw, {"power": 5.0, "kill": 1.0})
+        unsynced = choice(draw, ("scattered", "scattered", "scattered", "garbled", "torn"))
+        params: dict[str, Parameter] = {"unsynced": unsynced} if kind == "power" else {}
+        faults.append(Fault(kind, target, at_ns=before_end(plan, at_ns), duration_ns=DOWN_NS, params=params))
+        at_ns += BACK_NS + spread(draw, slow_ns, 0.1, 1.2)
+    return faults

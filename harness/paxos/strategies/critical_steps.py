@@ -1,0 +1,154 @@
+"""Critical steps: faults at the leader, with a bare quorum left, or between an append and its sync.
+
+A plan combines a few of the scenarios below, whose triggers hit an exact step. An ordinary fault about every two election
+timeouts forces leader changes.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from nemesis.draws import Draw, between, choice, stream, weighted
+from nemesis.faults import Fault, Parameter
+from nemesis.plan import Plan, playing
+from nemesis.strategies.frame import Frame, begin, network_noise, spread
+from nemesis.strategies.moves import before_end, nth, random_length, timeout_ns, timeouts
+from nemesis.strategies.permanent_faults import permanent_fault
+from nemesis.triggers import ordinal
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    plan, draw = begin(seed, "critical-steps", frame)
+    faults = network_noise(plan, draw)
+    for _ in range(between(draw, 2, 5)):
+        scenario = choice(draw, _SCENARIOS)
+        if scenario is corrupt_log and any(fault.kind == "corrupt" for fault in faults):
+            continue  # a second absent acceptor could cost the majority
+        faults += scenario(plan, draw)
+    at_ns = timeouts(plan, draw, 1.0, 3.0)
+    while at_ns < plan.duration_ns:
+        kind = weighted(draw, {"kill": 1.0, "pause": 2.0, "partition": 2.0, "power": 1.0})
+        faults.append(Fault(kind, "leader", at_ns=at_ns, duration_ns=random_length(plan, draw, kind)))
+        at_ns += timeouts(plan, draw, 1.0, 3.0)
+    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))
+
+
+def _nth(draw: Draw, most: int) -> str:
+    """An ordinal for a trigger. The first few are as likely as all others up to ``most`` together."""
+    return nth(draw, min(4, most), most)
+
+
+def _power(draw: Draw) -> dict[str, Parameter]:
+    return {"unsynced": choice(draw, ("lost", "lost", "torn", "garbled", "scattered"))}
+
+
+def between_append_and_sync(plan: Plan, draw: Draw) -> list[Fault]:
+    """The power fails when records are appended and not synced, or synced and the answers not sent."""
+    moment = choice(draw, ("appended", "appended", "synced"))
+    target = choice(draw, ("it", "it", "all"))
+    length_ns = random_length(plan, draw, "power")
+    return [Fault("power", target, trigger=f"{_nth(draw, 200)} {moment}", duration_ns=length_ns, params=_power(draw))]
+
+
+def after_a_promise_or_vote(plan: Plan, draw: Draw) -> list[Fault]:
+    """An acceptor crashes right after a promise or vote, which it must not forget."""
+    event = choice(draw, ("promised", "accepted", "sent_promise", "sent_accepted"))
+    kind, params = choice(draw, ("power", "power", "kill")), _power(draw)
+    trigger, length_ns = f"{_nth(draw, 150)} {event}", random_length(plan, draw, kind)
+    return [Fault(kind, "it", trigger=trigger, duration_ns=length_ns, params=params if kind == "power" else {})]
+
+
+def leader_in_mid_proposal(plan: Plan, draw: Draw) -> list[Fault]:
+    """The leader fails when its first Accepts leave, so its value is at some acceptors or at none."""
+    kind = choice(draw, ("kill", "pause", "partition", "power"))
+    params: dict[str, Parameter] = {}
+    if kind == "partition" and draw() < 0.5:
+        params = {"shape": "one_way", "direction": choice(draw, ("deaf", "mute"))}
+    length_ns = timeouts(plan, draw, 0.5, 4.0)
+    trigger = f"{_nth(draw, 150)} {choice(draw, ('propose', 'sent_accept'))}"
+    return [Fault(kind, "it", trigger=trigger, duration_ns=length_ns, params=params)]
+
+
+def value_at_one_acceptor(plan: Plan, draw: Draw) -> list[Fault]:
+    """Only one message of a broadcast arrives, and its sender fails. The next leader may or may not find the value."""
+    event = choice(draw, ("sent_accept", "sent_accept", "sent_prepare"))
+    number, lost = between(draw, 1, choice(draw, (4, 150))), between(draw, 1, 3)
+    kind = choice(draw, ("kill", "pause", "partition", "power"))
+    lose: dict[str, Parameter] = {"probability": 1.0, "way": "out", "limit": lost}
+    return [
+        Fault("drop", "it", trigger=f"{ordinal(number)} {event}", duration_ns=timeout_ns(plan), params=lose),
+        Fault(kind, "it", trigger=f"{ordinal(number + lost + 1)} {event}", duration_ns=timeouts(plan, draw, 0.5, 4.0)),
+    ]
+
+
+def new_leader(plan: Plan, draw: Draw) -> list[Fault]:
+    """A new leader, or an agent that begins phase 1, fails at once; or all others do."""
+    trigger = f"{_nth(draw, 6)} {choice(draw, ('leader', 'prepare'))}"
+    kind = choice(draw, ("kill", "pause", "partition"))
+    target = choice(draw, ("it", "it", "others")) if kind != "partition" else "it"
+    return [Fault(kind, target, trigger=trigger, duration_ns=timeouts(plan, draw, 0.3, 3.0))]
+
+
+def edge_of_the_quorum(plan: Plan, draw: Draw) -> list[Fault]:
+    """While a minority is away, so that every vote counts, one more voter loses power. Then the minority returns."""
+    at_ns = spread(draw, plan.duration_ns, 0.05, 0.5)
+    away_ns = timeouts(plan, draw, 3.0, 8.0)
+    kind = choice(draw, ("kill", "pause", "power"))
+    second_ns = before_end(plan, at_ns + timeouts(plan, draw, 0.5, 4.0))
+    voter, down_ns = choice(draw, ("role:acceptor", "leader")), random_length(plan, draw, "power")
+    return [
+        Fault(kind, "minority", at_ns=at_ns, duration_ns=away_ns),
+        Fault("power", voter, at_ns=second_ns, duration_ns=down_ns, params=_power(draw)),
+    ]
+
+
+def handover(plan: Plan, draw: Draw) -> list[Fault]:
+    """A leader is isolated with votes that no other node has. Its successor crashes with its own votes in flight, just
+    before the first returns. The third leader must choose between different values in one slot."""
+    at_ns = spread(draw, plan.duration_ns, 0.05, 0.7)
+    away_ns = timeouts(plan, draw, 1.5, 3.5)
+    fall_ns = before_end(plan, at_ns + away_ns - timeouts(plan, draw, 0.0, 0.3))
+    kind = choice(draw, ("kill", "pause", "power"))
+    return [
+        Fault("partition", "leader", at_ns=at_ns, duration_ns=away_ns),
+        Fault(kind, "leader", at_ns=fall_ns, duration_ns=timeouts(plan, draw, 3.0, 6.0)),
+    ]
+
+
+def whole_cluster(plan: Plan, draw: Draw) -> list[Fault]:
+    """The power of all agents fails at once while slots are open."""
+    event, most = choice(draw, (("accepted", 200), ("propose", 100), ("chosen", 200), ("snapshot", 6), ("cut", 6)))
+    trigger = f"{_nth(draw, most)} {event}"
+    return [Fault("power", "all", trigger=trigger, duration_ns=random_length(plan, draw, "power"), params=_power(draw))]
+
+
+def left_behind(plan: Plan, draw: Draw) -> list[Fault]:
+    """A learner is isolated until the others have compacted their logs, and loses its power while it catches up."""
+    at_ns = spread(draw, plan.duration_ns, 0.05, 0.4)
+    target = choice(draw, ("role:learner", "minority"))
+    faults = [Fault("partition", target, at_ns=at_ns, duration_ns=timeouts(plan, draw, 4.0, 10.0))]
+    if draw() < 0.5:
+        faults.append(Fault("power", "it", trigger=f"{_nth(draw, 3)} installed", params=_power(draw)))
+    return faults
+
+
+def corrupt_log(plan: Plan, draw: Draw) -> list[Fault]:
+    """Old records of an acceptor are corrupted while it is down, and it must refuse to start. A power cut first removes the
+    newest lines of its marker file, so that the log alone has to reveal the damage."""
+    at_ns, length_ns = spread(draw, plan.duration_ns, 0.2, 0.9), random_length(plan, draw, "kill")
+    target = choice(stream(f"{plan.seed}/rotten disk"), playing(plan.cluster, "acceptor"))
+    return [Fault(kind, f"agent:{target}", at_ns=at_ns, duration_ns=length_ns) for kind in ("power", "corrupt")]
+
+
+_SCENARIOS = (
+    between_append_and_sync,
+    after_a_promise_or_vote,
+    leader_in_mid_proposal,
+    value_at_one_acceptor,
+    new_leader,
+    edge_of_the_quorum,
+    handover,
+    whole_cluster,
+    left_behind,
+    corrupt_log,
+)

@@ -1,0 +1,105 @@
+"""Damaged disk: a portfolio plan in which an agent loses its disk, or its newest record is damaged.
+
+If it then votes again, two values may be chosen in one slot. That is most likely while the others that voted with it are
+away, so some plans arrange that.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from nemesis.draws import Draw, choice, sample, stream
+from nemesis.faults import Fault, Parameter
+from nemesis.plan import Plan, playing
+from nemesis.strategies import generate as generate_by_name
+from nemesis.strategies.frame import Frame, spread
+from nemesis.strategies.moves import DOWN_NS, agents, timeout_ns, timeouts
+from nemesis.strategies.names import released
+from nemesis.triggers import ordinal
+
+SHARE = 0.08
+"""The share of the portfolio's plans."""
+_OTHERS_AWAY = 0.4
+"""The share of these plans in which the others that voted are away."""
+WOULD_FORGET = "first would_forget"
+"""The trigger for a power cut of an agent whose disk lacks something that it has sent. In correct code it never fires."""
+_AGAIN = 0.5
+"""The share in which the agent loses its memory again after its readmission."""
+_MOMENTS = ("accepted", "promised", "sent_accepted", "sent_promise", "synced")
+_MOMENTS_OF_LEADERS = ("leader", "propose")
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    plan = generate_by_name("portfolio", seed, frame)
+    if not _damages_a_disk(plan) and can_forget(plan):
+        plan = with_lost_memory(plan)
+    return replace(plan, strategy=released("damaged-disk"))
+
+
+def draws_lost_memory(plan: Plan) -> bool:
+    """Whether the portfolio's plan of this seed gets such a fault."""
+    return can_forget(plan) and stream(f"{plan.seed}/forgets")() < SHARE
+
+
+def can_forget(plan: Plan) -> bool:
+    """A second absent agent could cost the majority."""
+    return len(playing(plan.cluster, "acceptor")) > 2 and not any(fault.kind == "corrupt" for fault in plan.faults)
+
+
+def _damages_a_disk(plan: Plan) -> bool:
+    return any(fault.kind == "wipe" or fault.params.get("record") == "newest" for fault in plan.faults)
+
+
+def with_lost_memory(plan: Plan) -> Plan:
+    draw = stream(f"{plan.seed}/forgetful")
+    kind = choice(draw, ("wipe", "corrupt"))
+    if any(fault.kind == "power" and fault.trigger != WOULD_FORGET for fault in plan.faults):
+        kind = "wipe"  # a power cut and damage in the newest record together go unnoticed (``paxos_impl/marker.py``)
+    params: dict[str, Parameter] = {"record": "newest"} if kind == "corrupt" else {}
+    length_ns = timeouts(plan, draw, 0.0, 1.0)
+    others_away = draw() < _OTHERS_AWAY and plan.duration_ns > timeout_ns(plan)
+    leads = draw() < 0.25 and len(playing(plan.cluster, "proposer")) > 1
+    who, moment = ("proposer", choice(draw, _MOMENTS_OF_LEADERS)) if leads else ("acceptor", choice(draw, _MOMENTS))
+    # Usually early, while there are few promises and leaders. A log with one record is a special case.
+    trigger = f"{ordinal(1 + int(60 * draw() ** 3))} {who} {moment}"
+    if others_away:
+        faults = _while_others_are_away(plan, draw, Fault(kind, "it", at_ns=0, duration_ns=length_ns, params=params))
+    else:
+        faults = [Fault(kind, "it", trigger=trigger, duration_ns=length_ns, params=params)]
+    if draw() < _AGAIN and plan.cluster.deployment == "collapsed":
+        again_ns = timeouts(plan, draw, 0.0, 3.0)
+        faults.append(Fault(kind, "it", trigger="first rejoined", after_ns=again_ns, params=params))
+    faults += _faults_during_rejoin(plan, draw)
+    return replace(plan, faults=(*plan.faults[:-1], *faults, *plan.faults[-1:]))
+
+
+def _faults_during_rejoin(plan: Plan, draw: Draw) -> list[Fault]:
+    """The agent restarts just before or after its readmission, or the leader is isolated once it has the agent's request."""
+    faults = [
+        Fault("kill", "it", trigger=trigger, after_ns=timeouts(plan, draw, 0.0, 1.5))
+        for trigger in ("first memory_lost", "2nd memory_lost", "first rejoined")
+        if draw() < 0.4
+    ]
+    if draw() < 0.3:
+        mute: dict[str, Parameter] = {"shape": "one_way", "direction": "mute"}
+        after_ns, length_ns = timeouts(plan, draw, 0.6, 1.0), timeouts(plan, draw, 1.0, 3.0)
+        isolate = Fault("partition", "leader", trigger="first memory_lost", params=mute)
+        faults.append(replace(isolate, after_ns=after_ns, duration_ns=length_ns))
+    return faults
+
+
+def _while_others_are_away(plan: Plan, draw: Draw, loss: Fault) -> list[Fault]:
+    """A bare quorum chooses values while a minority is away. When the minority returns, the only member of that quorum that
+    is still up has lost its disk."""
+    voters = playing(plan.cluster, "acceptor")
+    shuffled = sample(draw, voters, len(voters))
+    quorum = len(voters) // 2 + 1
+    victim, others, cut_off = shuffled[0], shuffled[1:quorum], shuffled[quorum:]
+    at_ns = spread(draw, plan.duration_ns, 0.1, 0.6)
+    length_ns, away_ns = timeouts(plan, draw, 1.0, 4.0), timeouts(plan, draw, 2.0, 5.0)
+    gone_ns = min(at_ns + length_ns, plan.duration_ns) - 2 * DOWN_NS
+    return [
+        Fault("partition", agents(cut_off), at_ns=at_ns, duration_ns=length_ns),
+        Fault("kill", agents(others), at_ns=gone_ns, duration_ns=away_ns),
+        replace(loss, target=f"agent:{victim}", at_ns=gone_ns + DOWN_NS),
+    ]

@@ -1,0 +1,111 @@
+"""Extreme sizes: another strategy's plan with extreme sizes.
+
+Ordinary sizes never test some rules: half of the acceptors is mistaken for a quorum only if their number is even, and a
+queue must be full to overflow. So this chooses even clusters, tiny pages, batches and queues, a snapshot after every slot,
+fast and slow retries, long client timeouts, shared keys and full lists. The faults are the other strategy's.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from nemesis.draws import Draw, choice, stream, weighted
+from nemesis.plan import DEFAULT_MIX, MILLISECOND, SECOND, Disk, Limits, Network, Plan, Timing, Workload
+from nemesis.strategies import STRATEGIES
+from nemesis.strategies import generate as generate_by_name
+from nemesis.strategies.frame import Frame
+from nemesis.strategies.names import released
+
+_NODES = (None, None, None, None, 4, 4, 4, 4, 4, 6)
+"""None keeps the other strategy's size. Two nodes are left out, because neither may fail."""
+_APPENDS = 1600
+"""Enough appends to fill a list, even if some are lost."""
+_SHORT = 16
+"""A queue shorter than this can be filled by the clients."""
+_SMALL = 16
+"""The largest value for tiny pages, in bytes. With larger values, sending the state would take longer than the run."""
+_CROWDED = 0.2
+"""Share of plans in which several commands wait for each slot and do not all fit into it, also after the heal."""
+_FULL_LIST = 0.05
+"""Share of plans in which a list becomes full. They have many commands and cost as much as several others."""
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    draw = stream(f"{seed}/margins")
+    left_out = (released("extreme-sizes"), released("no-faults"))
+    weights = {name: one.weight for name, one in STRATEGIES.items() if name not in left_out}
+    name, nodes = weighted(draw, weights), choice(draw, _NODES)
+    timing, full_list = _timing(draw), draw() < _FULL_LIST and not (frame.limits or frame.workload)
+    base = frame.base if frame.base.timing != Timing() else replace(frame.base, timing=timing)
+    plan = generate_by_name(name, seed, replace(frame, base=base, nodes=frame.nodes or (3 if full_list else nodes)))
+    limits, workload = _limits(plan.limits, draw), _workload(plan.workload, draw)
+    crowd = stream(f"{seed}/margins/crowd")
+    if crowd() < _CROWDED:
+        limits, workload = _crowded(limits, workload, crowd)
+    if draw() < 0.5:
+        limits = replace(limits, max_sessions=workload.clients)
+    if workload.value_bytes > _SMALL:
+        limits = replace(limits, page_bytes=max(limits.page_bytes, 4096))
+    plan = replace(
+        plan, strategy=released("extreme-sizes"), limits=frame.limits or limits, workload=frame.workload or workload
+    )
+    return _with_full_list(plan) if full_list else plan
+
+
+def _timing(draw: Draw) -> Timing:
+    """The election timeout stays, since faults are measured in it. A client has time to ask every server several times."""
+    retry, timeout = choice(draw, ((20, 500), (60, 500), (60, 1000), (60, 2000), (200, 2000)))
+    return Timing(
+        heartbeat_ns=choice(draw, (5, 20, 20, 45)) * MILLISECOND,
+        retransmit_ns=choice(draw, (10, 40, 40, 90)) * MILLISECOND,
+        client_retry_ns=retry * MILLISECOND,
+        operation_timeout_ns=timeout * MILLISECOND,
+    )
+
+
+def _limits(limits: Limits, draw: Draw) -> Limits:
+    """Each limit is extreme in about half of the plans. A short queue needs fast decisions, or some clients would starve."""
+    limits = replace(
+        limits,
+        window=choice(draw, (limits.window, limits.window, 2, 64)),
+        batch_bytes=choice(draw, (limits.batch_bytes, limits.batch_bytes, 1, 200)),
+        queue_commands=choice(draw, (limits.queue_commands, limits.queue_commands, 1, 2, 4)),
+        snapshot_every=choice(draw, (limits.snapshot_every, limits.snapshot_every, 1, 2, 3)),
+        keep_slots=choice(draw, (limits.keep_slots, limits.keep_slots, 0, 1)),
+        page_bytes=choice(draw, (limits.page_bytes, limits.page_bytes, 64, 200)),
+        rounds_kept=choice(draw, (1, 2, 4)),
+    )
+    short = limits.queue_commands < _SHORT
+    return replace(limits, window=16, batch_commands=64, batch_bytes=65_536) if short else limits
+
+
+def _crowded(limits: Limits, workload: Workload, draw: Draw) -> tuple[Limits, Workload]:
+    """The load after the heal is low enough for one command per slot, one slot at a time."""
+    limits = replace(
+        limits,
+        window=1,
+        batch_commands=choice(draw, (2, 3, 64)),
+        batch_bytes=choice(draw, (1, 100, 200, 65_536)),
+        queue_commands=4096,
+    )
+    return limits, replace(workload, clients=8, rate=choice(draw, (30.0, 60.0)), settle_rate=1.0)
+
+
+def _workload(workload: Workload, draw: Draw) -> Workload:
+    mixed, mix = draw() < 0.4, choice(draw, (workload.mix, dict(DEFAULT_MIX), _EVEN_MIX))
+    mix = mix if mixed else workload.mix
+    size = choice(draw, (workload.value_bytes, workload.value_bytes, 1, 512 if "append" in mix else 2000))
+    return replace(workload, value_bytes=size, mix=mix, lists_apart=not mixed)
+
+
+_EVEN_MIX = {"read": 1.0, "local-read": 0.2, "write": 0.6, "cas": 1.0, "delete": 0.6, "append": 1.0}
+
+
+def _with_full_list(plan: Plan) -> Plan:
+    """One list gets so many values that it is full long before the end."""
+    rate = _APPENDS * SECOND / plan.duration_ns
+    load = Workload(8, rate, 0.02, keys=1, mix={"read": 0.04, "append": 0.96}, lists_apart=False, value_bytes=8)
+    limits = replace(plan.limits, window=16, batch_commands=64, batch_bytes=65_536, snapshot_every=100)
+    limits = replace(limits, queue_commands=4096, page_bytes=4096, max_sessions=4096)
+    network, disk = Network(latency_ns=200_000, jitter_ns=100_000), Disk(sync_ns=100_000, jitter_ns=100_000)
+    return replace(plan, workload=load, limits=limits, network=network, disk=disk)

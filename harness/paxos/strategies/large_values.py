@@ -1,0 +1,124 @@
+"""Large values: a few values so large that every byte limit is reached, with one fault scenario for each limit.
+
+After a few writes, snapshots are written and sent in pieces, batches and the window are full, and sessions drop results.
+Unlike in ``sizes.py``, bytes take no time, so a few hundred commands are enough.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from harness.paxos.strategies.checksums import can_compare
+from nemesis.draws import Draw, between, choice, stream
+from nemesis.faults import Fault, Parameter
+from nemesis.plan import Limits, Plan, Workload, playing
+from nemesis.strategies.frame import Frame, framed, settle_share, spread
+from nemesis.strategies.moves import agents, hop, hops, timeout_ns, timeouts
+from nemesis.triggers import ordinal
+
+SHARE = 0.04
+"""The share of the portfolio's plans."""
+_TIMEOUTS = 18
+"""The length of a scenario in election timeouts. A learner counts as gone after ten."""
+_MIXES = (
+    {"read": 0.2, "write": 0.4, "cas": 0.4},
+    {"read": 0.1, "write": 0.3, "cas": 0.1, "delete": 0.1, "append": 0.3, "counter": 0.1},
+)
+
+
+def draws_heavy(seed: int, frame: Frame) -> bool:
+    """Whether the portfolio uses this strategy for the seed. Never if the load or the limits are given."""
+    return frame.workload is None and frame.limits is None and stream(f"{seed}/is heavy")() < SHARE
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    draw, plan = stream(f"{seed}/heavy"), framed(seed, "large-values", frame)
+    rate, (keys, value_bytes) = choice(draw, (60.0, 120.0)), choice(draw, ((8, 65_536), (20, 30_000), (40, 30_000)))
+    settle_rate = choice(draw, (settle_share(rate), settle_share(rate), 1.0))
+    mix = choice(stream(f"{seed}/heavy mix"), _MIXES)
+    workload = Workload(clients=8, rate=rate, settle_rate=settle_rate, keys=keys, mix=mix, value_bytes=value_bytes)
+    limits = Limits(
+        window=choice(draw, (1, 2, 16)),
+        snapshot_every=choice(draw, (2, 5, 10)),
+        keep_slots=choice(draw, (0, 10)),
+        max_sessions=32,
+        checksum_every=choice(draw, (0, 3)) if can_compare(plan) else 0,
+    )
+    plan = replace(
+        plan,
+        duration_ns=frame.duration_ns or _TIMEOUTS * timeout_ns(plan),
+        workload=frame.workload or workload,
+        limits=frame.limits or limits,
+        client_links_faulty=frame.client_links_faulty is not False,
+    )
+    scenarios = [_full_window, _crashes_between_pieces, _sender_fails, _answers_lost]
+    if plan.cluster.deployment == "classic":
+        scenarios += [_learners_away, _learners_away, _learners_restart, _learners_restart]
+    scenario = choice(draw, scenarios)
+    if scenario is _sender_fails and len(playing(plan.cluster, "learner")) < 3:
+        plan = replace(plan, heal="all")  # only the sender's disk may have the compacted slots
+    faults = scenario(plan, draw)
+    return replace(plan, faults=tuple(fault for fault in faults if (fault.at_ns or 0) < plan.duration_ns))
+
+
+def _full_window(plan: Plan, draw: Draw) -> list[Fault]:
+    """The leader's Accepts or their votes are lost until its window is full, perhaps until it steps down."""
+    faults, at_ns = [], 2 * timeout_ns(plan)
+    while at_ns < plan.duration_ns:
+        lost: dict[str, Parameter] = {"probability": 1.0, "way": choice(draw, ("in", "out"))}
+        length_ns = timeouts(plan, draw, 0.3, choice(draw, (0.7, 1.5)))
+        faults.append(Fault("drop", "others", at_ns=at_ns, duration_ns=length_ns, params=lost))
+        at_ns += length_ns + timeouts(plan, draw, 1.0, 4.0)
+    return faults
+
+
+def _crashes_between_pieces(plan: Plan, draw: Draw) -> list[Fault]:
+    """Crashes while a checkpoint is written in pieces."""
+    sync_ns = plan.disk.sync_ns + plan.disk.jitter_ns
+    faults = []
+    for count in range(between(draw, 2, 5), 16):
+        kind, after_ns = choice(draw, ("kill", "power")), spread(draw, sync_ns, 0, 9)
+        faults.append(Fault(kind, "it", trigger=f"{ordinal(count)} snapshot", after_ns=after_ns))
+    return faults
+
+
+def _sender_fails(plan: Plan, draw: Draw) -> list[Fault]:
+    """A returning learner needs a snapshot, and its peer fails after a few round trips."""
+    learners = playing(plan.cluster, "learner")
+    away, back_ns = f"agent:{choice(draw, learners)}", spread(draw, plan.duration_ns, 0.5, 0.7)
+    slow: dict[str, Parameter] = {"delay_ns": timeout_ns(plan) // 4, "way": "out"}
+    sender = "leader" if plan.cluster.deployment == "collapsed" else "role:learner"
+    gone_ns = back_ns + spread(draw, timeout_ns(plan) + 4 * hop(plan), 0.5, 0.9)
+    return [
+        Fault("kill", away, at_ns=0, duration_ns=back_ns),
+        Fault("delay", away, at_ns=back_ns, duration_ns=2 * timeout_ns(plan), params=slow),
+        Fault("kill", sender, at_ns=gone_ns, duration_ns=-1),
+    ]
+
+
+def _answers_lost(plan: Plan, draw: Draw) -> list[Fault]:
+    """Clients ask again for results that their sessions may have dropped."""
+    if not plan.client_links_faulty:
+        return _full_window(plan, draw)
+    lost: dict[str, Parameter] = {"probability": choice(draw, (0.4, 0.6)), "peer": "clients", "way": "out"}
+    return [Fault("drop", "all", at_ns=0, duration_ns=-1, params=lost)]
+
+
+def _learners_away(plan: Plan, draw: Draw) -> list[Fault]:
+    """Learners are away for so long that the leader compacts the log without them."""
+    one = f"agent:{choice(draw, playing(plan.cluster, 'learner'))}"
+    early_ns, late_ns = timeouts(plan, draw, 2, 3), timeouts(plan, draw, 3, 6)
+    gone, at_ns = choice(draw, ((_all_learners(plan), late_ns), (one, early_ns), (one, 0)))
+    return [Fault(choice(draw, ("kill", "partition")), gone, at_ns=at_ns, duration_ns=-1)]
+
+
+def _learners_restart(plan: Plan, draw: Draw) -> list[Fault]:
+    """A new leader skips the slots that the learners have applied, and then they restart from their snapshots."""
+    return [
+        Fault("kill", "leader", at_ns=spread(draw, plan.duration_ns, 0.15, 0.6), duration_ns=timeout_ns(plan)),
+        Fault("kill", _all_learners(plan), trigger="2nd leader", after_ns=hops(plan, draw, 0, 4)),
+    ]
+
+
+def _all_learners(plan: Plan) -> str:
+    return agents(playing(plan.cluster, "learner"))

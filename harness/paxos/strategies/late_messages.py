@@ -1,0 +1,56 @@
+"""Late messages: one message at the wrong time. Most concurrency bugs of distributed systems need no more than that.
+
+A single message is held back for several election timeouts, arrives a second time much later, or is lost, at a step where
+it matters. The leader changes in between. Or the message is lost on all links, and the clock of its sender is set back at
+that moment: the sender must still retransmit it.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from nemesis.draws import Draw, between, choice
+from nemesis.faults import Fault, Parameter
+from nemesis.plan import Plan
+from nemesis.strategies.frame import Frame, begin
+from nemesis.strategies.moves import hops, nth, random_length, timeout_ns, timeouts
+
+_MESSAGES = ("sent_accept", "sent_accept", "sent_accepted", "sent_prepare", "sent_promise")
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    plan, draw = begin(seed, "late-messages", frame)
+    faults = [_one_message(plan, draw) for _ in range(between(draw, 1, 4))]
+    faults += _loss_with_clock_set_back(plan, draw) if draw() < 0.4 else []
+    at_ns = timeouts(plan, draw, 1.0, 4.0)
+    while at_ns < plan.duration_ns:
+        kind = choice(draw, ("pause", "kill", "partition"))
+        faults.append(Fault(kind, "leader", at_ns=at_ns, duration_ns=random_length(plan, draw, kind)))
+        at_ns += timeouts(plan, draw, 3.0, 8.0)
+    return replace(plan, faults=tuple(faults))
+
+
+def _one_message(plan: Plan, draw: Draw) -> Fault:
+    """Affect the first one or two messages that a node sends after the trigger."""
+    trigger = f"{nth(draw, 3, 20, 100)} {choice(draw, _MESSAGES)}"
+    first_few: dict[str, Parameter] = {"way": "out", "limit": choice(draw, (1, 1, 2))}
+    late_ns = timeouts(plan, draw, 0.5, 8.0)
+    kind = choice(draw, ("delay", "delay", "duplicate", "drop"))
+    params: dict[str, dict[str, Parameter]] = {
+        "delay": {"delay_ns": late_ns, "jitter_ns": 0},
+        "duplicate": {"probability": 1.0, "jitter_ns": late_ns},
+        "drop": {"probability": 1.0},
+    }
+    return Fault(kind, "it", trigger=trigger, duration_ns=timeout_ns(plan), params=params[kind] | first_few)
+
+
+def _loss_with_clock_set_back(plan: Plan, draw: Draw) -> list[Fault]:
+    """All copies of an Accept are lost, and perhaps some of the next ones."""
+    trigger = f"{nth(draw, 20, 100)} sent_accept"
+    lost: dict[str, Parameter] = {"probability": 1.0, "way": "out", "limit": between(draw, 2, 12)}
+    back: dict[str, Parameter] = {"offset_ns": -timeouts(plan, draw, 3.0, 30.0)}
+    after_ns = hops(plan, draw, 0.0, 4.0)
+    return [
+        Fault("drop", "it", trigger=trigger, duration_ns=timeout_ns(plan), params=lost),
+        Fault("clock_jump", "it", trigger=trigger, after_ns=after_ns, duration_ns=-1, params=back),
+    ]

@@ -1,0 +1,138 @@
+"""Leader behind compaction: one agent (the *informed* one) has chosen values in a snapshot, and the next leader lacks them.
+
+The others know those values only as votes. Either the informed agent's messages are lost after it learns them, or the next
+leader is away. Then one of four things happens:
+
+* The new leader's Prepare misses the informed agent, which votes in the new ballot for a slot that its snapshot covers, and
+  crashes.
+* The Prepare misses it, and it answers that the slot is compacted. The leader must stop proposing there.
+* It reports its compaction, and fails before it can pass on the values.
+* It stays up, and the leader must not start new slots right after the reported votes.
+
+There are few commands, and snapshots every few slots.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from harness.paxos.strategies.elections import campaign_first, force_election
+from nemesis.draws import Draw, choice, sample
+from nemesis.faults import Fault, Parameter
+from nemesis.plan import MILLISECOND, Plan, playing
+from nemesis.strategies.frame import Frame, begin
+from nemesis.strategies.moves import DOWN_NS, agents, hop, hops, nth, timeouts, with_random_duration
+
+_RUN = (5.0, 9.0)
+"""Length of a run in election timeouts: enough for one such sequence."""
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    plan, draw = begin(seed, "leader-behind-compaction", frame)
+    scenarios = [(_vote_under_snapshot, 100), (_informed_fails, 0), (_informed_stays, 0)]
+    if plan.cluster.deployment == "collapsed":  # separate acceptors compact only what learners have snapshotted
+        scenarios.append((_reports_compacted_slot, 0))
+    scenario, kept = choice(draw, scenarios)
+    kept = choice(draw, (kept, kept, kept, 1))
+    plan = _small_snapshots(plan, draw, frame, kept)
+    informed, leader = (sample(draw, playing(plan.cluster, "proposer"), 2) * 2)[:2]
+    faults = [campaign_first(plan, informed), *scenario(plan, draw, informed, leader)]
+    return replace(plan, faults=tuple(faults))
+
+
+def _small_snapshots(plan: Plan, draw: Draw, frame: Frame, kept: int) -> Plan:
+    clients, rate = choice(draw, (1, 1, 2, 4)), choice(draw, (30.0, 60.0, 120.0))
+    plan = frame.with_load(plan, clients=clients, rate=rate, settle_rate=max(0.1, 10.0 / rate))
+    every, window, batch = choice(draw, (1, 1, 2, 3)), choice(draw, (1, 1, 2, 16)), choice(draw, (1, 4))
+    plan = frame.with_limits(plan, snapshot_every=every, keep_slots=kept, window=window, batch_commands=batch)
+    plan = frame.with_timing(plan, retransmit_ns=choice(draw, (40, 150)) * MILLISECOND)
+    plan = with_random_duration(plan, draw, frame, *_RUN)
+    return replace(plan, heal=choice(draw, ("majority", "majority", plan.heal)))
+
+
+def _others(plan: Plan, draw: Draw, *without: str) -> list[str]:
+    """The other voters, in random order."""
+    voters = [name for name in playing(plan.cluster, "acceptor") if name not in without]
+    return sample(draw, voters, len(voters))
+
+
+def _voters_needed(plan: Plan, leader: str) -> int:
+    """How many voters must elect the next leader besides itself."""
+    voters = playing(plan.cluster, "acceptor")
+    return len(voters) // 2 + 1 - (leader in voters)
+
+
+def _cut_off(names: list[str], trigger: str, after_ns: int, lasts_ns: int, direction: str = "") -> list[Fault]:
+    shape: dict[str, Parameter] = {"shape": "one_way", "direction": direction} if direction else {"shape": "isolate"}
+    target = agents(names)
+    partition = Fault("partition", target, trigger=trigger, after_ns=after_ns, duration_ns=lasts_ns, params=shape)
+    return [partition] if names else []
+
+
+def _vote_under_snapshot(plan: Plan, draw: Draw, informed: str, leader: str) -> list[Fault]:
+    """The informed agent misses the Prepare, votes for slots that its snapshot covers, and crashes."""
+    event = choice(draw, ("chosen", "chosen", "applied"))
+    trigger = f"{nth(draw, 4, 12)} agent {informed} {event}"
+    others = _others(plan, draw, informed, leader)
+    voter = informed if plan.cluster.deployment == "collapsed" else others.pop()
+    election_ns = hops(plan, draw, 3.0, 8.0)
+    silent_ns = election_ns + hops(plan, draw, 2.0, 6.0)
+    lost: dict[str, Parameter] = {"probability": 1.0, "way": "out", "peer": voter}
+    lost_ns, after_ns = hops(plan, draw, 0.5, 2.5), hops(plan, draw, 0.3, 4.0)
+    kind, elected = choice(draw, ("kill", "kill", "power")), f"first agent {leader} leader"
+    return [
+        *_cut_off([informed], trigger, 0, silent_ns, "mute"),
+        *force_election(plan, draw, leader, others[: _voters_needed(plan, leader)], trigger, election_ns),
+        Fault("drop", f"agent:{leader}", trigger=f"first agent {leader} prepare", duration_ns=lost_ns, params=lost),
+        Fault(kind, f"agent:{voter}", trigger=elected, after_ns=after_ns, duration_ns=DOWN_NS),
+    ]
+
+
+def _reports_compacted_slot(plan: Plan, draw: Draw, informed: str, leader: str) -> list[Fault]:
+    """The informed agent misses the Prepare, and answers Truncated while other votes wait for slow disks."""
+    trigger = f"{nth(draw, 4, 12)} agent {informed} {choice(draw, ('applied', 'snapshot'))}"
+    others = _others(plan, draw, informed, leader)
+    election_ns = hops(plan, draw, 3.0, 8.0)
+    lost: dict[str, Parameter] = {"probability": 1.0, "way": "out", "peer": informed}
+    slow: dict[str, Parameter] = {"delay_ns": hops(plan, draw, 1.0, 8.0)}
+    voting, prepares = agents([leader, *others]), f"first agent {leader} prepare"
+    lost_ns, slow_ns = hops(plan, draw, 0.5, 2.0), hops(plan, draw, 8.0, 20.0)
+    return [
+        *_cut_off([informed], trigger, 0, election_ns + hops(plan, draw, 1.0, 4.0), "mute"),
+        *force_election(plan, draw, leader, others[: _voters_needed(plan, leader)], trigger, election_ns),
+        Fault("drop", f"agent:{leader}", trigger=prepares, duration_ns=lost_ns, params=lost),
+        Fault("slow_sync", voting, trigger=f"first agent {leader} leader", duration_ns=slow_ns, params=slow),
+    ]
+
+
+def _informed_fails(plan: Plan, draw: Draw, informed: str, leader: str) -> list[Fault]:
+    """The informed agent is silenced until it has compacted what only it knows, elects the next leader, and fails for good."""
+    event = choice(draw, ("chosen", "chosen", "applied", "snapshot"))
+    trigger = f"{nth(draw, 4, 12)} agent {informed} {event}"
+    others = _others(plan, draw, informed, leader)
+    voter = informed if plan.cluster.deployment == "collapsed" else others.pop()
+    silent_ns = hops(plan, draw, 3.0, 10.0)
+    quorum = [voter, *others[: _voters_needed(plan, leader) - 1]]
+    rest = others[_voters_needed(plan, leader) - 1 :]
+    kind, after_ns = choice(draw, ("kill", "pause", "partition")), choice(draw, (0, 0, hops(plan, draw, 0.0, 2.0)))
+    return [
+        *_cut_off([informed], trigger, 0, silent_ns, "mute"),
+        *_cut_off(rest, trigger, max(0, silent_ns - hop(plan)), hops(plan, draw, 5.0, 15.0)),
+        *force_election(plan, draw, leader, quorum, trigger, silent_ns),
+        Fault(kind, f"agent:{voter}", trigger=f"first agent {leader} leader", after_ns=after_ns, duration_ns=-1),
+    ]
+
+
+def _informed_stays(plan: Plan, draw: Draw, informed: str, leader: str) -> list[Fault]:
+    """The next leader is away while the others choose and compact more values. Then the informed agent elects it."""
+    absent = leader if plan.cluster.deployment == "collapsed" else choice(draw, _others(plan, draw))
+    trigger = f"{nth(draw, 4, 12)} agent {absent} accepted"
+    others = sorted(_others(plan, draw, leader, absent), key=lambda name: name != informed)
+    away_ns = hops(plan, draw, 2.0, 4.0) + timeouts(plan, draw, 0.0, 0.8)
+    quorum = [*others[:1], *([absent] if absent != leader else []), *others[1:]][: _voters_needed(plan, leader)]
+    rest = [name for name in others if name not in quorum]
+    return [
+        *_cut_off([absent], trigger, 0, away_ns),
+        *_cut_off(rest, trigger, away_ns, hops(plan, draw, 5.0, 15.0)),
+        *force_election(plan, draw, leader, quorum, trigger, away_ns + hops(plan, draw, 0.0, 1.0)),
+    ]

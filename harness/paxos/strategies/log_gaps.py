@@ -1,0 +1,139 @@
+"""Log gaps: a leader's value reaches no agent, its next value reaches one, and later leaders must close the gap.
+
+The next leader closes it with a no-op. Its successor must distinguish "nothing accepted" from "no-op accepted", compare
+older votes, and find chosen slots after an open one. So several leaders follow each other, and each loses the Accepts of
+one slot to all voters and those of the next slots to most. The agent with the oldest votes often leads again, or installs a
+snapshot over them and crashes before it is durable.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from harness.paxos.strategies.elections import bare_quorum, campaign_first, force_election
+from nemesis.draws import Draw, between, choice, sample
+from nemesis.faults import Fault, Parameter
+from nemesis.plan import Plan, playing
+from nemesis.strategies.frame import Frame, begin, stepped
+from nemesis.strategies.moves import (
+    BACK_NS,
+    agents,
+    hop,
+    hops,
+    timeout_ns,
+    timeouts,
+    with_few_open_slots,
+    with_random_duration,
+)
+
+_RUN = (5.0, 9.0)
+"""Length of a run in election timeouts: three or four leaders follow each other within two or three."""
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    plan, draw = begin(seed, "log-gaps", frame)
+    ending = choice(draw, (*[_second_leader_fails] * 3, _second_leader_promises, _second_leader_stays))
+    plan = with_few_open_slots(plan, draw, frame, (1,) if ending is _second_leader_stays else (0, 0, 1, 3))
+    plan = with_random_duration(plan, draw, frame, *_RUN)
+    proposers = playing(plan.cluster, "proposer")
+    first, second, other = (sample(draw, proposers, 3) * 3)[:3]
+    third, slot = choice(draw, (first, first, other)), between(draw, 1, choice(draw, (4, 12)))
+    faults, reached = _leave_gap(plan, draw, first, slot)
+    trigger = f"agent {first} propose slot {slot + between(draw, 1, 2)}"
+    unreached = [name for name in playing(plan.cluster, "acceptor") if name not in reached]
+    faults = [
+        campaign_first(plan, first),
+        *faults,
+        *_next_leader_campaigns(plan, draw, trigger, first, second, unreached),
+    ]
+    again = slot + choice(draw, (0, 1, 1, 2))
+    faults += _leave_gap(plan, draw, second, again)[0]
+    trigger = f"agent {second} propose slot {choice(draw, (slot, slot + 1, again + 1))}"
+    faults += ending(plan, draw, trigger, (first, second, third), reached)
+    return replace(plan, faults=tuple(faults))
+
+
+def _leave_gap(plan: Plan, draw: Draw, leader: str, slot: int) -> tuple[list[Fault], list[str]]:
+    """The leader's value in ``slot`` reaches no other agent, and its next values reach only a few. Returns the faults and
+    those agents."""
+    lost: dict[str, Parameter] = {"probability": 1.0, "way": "out", "limit": len(playing(plan.cluster, "acceptor"))}
+    faults = []
+    if draw() < 0.9:
+        trigger = f"agent {leader} sent_accept slot {slot}"
+        faults.append(Fault("drop", f"agent:{leader}", trigger=trigger, duration_ns=_instant_ns(plan), params=lost))
+    trigger = f"agent {leader} sent_accept slot {slot + 1}"
+    others = [name for name in playing(plan.cluster, "acceptor") if name != leader]
+    cut_off = sample(draw, others, len(others) - choice(draw, (1, 1, 1, 0)))
+    for peer in cut_off:
+        to_peer: dict[str, Parameter] = {"probability": 1.0, "way": "out", "peer": peer}
+        length_ns = timeouts(plan, draw, 0.1, 1.0)
+        faults.append(Fault("drop", f"agent:{leader}", trigger=trigger, duration_ns=length_ns, params=to_peer))
+    return faults, [name for name in others if name not in cut_off]
+
+
+def _instant_ns(plan: Plan) -> int:
+    return max(100_000, stepped(hop(plan) // 4))
+
+
+def _next_leader_campaigns(
+    plan: Plan, draw: Draw, trigger: str, leader: str, successor: str, without: Sequence[str]
+) -> list[Fault]:
+    """The leader is isolated, and the next one campaigns. Often the voters that it does not need are away too."""
+    kind, after_ns = choice(draw, ("partition", "partition", "kill", "power")), hops(plan, draw, 0.1, 3.0)
+    waits_ns = after_ns + BACK_NS + hops(plan, draw, 1.0, 12.0)
+    away_ns = waits_ns + hops(plan, draw, 4.0, choice(draw, (12.0, 40.0)))
+    quorum = bare_quorum(plan, draw, successor, (leader, *without))
+    rest = [name for name in playing(plan.cluster, "acceptor") if name not in quorum and name != leader]
+    lost: dict[str, Parameter] = {"unsynced": "lost"} if kind == "power" else {}
+    faults = [
+        Fault(kind, f"agent:{leader}", trigger=trigger, after_ns=after_ns, duration_ns=away_ns, params=lost),
+        *force_election(plan, draw, successor, quorum, trigger, waits_ns),
+    ]
+    if kind == "partition":
+        step_down = Fault("clock_jump", f"agent:{leader}", trigger=trigger, params={"offset_ns": 2 * timeout_ns(plan)})
+        faults.append(replace(step_down, after_ns=after_ns, duration_ns=waits_ns - after_ns))
+    if rest and draw() < 0.7:
+        lasts_ns = waits_ns + hops(plan, draw, 4.0, 10.0)
+        target = agents(rest)
+        faults.append(Fault("partition", target, trigger=trigger, after_ns=after_ns, duration_ns=lasts_ns))
+    return faults
+
+
+def _second_leader_fails(
+    plan: Plan, draw: Draw, trigger: str, who: tuple[str, str, str], reached: list[str]
+) -> list[Fault]:
+    """The second leader fails too. The third is often elected without the agent that has the values after the gap."""
+    first, second, third = who
+    faults = _next_leader_campaigns(plan, draw, trigger, second, third, choice(draw, ((), reached)))
+    crash = _crash(plan, draw, choice(draw, (first, third)), "3rd leader", 6.0)
+    return [*faults, *(crash if draw() < 0.3 else [])]
+
+
+def _second_leader_promises(
+    plan: Plan, draw: Draw, trigger: str, who: tuple[str, str, str], reached: list[str]
+) -> list[Fault]:
+    """The second leader promises to the third, and reports chosen slots after an open one. Then the third crashes."""
+    _, second, third = who
+    after_ns = BACK_NS + hops(plan, draw, 4.0, 16.0)
+    rest = [name for name in playing(plan.cluster, "acceptor") if name not in (second, third)]
+    quorum = bare_quorum(plan, draw, third, rest)
+    faults = force_election(plan, draw, third, quorum, trigger, after_ns)
+    return faults + _crash(plan, draw, third, "3rd leader", 16.0)
+
+
+def _second_leader_stays(
+    plan: Plan, draw: Draw, trigger: str, who: tuple[str, str, str], reached: list[str]
+) -> list[Fault]:
+    """The second leader stays. The first installs a snapshot over its own votes, and crashes before it is durable."""
+    slow: dict[str, Parameter] = {"delay_ns": hops(plan, draw, 2.0, 12.0)}
+    installed = f"first agent {who[0]} installed"
+    crash = _crash(plan, draw, who[0], installed, 16.0)
+    return [Fault("slow_sync", f"agent:{who[0]}", trigger=installed, duration_ns=timeout_ns(plan), params=slow), *crash]
+
+
+def _crash(plan: Plan, draw: Draw, who: str, trigger: str, most_hops: float) -> list[Fault]:
+    kind, after_ns = choice(draw, ("kill", "kill", "power")), hops(plan, draw, 0.0, most_hops)
+    length_ns = timeouts(plan, draw, 0.1, 1.0)
+    return [Fault(kind, f"agent:{who}", trigger=trigger, after_ns=after_ns, duration_ns=length_ns)]

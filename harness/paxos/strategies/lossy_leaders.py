@@ -1,0 +1,60 @@
+"""Lossy leaders: each leader loses many of its messages, at random, and is soon replaced.
+
+One slot is then at one acceptor, the next slot at another one, or nowhere. The next leader finds votes above gaps and
+closes the gaps with no-ops, which again reach only some acceptors. The leader after it finds no-ops above values and values
+below no-ops. Most Prepares and promises arrive, since a leader that hears of no votes tests nothing. Some Prepares are
+late, so that two candidates of the same round both lead, one after the other.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from nemesis.draws import Draw, between, choice
+from nemesis.faults import Fault, Parameter
+from nemesis.plan import Plan
+from nemesis.strategies.frame import Frame, begin
+from nemesis.strategies.moves import random_length, timeout_ns, timeouts, with_contended_slots
+from nemesis.strategies.permanent_faults import permanent_fault
+from nemesis.triggers import ordinal
+
+_TAKEOVER = 0.6
+"""About how many election timeouts a leader and its election take."""
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    plan, draw = begin(seed, "lossy-leaders", frame)
+    plan = with_contended_slots(plan, draw, frame)
+    losses = choice(draw, ((0.2, 0.5), (0.3, 0.8), (0.5, 0.9)))
+    term = choice(draw, (0.1, 0.3, 0.6))
+    faults: list[Fault] = []
+    late = choice(draw, (0.0, 0.2, 0.5))
+    for number in range(1, int(plan.duration_ns / (_TAKEOVER * timeout_ns(plan)))):
+        faults += _leader_faults(plan, draw, number, losses[0] + draw() * (losses[1] - losses[0]), term)
+        if draw() < late:
+            faults.append(_late_prepare(plan, draw, number))
+    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))
+
+
+def _late_prepare(plan: Plan, draw: Draw, number: int) -> Fault:
+    """The Prepares of the ``number``-th candidate arrive when another one with the same round may already lead."""
+    first_few: dict[str, Parameter] = {"way": "out", "limit": between(draw, 1, 5)}
+    late_ns, jitter_ns = timeouts(plan, draw, 0.03, 0.6), timeouts(plan, draw, 0.0, 0.3)
+    params: dict[str, Parameter] = {"delay_ns": late_ns, "jitter_ns": jitter_ns, **first_few}
+    return Fault("delay", "it", trigger=f"{ordinal(number)} prepare", duration_ns=timeout_ns(plan), params=params)
+
+
+def _leader_faults(plan: Plan, draw: Draw, number: int, loss: float, term: float) -> list[Fault]:
+    """Drop messages of the ``number``-th leader, and replace or crash it within ``term`` election timeouts."""
+    trigger = f"{ordinal(number)} leader"
+    lossy: dict[str, Parameter] = {"probability": round(loss, 2), "way": "out"}
+    lost = Fault("drop", "it", trigger=trigger, duration_ns=timeouts(plan, draw, term, 2 * term), params=lossy)
+    after_ns, offset_ns = timeouts(plan, draw, 0.02, term), timeouts(plan, draw, 1.0, 2.5)
+    kind = choice(draw, ("clock_jump", "clock_jump", "clock_jump", "clock_jump", "kill", "power", "pause"))
+    length_ns = random_length(plan, draw, "kill", 1.0)
+    end = Fault(kind, "it", trigger=trigger, after_ns=after_ns, duration_ns=length_ns)
+    if kind == "clock_jump":
+        end = replace(
+            end, target="others", duration_ns=timeouts(plan, draw, 0.05, 0.3), params={"offset_ns": offset_ns}
+        )
+    return [lost, end]

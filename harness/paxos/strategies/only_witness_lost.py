@@ -1,0 +1,68 @@
+"""Only witness lost: one agent (the *informed* one) has learned more than all others, passes on part of it, and fails
+permanently.
+
+The others must get what it has compacted from its snapshot or from their own votes. So an agent is silenced just after it
+learns or compacts something, while another is away. Later its promise elects a new leader, and at that step it goes down.
+Or another needed agent fails. Snapshots are frequent, hardly any values are kept, and the run ends soon after.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from harness.paxos.strategies.elections import campaign_first
+from nemesis.draws import Draw, between, choice, sample
+from nemesis.faults import Fault, Parameter
+from nemesis.plan import Plan, members
+from nemesis.strategies.frame import Frame, begin, network_noise, spread
+from nemesis.strategies.moves import before_end, nth, timeouts
+from nemesis.triggers import ordinal
+
+_RUN = (8.0, 14.0)
+"""Length of a run in election timeouts: enough for one such sequence."""
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    plan, draw = begin(seed, "only-witness-lost", frame)
+    rate, every, kept = choice(draw, (200.0, 400.0)), choice(draw, (1, 2, 5, 10)), choice(draw, (0, 0, 1))
+    plan = frame.with_load(plan, clients=choice(draw, (3, 8)), rate=rate, settle_rate=0.1)
+    window, batch = choice(draw, (4, 16)), choice(draw, (1, 4))
+    plan = frame.with_limits(plan, snapshot_every=every, keep_slots=kept, window=window, batch_commands=batch)
+    duration_ns = timeouts(plan, draw, *_RUN)
+    plan = replace(plan, duration_ns=frame.duration_ns or duration_ns, heal="majority")
+    names = [name for name, role in members(plan.cluster) if role in ("replica", "acceptor", "learner")]
+    informed, away, third = (sample(draw, names, 3) * 3)[:3]
+    faults = network_noise(plan, draw) if draw() < 0.3 else []
+    faults += _first_leader(plan, draw, informed) + _silence(plan, draw, informed, away)
+    faults.append(_permanent_failure(plan, draw, choice(draw, (informed, informed, third))))
+    return replace(plan, faults=tuple(faults))
+
+
+def _first_leader(plan: Plan, draw: Draw, informed: str) -> list[Fault]:
+    """Often make the informed agent the first leader, by a clock jump."""
+    if draw() < 0.3 or plan.cluster.deployment == "classic":
+        return []
+    return [campaign_first(plan, informed)]
+
+
+def _silence(plan: Plan, draw: Draw, informed: str, away: str) -> list[Fault]:
+    """Silence the informed agent from some step on. Another agent is isolated at about the same time."""
+    event = choice(draw, ("chosen", "snapshot", "cut", "applied"))
+    trigger = f"{nth(draw, 5, 20, 60)} agent {informed} {event}"
+    lasts_ns, before_ns = timeouts(plan, draw, 1.0, 4.0), timeouts(plan, draw, 0.5, 2.5)
+    params: dict[str, Parameter] = {"shape": choice(draw, ("one_way", "one_way", "isolate")), "direction": "mute"}
+    length_ns = timeouts(plan, draw, 2.0, 8.0)
+    before_ns = before_end(plan, before_ns)
+    return [
+        Fault("partition", f"agent:{informed}", trigger=trigger, duration_ns=lasts_ns, params=params),
+        Fault("partition", f"agent:{away}", at_ns=before_ns, duration_ns=length_ns, params={"shape": "isolate"}),
+    ]
+
+
+def _permanent_failure(plan: Plan, draw: Draw, name: str) -> Fault:
+    """Take the node down at the next leader's Prepare, promise or election."""
+    event = choice(draw, ("leader", "leader", "leader", "prepare", "promised"))
+    trigger = f"{ordinal(between(draw, 2, 3) if event != 'promised' else between(draw, 2, 9))} {event}"
+    kind = choice(draw, ("kill", "kill", "pause", "partition"))
+    after_ns = choice(draw, (0, 0, spread(draw, plan.network.latency_ns, 0.0, 4.0)))
+    return Fault(kind, f"agent:{name}", trigger=trigger, after_ns=after_ns, duration_ns=-1)

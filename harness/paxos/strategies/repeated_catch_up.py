@@ -1,0 +1,66 @@
+"""Repeated catch-up: an agent catches up after an absence, and gets the same answers again much later.
+
+Each agent is briefly away in turn. The catch-up answers arrive a second time, reordered and election timeouts later, and
+must not undo what it has learned since. Often the agent that was never away then fails, and the last to return must catch
+up from the others.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from nemesis.draws import Draw, between, choice, sample
+from nemesis.faults import Fault, Parameter
+from nemesis.plan import Plan, playing
+from nemesis.strategies.frame import Frame, begin, network_noise
+from nemesis.strategies.moves import before_end, timeouts
+from nemesis.strategies.permanent_faults import permanent_fault
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    plan, draw = begin(seed, "repeated-catch-up", frame)
+    every, page, keep = choice(draw, (0, 0, 0, 10, 100)), choice(draw, (128, 512, 4096)), choice(draw, (10, 100))
+    plan = frame.with_limits(plan, snapshot_every=every, page_bytes=page, keep_slots=keep)
+    plan = replace(plan, heal=choice(draw, ("majority", "majority", plan.heal)))
+    order = sample(draw, playing(plan.cluster, "learner"), 99)
+    last_ns = timeouts(plan, draw, 2.0, 8.0)
+    faults = network_noise(plan, draw)
+    at_ns, count = timeouts(plan, draw, 0.5, 2.0), 0
+    while at_ns < plan.duration_ns:
+        late = at_ns >= plan.duration_ns - last_ns
+        eligible = (order[1:-1] if late else order[:-1]) or order
+        faults += _absence(plan, draw, eligible[count % len(eligible)], at_ns)
+        at_ns += timeouts(plan, draw, 0.3, 2.0)
+        count += 1
+    faults += _last_catch_up(plan, draw, order, last_ns) if draw() < 0.7 else permanent_fault(plan, draw)
+    return replace(plan, faults=tuple(faults))
+
+
+def _absence(plan: Plan, draw: Draw, name: str, at_ns: int) -> list[Fault]:
+    """The agent misses a little, and gets every answer twice when it returns."""
+    away_ns = timeouts(plan, draw, 0.2, 1.5)
+    kind = choice(draw, ("partition", "partition", "drop", "pause", "kill"))
+    params: dict[str, Parameter] = {"probability": 0.5, "way": "in"} if kind == "drop" else {}
+    late: dict[str, Parameter] = {
+        "probability": choice(draw, (1.0, 0.9, 0.5)),
+        "jitter_ns": timeouts(plan, draw, 0.5, 4.0),
+        "way": "in",
+    }
+    back_ns = before_end(plan, at_ns + away_ns)
+    return [
+        Fault(kind, f"agent:{name}", at_ns=at_ns, duration_ns=away_ns, params=params),
+        Fault("duplicate", f"agent:{name}", at_ns=back_ns, duration_ns=timeouts(plan, draw, 0.3, 1.0), params=late),
+    ]
+
+
+def _last_catch_up(plan: Plan, draw: Draw, order: list[str], last_ns: int) -> list[Fault]:
+    """One agent misses a lot. Just before it returns, the agent that was never away fails permanently."""
+    kind, back_ns = choice(draw, ("kill", "pause", "partition")), timeouts(plan, draw, 0.05, 0.5)
+    before_ns = back_ns + timeouts(plan, draw, 0.0, between(draw, 1, 2))
+    gone_ns = max(0, plan.duration_ns - before_ns)
+    away_ns = max(0, plan.duration_ns - last_ns)
+    length_ns = max(1, plan.duration_ns - back_ns - away_ns)  # a very short plan has no room for all of it
+    return [
+        Fault("partition", f"agent:{order[0]}", at_ns=away_ns, duration_ns=length_ns),
+        Fault(kind, f"agent:{order[-1]}", at_ns=gone_ns, duration_ns=-1),
+    ]

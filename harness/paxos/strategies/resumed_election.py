@@ -1,0 +1,70 @@
+"""Resumed election: a candidate has one promise's pages when its phase 1 fails. Before it retries, another leader gets new
+votes in the same slots, so those pages are stale.
+
+The scenario needs separate roles, because only then does a leader propose chosen values again.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from harness.paxos.strategies.elections import campaign_first
+from nemesis.draws import choice, sample, stream
+from nemesis.faults import Fault, Parameter
+from nemesis.plan import Plan, playing
+from nemesis.strategies.frame import Frame, framed
+from nemesis.strategies.moves import before_end, timeout_ns, timeouts, with_few_open_slots
+
+SHARE = 0.06
+"""The share of the portfolio's plans with separate roles."""
+_TIMEOUTS = 16
+"""The length of the scenario in election timeouts."""
+_SHORT_LOAD, _FEW = 0.25, 12
+"""In this share of plans the load ends after ``_FEW`` operations, so later leaders only replace votes."""
+_SAME_ROUND = 0.3
+"""The share of plans in which the other leader misses the candidate's ballot, and takes the same round."""
+
+
+def draws_second_try(plan: Plan) -> bool:
+    return plan.cluster.deployment == "classic" and stream(f"{plan.seed}/tries again")() < SHARE
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    draw = stream(f"{seed}/second try")
+    plan = framed(seed, "resumed-election", replace(frame, deployment=frame.deployment or "classic"))
+    plan = with_few_open_slots(plan, draw, frame, snapshots=(0,))
+    duration_ns = frame.duration_ns or _TIMEOUTS * timeout_ns(plan)
+    plan = replace(plan, cluster=replace(plan.cluster, proposers=2), duration_ns=duration_ns)
+    if frame.limits is None:
+        plan = frame.with_limits(plan, page_bytes=choice(draw, (256, 512, 4096)))
+    if len(playing(plan.cluster, "proposer")) < 2:
+        return plan
+    leader, candidate = sample(draw, playing(plan.cluster, "proposer"), 2)
+    voters = playing(plan.cluster, "acceptor")
+    promiser, prepare, lost_ns = choice(draw, voters), f"first agent {candidate} prepare", timeouts(plan, draw, 5, 7)
+    gone_ns = before_end(plan, timeouts(plan, draw, 1.0, 2.5))
+    restarted = choice(draw, (leader, f"{leader},{promiser}"))
+    others = [voter for voter in voters if voter not in (promiser, candidate)]
+    faults = [
+        campaign_first(plan, leader),
+        Fault("drop", f"agent:{candidate}", at_ns=0, duration_ns=-1, params=_all_from(leader)),
+        Fault("kill", f"agent:{leader}", at_ns=gone_ns, duration_ns=3 * timeout_ns(plan)),
+        *(Fault("drop", "it", trigger=prepare, duration_ns=lost_ns, params=_all_from(voter)) for voter in others),
+        Fault("kill", f"agent:{restarted}", trigger=prepare, after_ns=lost_ns, duration_ns=timeout_ns(plan)),
+        Fault("pause", f"agent:{leader}", trigger=prepare, after_ns=lost_ns + 2 * timeout_ns(plan), duration_ns=-1),
+    ]
+    if frame.workload is None and draw() < _SHORT_LOAD:
+        plan = replace(plan, workload=replace(plan.workload, operations=_FEW))
+    if draw() < _SAME_ROUND:
+        faults.append(
+            Fault("drop", f"agent:{leader}", trigger=prepare, duration_ns=lost_ns, params=_all_from(promiser))
+        )
+        lost = _all_from(candidate)
+        faults += [
+            Fault("drop", f"agent:{voter}", trigger=prepare, duration_ns=lost_ns, params=lost) for voter in others
+        ]
+    return replace(plan, faults=tuple(faults))
+
+
+def _all_from(peer: str) -> dict[str, Parameter]:
+    return {"probability": 1.0, "way": "in", "peer": peer}

@@ -1,0 +1,64 @@
+"""Rolling outage: agents are away in turn, so each must catch up from agents that missed something themselves.
+
+No agent sees everything: when one returns the next one leaves, and old answers arrive late and twice. At the end the agent
+that was away least fails permanently. Some plans have few snapshots, so that values are passed on; others have many.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from nemesis.draws import Draw, between, choice, sample
+from nemesis.faults import Fault, Parameter
+from nemesis.plan import Plan, playing
+from nemesis.strategies.frame import Frame, begin, network_noise, spread
+from nemesis.strategies.moves import before_end, timeouts
+from nemesis.strategies.permanent_faults import permanent_fault
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    plan, draw = begin(seed, "rolling-outage", frame)
+    every, page = choice(draw, (0, 0, 5, 100)), choice(draw, (128, 512, 4096))
+    plan = frame.with_limits(plan, snapshot_every=every, page_bytes=page)
+    plan = replace(plan, heal=choice(draw, ("majority", plan.heal)))
+    order = sample(draw, playing(plan.cluster, "learner"), 99)
+    faults = network_noise(plan, draw) + _late_copies(plan, draw)
+    length, count = choice(draw, (1.0, 2.0)), 0
+    at_ns = timeouts(plan, draw, 1.0, 3.0)
+    while at_ns < plan.duration_ns:
+        away_ns = timeouts(plan, draw, 0.5 * length, 2.0 * length)
+        faults += _absence(plan, draw, order[count % len(order)], at_ns, away_ns)
+        at_ns += max(1, away_ns + timeouts(plan, draw, 0.0, 0.5) - timeouts(plan, draw, 0.0, 0.3))
+        count += 1
+    faults += _permanent_failure(plan, draw, order[count % len(order)]) if draw() < 0.6 else permanent_fault(plan, draw)
+    return replace(plan, faults=tuple(faults))
+
+
+def _late_copies(plan: Plan, draw: Draw) -> list[Fault]:
+    """Most messages arrive twice, or some much later."""
+    copies = round(0.2 + 0.7 * draw(), 2), timeouts(plan, draw, 0.2, 3.0)
+    late = round(0.02 + 0.2 * draw(), 2), timeouts(plan, draw, 0.3, 3.0)
+    kind = choice(draw, ("duplicate", "duplicate", "reorder"))
+    probability, jitter_ns = copies if kind == "duplicate" else late
+    params: dict[str, Parameter] = {"probability": probability, "jitter_ns": jitter_ns}
+    return [Fault(kind, "all", at_ns=0, duration_ns=-1, params=params)] if draw() < 0.8 else []
+
+
+def _absence(plan: Plan, draw: Draw, name: str, at_ns: int, away_ns: int) -> list[Fault]:
+    kind = choice(draw, ("partition", "partition", "partition", "pause", "kill", "power"))
+    params: dict[str, Parameter] = {}
+    if kind == "partition":
+        params = {"shape": choice(draw, ("isolate", "isolate", "one_way")), "direction": "deaf"}
+    faults = [Fault(kind, f"agent:{name}", at_ns=at_ns, duration_ns=away_ns, params=params)]
+    if draw() < 0.2:
+        crash_ns = before_end(plan, at_ns + spread(draw, away_ns, 0.0, 1.5))
+        kind, length_ns = choice(draw, ("kill", "power", "pause")), timeouts(plan, draw, 0.1, 1.0)
+        faults.append(Fault(kind, "leader", at_ns=crash_ns, duration_ns=length_ns))
+    return faults
+
+
+def _permanent_failure(plan: Plan, draw: Draw, name: str) -> list[Fault]:
+    """At the end one agent fails, and stays down while the others continue."""
+    before_ns = timeouts(plan, draw, 0.05, between(draw, 1, 3))
+    kind = choice(draw, ("kill", "pause", "partition"))
+    return [Fault(kind, f"agent:{name}", at_ns=max(0, plan.duration_ns - before_ns), duration_ns=-1)]

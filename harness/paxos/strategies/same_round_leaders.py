@@ -1,0 +1,77 @@
+"""Same-round leaders: two consecutive leaders with the same round, each reaching different agents.
+
+Ballots are ordered by round and then by node, and the second part is tested only if two leaders share a round. So the
+clocks of two proposers jump at once, and the Prepares of the higher id are delayed. The first leader's value reaches one
+voter, the second's reaches others, and a third leader finds both.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from harness.paxos.strategies.elections import clock_jumps
+from nemesis.draws import Draw, between, choice, sample
+from nemesis.faults import Fault, Parameter
+from nemesis.plan import MILLISECOND, Plan, playing
+from nemesis.strategies.frame import Frame, begin, stepped
+from nemesis.strategies.moves import hop, hops, timeout_ns, timeouts, with_contended_slots
+from nemesis.strategies.permanent_faults import permanent_fault
+
+_PAIRS = 6
+"""The approximate number of leader pairs in a run."""
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    plan, draw = begin(seed, "same-round-leaders", frame)
+    plan = with_contended_slots(plan, draw, frame)
+    every, retry_ns = choice(draw, (0, 0, 5)), choice(draw, (15, 30)) * MILLISECOND
+    plan = frame.with_limits(plan, snapshot_every=every)
+    plan = frame.with_timing(plan, client_retry_ns=retry_ns, retransmit_ns=150 * MILLISECOND)
+    if frame.nodes is None and plan.cluster.proposers < 2:
+        plan = replace(plan, cluster=replace(plan.cluster, proposers=2))
+    enough_ns = timeout_ns(plan) + _PAIRS * 50 * hop(plan)
+    plan = replace(plan, duration_ns=frame.duration_ns or min(plan.duration_ns, stepped(enough_ns)))
+    faults: list[Fault] = []
+    at_ns = timeouts(plan, draw, 0.3, 1.5)
+    while at_ns < plan.duration_ns:
+        faults += _leader_pair(plan, draw, at_ns)
+        at_ns += hops(plan, draw, 16.0, 30.0)
+        for _ in range(between(draw, 1, 2)):
+            faults += _third_leader(plan, draw, at_ns)
+            at_ns += hops(plan, draw, 10.0, 20.0)
+    faults = [fault for fault in faults if fault.at_ns is not None and fault.at_ns < plan.duration_ns]
+    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))
+
+
+def _election(plan: Plan, draw: Draw, at_ns: int, candidates: list[str]) -> list[Fault]:
+    voters = [name for name in playing(plan.cluster, "acceptor") if name not in candidates]
+    return clock_jumps(plan, voters, candidates, at_ns, hops(plan, draw, 2.0, 6.0))
+
+
+def _leader_pair(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
+    order, voters = playing(plan.cluster, "proposer"), playing(plan.cluster, "acceptor")
+    pair = sorted(sample(draw, order, 2), key=order.index)
+    early, later = pair[0], pair[-1]
+    reached = early if early in voters else choice(draw, voters)
+    faults = _election(plan, draw, at_ns, pair)
+    late: dict[str, Parameter] = {"way": "out", "delay_ns": hops(plan, draw, 2.0, 8.0)}
+    late_ns, accepts_ns = at_ns + hops(plan, draw, 0.5, 2.5), at_ns + hops(plan, draw, 3.0, 6.0)
+    apart_ns, lasts_ns = hops(plan, draw, 10.0, 24.0), hops(plan, draw, 10.0, 24.0)
+    faults.append(Fault("delay", f"agent:{later}", at_ns=late_ns, duration_ns=timeout_ns(plan) // 3, params=late))
+    for peer in voters:
+        if peer not in (reached, early):
+            lost: dict[str, Parameter] = {"way": "out", "peer": peer, "probability": 1.0}
+            faults.append(Fault("drop", f"agent:{early}", at_ns=accepts_ns, duration_ns=lasts_ns, params=lost))
+    cut: dict[str, Parameter] = {"way": "both", "peer": reached, "probability": 1.0}
+    faults.append(Fault("drop", f"agent:{later}", at_ns=late_ns, duration_ns=apart_ns, params=cut))
+    return faults
+
+
+def _third_leader(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
+    """Another agent becomes candidate. In most cases one voter is away, so that a bare quorum is left."""
+    candidate = choice(draw, playing(plan.cluster, "proposer"))
+    away = sample(draw, [name for name in playing(plan.cluster, "acceptor") if name != candidate], 1)
+    faults, lasts_ns = _election(plan, draw, at_ns, [candidate]), hops(plan, draw, 5.0, 15.0)
+    if draw() < 0.8:
+        faults += [Fault("partition", f"agent:{name}", at_ns=at_ns, duration_ns=lasts_ns) for name in away]
+    return faults

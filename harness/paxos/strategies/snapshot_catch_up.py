@@ -1,0 +1,71 @@
+"""Snapshot catch-up: an agent falls behind the others' compaction, and is disturbed while it catches up.
+
+Snapshots are frequent and pages small, so catching up takes many messages. These are lost, delayed and duplicated; the
+sender changes or crashes; and the agent loses power just after installing its new state.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from nemesis.draws import Draw, between, choice
+from nemesis.faults import Fault, Parameter
+from nemesis.plan import Plan, members
+from nemesis.strategies.frame import Frame, begin, network_noise, spread
+from nemesis.strategies.moves import random_fault, timeouts
+from nemesis.strategies.permanent_faults import permanent_fault
+from nemesis.triggers import ordinal
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    plan, draw = begin(seed, "snapshot-catch-up", frame)
+    every, kept, page = choice(draw, (1, 5, 10, 20)), choice(draw, (0, 1, 2, 10)), choice(draw, (64, 512, 512, 4096))
+    plan = frame.with_limits(plan, snapshot_every=every, keep_slots=kept, page_bytes=page)
+    named = [f"agent:{name}" for name, role in members(plan.cluster) if role != "proposer"]
+    victims = (*named, "leader", "leader") if plan.cluster.deployment == "collapsed" else named
+    same_victim, victim = draw() < 0.5, choice(draw, victims)
+    faults = network_noise(plan, draw)
+    at_ns = timeouts(plan, draw, 1.0, 3.0)
+    while at_ns < plan.duration_ns:
+        away_ns = timeouts(plan, draw, 1.0, 5.0)
+        faults += _absence(plan, draw, victim, at_ns, away_ns)
+        at_ns += away_ns
+        faults += _faults_during_catch_up(plan, draw, victim, at_ns)
+        at_ns += timeouts(plan, draw, 0.5, 3.0)
+        victim = victim if same_victim else choice(draw, victims)
+    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))
+
+
+def _absence(plan: Plan, draw: Draw, victim: str, at_ns: int, away_ns: int) -> list[Fault]:
+    """The agent is down, or hears only some messages. As leader, it is left with votes that no other agent has."""
+    kind = choice(draw, ("partition", "partition", "drop", "delay", "kill", "pause", "power"))
+    params: dict[str, dict[str, Parameter]] = {
+        "partition": {"shape": choice(draw, ("isolate", "one_way")), "direction": "deaf"},
+        "drop": {"probability": round(0.4 + 0.6 * draw(), 2), "way": choice(draw, ("in", "both"))},
+        "delay": {"delay_ns": timeouts(plan, draw, 0.3, 3.0), "jitter_ns": timeouts(plan, draw, 0.0, 2.0)},
+    }
+    return [Fault(kind, victim, at_ns=at_ns, duration_ns=away_ns, params=params.get(kind, {}))]
+
+
+def _faults_during_catch_up(plan: Plan, draw: Draw, victim: str, at_ns: int) -> list[Fault]:
+    faults = []
+    if at_ns < plan.duration_ns and draw() < 0.3:
+        # Answers take longer than its timeout, so it asks another peer, and both send their snapshots.
+        late: dict[str, Parameter] = {"delay_ns": spread(draw, plan.timing.retransmit_ns, 0.4, 1.5), "way": "in"}
+        faults.append(Fault("delay", victim, at_ns=at_ns, duration_ns=3 * plan.timing.retransmit_ns, params=late))
+    if at_ns < plan.duration_ns and draw() < 0.7:
+        kind = choice(draw, ("drop", "duplicate", "reorder", "delay", "slow_sync"))
+        fault = random_fault(plan, draw, kind, at_ns)
+        faults.append(replace(fault, target="all" if victim == "leader" else victim))
+    if draw() < 0.6:
+        who = "any" if victim == "leader" else f"agent {victim.removeprefix('agent:')}"
+        moment = choice(draw, ("installed", "installed", "snapshot", "cut"))
+        trigger = f"{ordinal(between(draw, 1, 4))} {who} {moment}"
+        kind, after_ns = choice(draw, ("power", "power", "kill")), choice(draw, (0, timeouts(plan, draw, 0.0, 0.3)))
+        params: dict[str, Parameter] = {"unsynced": choice(draw, ("lost", "torn"))} if kind == "power" else {}
+        down_ns = timeouts(plan, draw, 0.1, 1.0)
+        faults.append(Fault(kind, "it", trigger=trigger, after_ns=after_ns, duration_ns=down_ns, params=params))
+    if at_ns < plan.duration_ns and draw() < 0.5:
+        kind = choice(draw, ("kill", "pause", "partition", "power", "clock_jump"))
+        faults.append(random_fault(plan, draw, kind, at_ns, 1.0))
+    return faults

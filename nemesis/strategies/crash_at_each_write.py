@@ -1,0 +1,43 @@
+"""Cut the power once at each write and each sync that follows a node's start.
+
+Each incarnation ends at the next boundary that has not been tried: the first write, then the first sync, the second write,
+and so on. Incarnations therefore grow longer, from recovery into serving clients. At writes (with odd seeds, at syncs) all
+nodes lose power; at the other boundaries only the counted node does. A write is cut before its sync, and a sync before it
+returns. The seed chooses the counted node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from nemesis.draws import choice, stream
+from nemesis.faults import Fault
+from nemesis.plan import MILLISECOND, SECOND, Plan, members
+from nemesis.strategies.fixed_scenarios import without_faults
+from nemesis.strategies.frame import Frame
+from nemesis.triggers import ordinal
+
+MOMENTS = ("appended", "synced")
+ALL_NS = 300 * MILLISECOND
+ALONE_NS = 2 * SECOND
+"""How long the other nodes serve without the counted one."""
+PAIR_NS = 5 * SECOND
+"""The time allowed for each pair of power cuts."""
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    plan = without_faults(seed, "crash-at-each-write", frame)
+    node, _ = choice(stream(f"{seed}/boundaries"), members(plan.cluster))
+    boundaries = max(1, plan.duration_ns // PAIR_NS)
+    return replace(plan, faults=tuple(_cuts(node, boundaries, seed % 2)))
+
+
+def _cuts(node: str, boundaries: int, cluster_wide: int) -> Iterator[Fault]:
+    """``cluster_wide``: the index in ``MOMENTS`` at which all nodes lose power."""
+    for number in range(1, boundaries + 1):
+        for index, moment in enumerate(MOMENTS):
+            target, lasts_ns = ("all", ALL_NS) if index == cluster_wide else ("it", ALONE_NS)
+            trigger = f"{ordinal(number)} agent {node} {moment} in a life"
+            yield Fault("power", target, trigger=trigger, duration_ns=lasts_ns, params={"unsynced": "lost"})

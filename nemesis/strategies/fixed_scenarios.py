@@ -1,0 +1,182 @@
+"""For a system file: a fixed sequence of crashes, pauses, partitions, lossy links and power cuts.
+
+The strategy knows only the leader (if the system reports one) and the disk writes. A run is a sequence of the *fault
+scenarios* below, each followed by a quiet period in which the system may recover. Every plan that is long enough has each
+scenario at least once. A single node gets only the scenarios that need no links.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from msgspec.structs import replace
+
+from harness.plugins.registry import plugin_for
+from nemesis.aliases import LEADER
+from nemesis.draws import Draw, between, choice, sample, stream
+from nemesis.faults import Fault, Parameter
+from nemesis.plan import MILLISECOND, SECOND, Plan, members
+from nemesis.strategies.frame import Frame, cluster_of, stepped
+from nemesis.strategies.names import released
+from nemesis.strategies.torture import TIMING
+from nemesis.triggers import ordinal
+
+DURATION_NS = 30 * SECOND
+SETTLE_NS = 20 * SECOND
+QUIET_NS = 2 * SECOND
+"""The quiet period after each scenario, in which the system can elect a leader and serve again."""
+EARLY_NS = 30 * SECOND
+LATER_QUIET = 4
+"""After the first ``EARLY_NS``, the quiet period is the settle time divided by this. A system that has not served since the
+last fault has nothing to lose."""
+WARM_UP_NS = SECOND
+LATEST_WRITE = 300
+"""A triggered power cut waits for a node's write up to this number, and each write until then must be reported. Writes are
+counted from the start of the run, so later cuts use a time instead."""
+LAGGING_NODES = 3
+LAG_NS = 700 * MILLISECOND
+"""How long each node lags."""
+Scenario = Callable[[Plan, Draw, int], list[Fault]]
+
+
+def without_faults(seed: int, strategy: str, frame: Frame) -> Plan:
+    """The base of all plans for a user's system."""
+    base = frame.base
+    return replace(
+        base,
+        seed=seed,
+        strategy=released(strategy),
+        cluster=cluster_of(frame.deployment or base.cluster.deployment, frame.nodes or base.cluster.nodes),
+        duration_ns=frame.duration_ns or DURATION_NS,
+        settle_ns=frame.settle_ns or max(base.settle_ns, SETTLE_NS),
+        timing=TIMING if base.timing == Plan().timing else base.timing,
+        workload=frame.workload or base.workload,
+        limits=frame.limits or base.limits,
+    )
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    plan = without_faults(seed, "fixed-scenarios", frame)
+    draw = stream(f"{seed}/outside")
+    faults: list[Fault] = []
+    several = len(members(plan.cluster)) > 1
+    at_ns = WARM_UP_NS
+    scenarios: list[Scenario] = []
+    while True:
+        if not scenarios:
+            possible = SCENARIOS if several else SCENARIOS_WITHOUT_LINKS
+            scenarios = sample(draw, possible, len(possible))
+            if several and at_ns + LAGGING_NODES * LAG_NS <= plan.duration_ns:
+                late = lagging_nodes(plan, draw, at_ns)
+                faults += late
+                at_ns += len(late) * LAG_NS
+        scenario = scenarios.pop()(plan, draw, at_ns)
+        end_ns = max((fault.at_ns or at_ns) + fault.duration_ns for fault in scenario)
+        quiet_ns = QUIET_NS if end_ns < EARLY_NS else plan.settle_ns // LATER_QUIET
+        if faults and end_ns + quiet_ns > plan.duration_ns:
+            break
+        faults += [_within(fault, plan.duration_ns) for fault in scenario]
+        at_ns = stepped(end_ns + quiet_ns)
+        if at_ns >= plan.duration_ns:
+            break
+    return replace(plan, faults=tuple(faults))
+
+
+def _within(fault: Fault, duration_ns: int) -> Fault:
+    """Move the only scenario of a short run into the load."""
+    if fault.at_ns is None or fault.at_ns < duration_ns:
+        return fault
+    return replace(fault, at_ns=duration_ns // 2)
+
+
+def _ms(draw: Draw, lowest: int, highest: int) -> int:
+    return between(draw, lowest, highest) * MILLISECOND
+
+
+def lagging_nodes(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
+    """Delay incoming messages at one node after another, which exposes reads from stale local state. At most one of these
+    nodes is the leader. Each round of scenarios starts with this one, and it needs no quiet period."""
+    late: dict[str, Parameter] = {"way": "in", "delay_ns": _ms(draw, 100, 300)}
+    names = [name for name, _ in sample(draw, members(plan.cluster), LAGGING_NODES)]
+    return [
+        Fault("delay", f"agent:{name}", at_ns=at_ns + index * LAG_NS, duration_ns=LAG_NS, params=late)
+        for index, name in enumerate(names)
+    ]
+
+
+def power_off_all(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
+    """Cut the power of all nodes, which loses writes that were acknowledged before their sync."""
+    return [Fault("power", "all", at_ns=at_ns, duration_ns=_ms(draw, 100, 800), params={"unsynced": "lost"})]
+
+
+def isolate_and_kill_leader(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
+    """Isolate and then kill the leader, which loses writes that were acknowledged before their replication."""
+    isolated_ns, dead_ns = _ms(draw, 800, 2000), _ms(draw, 1500, 3000)
+    leader, since_ns = (f"agent:{LEADER}", at_ns) if plugin_for(plan).chained_faults else ("leader", None)
+    isolate = {"shape": "isolate"}
+    return [
+        Fault(
+            "partition",
+            leader,
+            at_ns,
+            duration_ns=isolated_ns + 100 * MILLISECOND,
+            params={**isolate},
+            from_ns=since_ns,
+        ),
+        Fault(choice(draw, ("kill", "power")), leader, at_ns + isolated_ns, duration_ns=dead_ns, from_ns=since_ns),
+    ]
+
+
+def kill_all(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
+    """Loses state that is kept only in memory."""
+    return [Fault("kill", "all", at_ns=at_ns, duration_ns=_ms(draw, 0, 500))]
+
+
+def pause_leader(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
+    return [Fault("pause", "leader", at_ns=at_ns, duration_ns=_ms(draw, 1000, 3500))]
+
+
+def power_off_at_write(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
+    node, _ = choice(draw, members(plan.cluster))
+    moment = choice(draw, ("appended", "synced"))
+    trigger = f"{ordinal(between(draw, 1, LATEST_WRITE))} agent {node} {moment}"
+    cut = Fault("power", "it", trigger=trigger, duration_ns=_ms(draw, 200, 1500), params={"unsynced": "lost"})
+    if at_ns < EARLY_NS:
+        return [cut]
+    return [replace(cut, target=f"agent:{node}", trigger=None, at_ns=at_ns)]
+
+
+def kill_on_bad_links(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
+    lasts_ns = _ms(draw, 1500, 3500)
+    target = choice(draw, ("all", "leader", "one"))
+    links = [
+        Fault("delay", target, params={"delay_ns": _ms(draw, 5, 60), "jitter_ns": _ms(draw, 1, 30)}),
+        Fault("drop", target, params={"probability": round(0.02 + 0.2 * draw(), 2)}),
+        Fault("reorder", target, params={"probability": round(0.05 + 0.4 * draw(), 2), "jitter_ns": _ms(draw, 2, 40)}),
+        Fault("duplicate", target, params={"probability": round(0.1 + 0.5 * draw(), 2)}),
+        Fault("throttle", target, params={"per_second": between(draw, 100, 600)}),
+    ]
+    faults = [replace(one, at_ns=at_ns, duration_ns=lasts_ns) for one in sample(draw, links, 2)]
+    return [*faults, Fault("kill", "one", at_ns=at_ns + lasts_ns // 2, duration_ns=_ms(draw, 100, 1000))]
+
+
+def partition_with_crash(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
+    shape = choice(draw, ("isolate", "halves", "majority", "ring", "bridge", "one_way"))
+    lasts_ns = _ms(draw, 1500, 3500)
+    partition = Fault("partition", "leader", at_ns=at_ns, duration_ns=lasts_ns, params={"shape": shape})
+    within = Fault(
+        choice(draw, ("pause", "kill")), "one", at_ns=at_ns + lasts_ns // 2, duration_ns=_ms(draw, 300, 1500)
+    )
+    return [partition, within]
+
+
+SCENARIOS: tuple[Scenario, ...] = (
+    power_off_all,
+    isolate_and_kill_leader,
+    kill_all,
+    pause_leader,
+    power_off_at_write,
+    kill_on_bad_links,
+    partition_with_crash,
+)
+SCENARIOS_WITHOUT_LINKS: tuple[Scenario, ...] = (power_off_all, kill_all, pause_leader, power_off_at_write)

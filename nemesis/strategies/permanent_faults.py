@@ -1,0 +1,64 @@
+"""The last fault of a plan that heals only a majority: a minority stays down or isolated."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from nemesis.draws import Draw, choice
+from nemesis.faults import Fault, Parameter
+from nemesis.plan import Plan, members, playing
+from nemesis.strategies.moves import DOWN_NS, agents, before_end, hops, timeout_ns, timeouts
+
+_ONLY_A_LINK = 0.12
+"""The share of these plans in which only a link stays broken."""
+_CANDIDATE = 0.3
+"""The share in which the node that stays broken is a candidate."""
+_RESTART = 0.4
+"""The share of the latter in which the other nodes then restart."""
+
+
+def permanent_fault(plan: Plan, draw: Draw) -> list[Fault]:
+    """Break a node, or sometimes a link, for good. Returns no faults if the plan heals everything."""
+    if plan.heal == "all":
+        return []
+    if draw() < _CANDIDATE and len(members(plan.cluster)) > 1:
+        return _last_candidate(plan, draw)
+    at_ns = plan.duration_ns - timeouts(plan, draw, 0.1, 3.0)
+    roles = ("role:proposer", "role:learner") if plan.cluster.deployment == "classic" else ("one", "minority")
+    target = choice(draw, ("leader", "leader", "one", "minority", *roles))
+    kind = choice(draw, ("kill", "pause", "partition", "partition", "partition"))
+    shape = choice(draw, ("isolate", "one_way", "one_way"))
+    params: dict[str, Parameter] = {"shape": shape} if kind == "partition" else {}
+    if shape == "one_way" and kind == "partition":
+        params["direction"] = choice(draw, ("deaf", "mute"))
+    if draw() < _ONLY_A_LINK:
+        kind, (target, peer) = "drop", _link_of_a_leader(plan, draw)
+        params = {"probability": 1.0, "peer": peer, "way": choice(draw, ("both", "in", "out"))}
+    return [Fault(kind, target, at_ns=max(0, at_ns), duration_ns=-1, params=params)]
+
+
+def _last_candidate(plan: Plan, draw: Draw) -> list[Fault]:
+    """A node is made a candidate, and fails for good during or just after its phase 1. The others must then exceed its
+    ballot. If they restart, they know that ballot only from their disks."""
+    candidate = choice(draw, playing(plan.cluster, "proposer"))
+    target, others = f"agent:{candidate}", agents(name for name, _ in members(plan.cluster) if name != candidate)
+    at_ns = max(0, plan.duration_ns - timeouts(plan, draw, 0.2, 1.5))
+    gone_ns = at_ns + hops(plan, draw, 1.0, 9.0)
+    faults = [
+        Fault("clock_jump", who, at_ns=at_ns, duration_ns=hops(plan, draw, 2.0, 6.0), params={"offset_ns": ahead_ns})
+        for who, ahead_ns in ((others, timeout_ns(plan)), (target, 5 * timeout_ns(plan)))
+    ]
+    faults.append(Fault(choice(draw, ("kill", "kill", "pause", "partition")), target, at_ns=gone_ns, duration_ns=-1))
+    if draw() < _RESTART:
+        restart_ns = gone_ns + hops(plan, draw, 0.5, 4.0)
+        faults.append(Fault(choice(draw, ("kill", "power")), others, at_ns=restart_ns, duration_ns=DOWN_NS))
+    return [replace(fault, at_ns=before_end(plan, fault.at_ns or 0)) for fault in faults]
+
+
+def _link_of_a_leader(plan: Plan, draw: Draw) -> tuple[str, str]:
+    """(target, peer): the leader and another node, or all acceptors and one proposer."""
+    peer = choice(draw, [name for name, _ in members(plan.cluster)])
+    alone = plan.cluster.deployment == "classic" and draw() < 0.4
+    if alone:
+        return agents(playing(plan.cluster, "acceptor")), choice(draw, playing(plan.cluster, "proposer"))
+    return "leader", peer

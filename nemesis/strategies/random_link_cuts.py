@@ -1,0 +1,35 @@
+"""Random link cuts: random one-way links are cut, and the set changes about once per election timeout.
+
+Unlike an ordinary partition, this does not divide the cluster into groups. A Prepare reaches some nodes, the Accepts reach
+others, and the replies come from yet others. Meanwhile nodes crash briefly, or the leader is replaced.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from nemesis.draws import choice
+from nemesis.faults import Fault, Parameter
+from nemesis.plan import Plan
+from nemesis.strategies.frame import Frame, begin, network_noise
+from nemesis.strategies.moves import random_fault, timeouts
+from nemesis.strategies.permanent_faults import permanent_fault
+
+_OTHER_KINDS = ("kill", "kill", "pause", "power", "clock_jump")
+
+
+def generate(seed: int, frame: Frame) -> Plan:
+    plan, draw = begin(seed, "random-link-cuts", frame)
+    faults = network_noise(plan, draw)
+    shares, pace = choice(draw, ((0.1, 0.3), (0.2, 0.5), (0.3, 0.7))), choice(draw, (0.3, 1.0, 2.0))
+    other_share = choice(draw, (0.2, 0.5, 0.8))
+    at_ns = timeouts(plan, draw, 0.5, 2.0)
+    while at_ns < plan.duration_ns:
+        length_ns = timeouts(plan, draw, 0.3 * pace, 1.7 * pace)
+        share = round(shares[0] + draw() * (shares[1] - shares[0]), 2)
+        params: dict[str, Parameter] = {"shape": "holes", "share": share if draw() < 0.8 else 0.0}
+        faults.append(Fault("partition", "all", at_ns=at_ns, duration_ns=length_ns, params=params))
+        if draw() < other_share:
+            faults.append(random_fault(plan, draw, choice(draw, _OTHER_KINDS), at_ns, 1.0))
+        at_ns += length_ns
+    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))
