@@ -28,7 +28,7 @@ lock: set-up ## update constraints.txt, which `make` installs from, to the newes
 torture: set-up ## test the built-in Paxos on real processes and in the simulator, and write reports (about two minutes)
 	@$(BIN)/torture run --duration 60s; run=$$?; echo; \
 	[ $$run = 130 ] || $(BIN)/torture simulate --for 20s --lockstep 5; simulated=$$?; echo; \
-	$(BIN)/python -m harness.commands.closing_words $$run $$simulated
+	$(BIN)/python -m harness.commands.make_summary $$run $$simulated
 
 test: set-up ## run the tests (about five minutes on two cores)
 	@$(BIN)/pytest -q -n $(WORKERS) --dist worksteal -m "$(USUAL)"

@@ -15,15 +15,15 @@ from typing import Any, NoReturn
 
 import click
 
+from harness.commands.ascii_fallback import install_ascii_fallback
 from harness.commands.control_characters import escaped_output
-from harness.commands.plain_signs import write_plain_signs
 from harness.errors import HarnessFault, UserError, is_users_mistake
 
-EXIT_USAGE, EXIT_BROKE, EXIT_INTERRUPTED = 2, 70, 130
-EXIT_READER_GONE = 141
-"""As if ended by SIGPIPE: whoever read the output (``| head``) had enough of it."""
-REFUSALS = {errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EACCES, errno.EPERM, errno.ENAMETOOLONG}
-"""Errors of a disk that only the user can fix: full, read-only, no permission."""
+EXIT_USAGE, EXIT_HARNESS_ERROR, EXIT_INTERRUPTED = 2, 70, 130
+EXIT_OUTPUT_CLOSED = 141
+"""The shell's code for SIGPIPE: the reader of the output, such as ``head``, has closed the pipe."""
+USER_DISK_ERRORS = {errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EACCES, errno.EPERM, errno.ENAMETOOLONG}
+"""Disk errors that only the user can fix: full, read-only, no permission."""
 
 GROUPS = {
     "Test your system": {
@@ -55,8 +55,8 @@ COMMANDS: dict[str, tuple[str, str]] = {
 }
 
 
-class ReaderGone(Exception):
-    """Nobody reads standard output any more."""
+class OutputClosed(Exception):
+    """Standard output is a closed pipe."""
 
 
 class LazyGroup(click.Group):
@@ -75,12 +75,12 @@ class LazyGroup(click.Group):
         try:
             return super().invoke(ctx)
         except BrokenPipeError as error:
-            raise ReaderGone from error  # click would end with 1, which says that a violation was found
+            raise OutputClosed from error  # click would exit with 1, which means that a violation was found
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        if args and args[0].endswith("/maelstrom"):  # as tutorials have it: ./maelstrom test -w echo …
+        if args and args[0].endswith("/maelstrom"):  # tutorials use a path: ./maelstrom test -w echo …
             args = ["maelstrom", *args[1:]]
         try:
             return super().resolve_command(ctx, args)
@@ -112,44 +112,46 @@ def torture() -> None:
 
 @escaped_output()
 def main(args: list[str] | None = None) -> None:
-    """Run the command line; never shows a traceback for a mistake of the user. With ``--json`` an error is an object too."""
-    write_plain_signs()
-    words = sys.argv[1:] if args is None else args
+    """Run the command line; a user error never shows a traceback. With ``--json``, errors are printed as JSON too."""
+    install_ascii_fallback()
+    arguments = sys.argv[1:] if args is None else args
     try:
-        with _terminated_as_interrupted():
-            colour = False if os.environ.get("NO_COLOR") else None  # None: if a terminal reads it
-            code: Any = torture.main(words, prog_name="torture", standalone_mode=False, color=colour)
+        with _sigterm_as_interrupt():
+            colour = False if os.environ.get("NO_COLOR") else None  # None: only on a terminal
+            code: Any = torture.main(arguments, prog_name="torture", standalone_mode=False, color=colour)
             if sys.stdout is not None:
                 sys.stdout.flush()
-    except (ReaderGone, BrokenPipeError):
-        _say_no_more()
-        sys.exit(EXIT_READER_GONE)
+    except (OutputClosed, BrokenPipeError):
+        _discard_output()
+        sys.exit(EXIT_OUTPUT_CLOSED)
     except (Exception, KeyboardInterrupt) as error:
-        code = _code_of(error)
+        code = _exit_code(error)
         try:
-            _explain(error, code)
-            if "--json" in words:
-                from harness.commands.options import emit
+            _print_error(error, code)
+            if "--json" in arguments:
+                from harness.commands.output import emit_result
 
-                verdict = "ERROR" if code == EXIT_BROKE else None
-                emit({"verdict": verdict, "exit_code": code, "run_directory": None, "error": _text_of(error)})
+                verdict = "ERROR" if code == EXIT_HARNESS_ERROR else None
+                emit_result(code, verdict=verdict, error=_text_of(error))
             if sys.stdout is not None:
                 sys.stdout.flush()
         except OSError:  # nothing can be printed; keep the exit code, which must not become 1
-            _say_no_more()
+            _discard_output()
     sys.exit(code if isinstance(code, int) else 0)
 
 
 @contextlib.contextmanager
-def _terminated_as_interrupted() -> Iterator[None]:
-    """While on, SIGTERM (a build server that cancels) does what Ctrl-C does: the results so far are kept and printed."""
-    ours = threading.current_thread() is threading.main_thread() and signal.getsignal(signal.SIGTERM) == signal.SIG_DFL
-    if ours:
+def _sigterm_as_interrupt() -> Iterator[None]:
+    """Treat SIGTERM like Ctrl-C, so that a cancelled CI job keeps and prints its results so far."""
+    install = (
+        threading.current_thread() is threading.main_thread() and signal.getsignal(signal.SIGTERM) == signal.SIG_DFL
+    )
+    if install:
         signal.signal(signal.SIGTERM, _interrupt)
     try:
         yield
     finally:
-        if ours:
+        if install:
             signal.signal(signal.SIGTERM, signal.SIG_DFL)
 
 
@@ -157,24 +159,24 @@ def _interrupt(number: int, frame: FrameType | None) -> NoReturn:
     raise KeyboardInterrupt
 
 
-def _say_no_more() -> None:
-    """What is still in the buffers would fail once more at the exit, and change the exit code."""
+def _discard_output() -> None:
+    """Redirect output to /dev/null. Otherwise flushing the buffers at exit would fail again and change the exit code."""
     nowhere = os.open(os.devnull, os.O_WRONLY)
     for stream in (sys.stdout, sys.stderr):
         if stream is not None:
-            with contextlib.suppress(OSError):  # a stream without a descriptor has nothing to fail with
+            with contextlib.suppress(OSError):  # the stream may have no file descriptor
                 os.dup2(nowhere, stream.fileno())
 
 
-def _code_of(error: BaseException) -> int:
+def _exit_code(error: BaseException) -> int:
     if isinstance(error, click.exceptions.Abort | KeyboardInterrupt):
         return EXIT_INTERRUPTED
-    if isinstance(error, click.ClickException | UserError) or is_users_mistake(error) or _refusal(error):
+    if isinstance(error, click.ClickException | UserError) or is_users_mistake(error) or _disk_error_text(error):
         return EXIT_USAGE
-    return EXIT_BROKE
+    return EXIT_HARNESS_ERROR
 
 
-def _explain(error: BaseException, code: int) -> None:
+def _print_error(error: BaseException, code: int) -> None:
     if isinstance(error, click.ClickException):
         error.show()
     elif code == EXIT_INTERRUPTED:
@@ -195,13 +197,13 @@ def _text_of(error: BaseException) -> str:
         return "interrupted"
     if isinstance(error, MemoryError):
         return "out of memory; lower --jobs, use shorter runs, or free some memory"
-    text = error.format_message() if isinstance(error, click.ClickException) else _refusal(error) or str(error)
+    text = error.format_message() if isinstance(error, click.ClickException) else _disk_error_text(error) or str(error)
     return text or type(error).__name__
 
 
-def _refusal(error: BaseException) -> str:
+def _disk_error_text(error: BaseException) -> str:
     """The message for a disk error that the user can fix; empty for any other error."""
-    if not isinstance(error, OSError) or error.errno not in REFUSALS:
+    if not isinstance(error, OSError) or error.errno not in USER_DISK_ERRORS:
         return ""
     where = f"{error.filename}: " if error.filename else "output could not be written: "
     return f"{where}{error.strerror}; free some disk space, or choose another directory"

@@ -22,7 +22,7 @@ ISOLATION = ("strict-serializable", "serializable", "snapshot-isolation", "read-
 
 
 def level_of(model: str, asked: str | None, declared: object) -> str | None:
-    """The level of a run: the one that its workload asks for, or else the system's, if the model has that level."""
+    """The level to check: the one that the workload ``asked`` for, or else the one that the system ``declared``, if it fits."""
     known = LEVELS if model in MODELS else ISOLATION if model == "multi-register" else ()
     level = asked or (
         declared if isinstance(declared, str) and declared in known and declared != LINEARIZABLE else None

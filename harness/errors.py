@@ -1,4 +1,4 @@
-"""Errors by owner: the user's and the harness's. A failure of the system under test is a Violation, not an exception.
+"""Exceptions for errors of the user and of the harness. A failure of the system under test is a Violation, not an exception.
 
 Every message says what happened, where, and what to do next.
 """

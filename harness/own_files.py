@@ -1,4 +1,4 @@
-"""Classes from a user's own file: ``FILE.py:Class``, or ``FILE.py`` if only one class in it fits."""
+"""Loads a class from a user's file, given as ``FILE.py:Class``, or as ``FILE.py`` if only one class in it fits."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ Base = TypeVar("Base")
 
 
 def is_own_file(name: str) -> bool:
-    """Whether a name on the command line means a file, not an entry of a list."""
+    """Whether a name on the command line refers to a file rather than to something built in."""
     return name.partition(".py:")[0] != name or name.endswith(".py")
 
 
 def load_class(name: str, base: type[Base], what: str) -> type[Base]:
-    """The subclass of ``base`` that ``FILE.py:Class`` names. ``what`` it is, for messages: "a model". Raises UserError."""
+    """Load a subclass of ``base``. Raises UserError, whose message calls the class ``what``, such as "a model"."""
     file, _, wanted = name.partition(".py:")
     path = Path(file if file.endswith(".py") else f"{file}.py")
     module = _load(path)
@@ -50,7 +50,7 @@ def load_class(name: str, base: type[Base], what: str) -> type[Base]:
 
 
 def _load(path: Path) -> ModuleType:
-    """The module in a file; the same one if it is asked for again and has not changed."""
+    """Import the file. The module is cached until the file's contents change."""
     try:
         text = path.read_bytes()
     except OSError as error:
@@ -70,7 +70,7 @@ def _load(path: Path) -> ModuleType:
 
 @contextmanager
 def errors_of(name: str) -> Iterator[None]:
-    """What breaks in a user's own file is told as theirs, with its line: as a UserError. ``name``: as for ``load_class``."""
+    """Convert an exception raised in the user's file ``name`` to a UserError that gives the line."""
     path = Path(name.partition(".py:")[0].removesuffix(".py") + ".py")
     try:
         yield
@@ -82,7 +82,7 @@ def errors_of(name: str) -> Iterator[None]:
 
 
 def _line_of(error: BaseException, path: Path) -> str:
-    """Where in the file it was raised, as far as that is known."""
+    """Returns ", line N" for the innermost frame in this file, or "" if the traceback does not pass through it."""
     if isinstance(error, SyntaxError):
         return f", line {error.lineno}" if error.filename == str(path) else ""
     lines = [frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == str(path)]

@@ -4,8 +4,8 @@
         torture("my_store.py", faults="kill,partition,power", duration="20s")
 
 * Only PASS passes. An inconclusive run is a failure that says so.
-* A failing plan is remembered in pytest's cache, and the test starts with it next time, until it has passed ``QUIET`` times
-  in a row. In real time, one pass proves little.
+* A failing plan is remembered in pytest's cache, and the test starts with it next time, until it has passed
+  ``PASSES_TO_FORGET`` times in a row. In real time, one pass proves little.
 """
 
 from __future__ import annotations
@@ -31,11 +31,11 @@ if TYPE_CHECKING:
     from harness.search.tally import CampaignResult
 
 Result = TypeVar("Result")
-QUIET = 3
+PASSES_TO_FORGET = 3
 FAULTS_SHOWN = 6
-NUMBERS = {"nodes": int, "clients": int, "keys": int, "value_bytes": int, "seed": int, "rate": float}
-"""Options that may be given as text, as on the command line."""
-SENTENCES = {
+NUMERIC_OPTIONS = {"nodes": int, "clients": int, "keys": int, "value_bytes": int, "seed": int, "rate": float}
+"""These options may also be given as text, as on the command line."""
+VERDICT_PREFIXES = {
     "FAIL": "",
     "INCONCLUSIVE": "the run is inconclusive: ",
     "ERROR": "the harness failed: ",
@@ -44,7 +44,7 @@ SENTENCES = {
 
 @contextmanager
 def _own_reports_package() -> Iterator[None]:
-    """Let ``reports`` mean the harness's package for a while, if the project has a package or folder of that name."""
+    """Temporarily make ``reports`` import the harness's package, if the user's project has its own package of that name."""
     ours = Path(__file__).resolve().parents[1] / "reports" / "__init__.py"
     found = find_spec("reports")
     if found and found.origin and Path(found.origin).resolve() == ours:
@@ -101,7 +101,7 @@ class Torture:
         self._run_remembered(key, given)
         first = given.pop("seed")
         for number in range(max(1, seeds or self._marked.get("seeds", 1))):
-            result = _guarded(run, **given, seed=None if first is None else first + number)
+            result = _call_or_fail(run, **given, seed=None if first is None else first + number)
             self._must_pass(key, result)
         return result.results
 
@@ -115,7 +115,7 @@ class Torture:
         if time_limit := self._config.getoption("--torture-for"):
             given |= {"runs": None, "time_limit": time_limit}
         self._run_remembered(key, given)
-        campaign = _guarded(simulate, **given)
+        campaign = _call_or_fail(simulate, **given)
         for failed in campaign.failed_runs[:1]:
             self._must_pass(key, failed, f"{campaign.sentence}; see {campaign.report}\n")
         self._node.user_properties.append(("torture_report", str(campaign.report)))
@@ -131,7 +131,7 @@ class Torture:
             given[name] = next((value for value in choices if value is not None), None)
         if "set" in given:
             given["settings"] = given.pop("set")
-        for name, number in NUMBERS.items():
+        for name, number in NUMERIC_OPTIONS.items():
             if isinstance(given.get(name), str) and given[name].replace(".", "", 1).isdigit():
                 given[name] = number(float(given[name]))
         for name in ("workload", "plan"):
@@ -159,17 +159,17 @@ class Torture:
         from harness.api.running import run
         from harness.record.store import read_environment
 
-        plan, quiet = (None if self._cache is None else self._cache.get(key, None)) or (None, 0)
+        plan, passes = (None if self._cache is None else self._cache.get(key, None)) or (None, 0)
         if self._cache is None or plan is None:
             return
         exists = Path(plan).is_file()
         if exists:
             facts = read_environment(Path(plan).parent)
             same = {name: given.get(name) for name in ("system", "settings", "mutant", "store")}
-            result = _guarded(run, plan=plan, backend=facts.get("backend") or facts.get("world"), **same)
+            result = _call_or_fail(run, plan=plan, backend=facts.get("backend") or facts.get("world"), **same)
             if result.verdict != "INCONCLUSIVE":  # a fixed system may never reach the plan's triggers
                 self._must_pass(key, result, f"the plan that failed last time ({plan}) fails again\n")
-        self._cache.set(key, [plan, quiet + 1] if exists and quiet + 1 < QUIET else None)
+        self._cache.set(key, [plan, passes + 1] if exists and passes + 1 < PASSES_TO_FORGET else None)
 
     def _must_pass(self, key: str, result: RunResult, before: str = "") -> None:
         self._node.user_properties.append(("torture_report", str(result.directory / "report.html")))
@@ -179,8 +179,8 @@ class Torture:
             _fail(before + failure(result.results, result.directory))
 
 
-def _guarded(function: Callable[..., Result], **arguments: Any) -> Result:
-    """A mistake of the user, or a failure of the harness, fails the test with its message and no traceback."""
+def _call_or_fail(function: Callable[..., Result], **arguments: Any) -> Result:
+    """Call ``function``. A user error or a harness error fails the test with its message and no traceback."""
     from harness.errors import HarnessFault, UserError, is_users_mistake
 
     try:
@@ -197,20 +197,20 @@ def _fail(text: str) -> NoReturn:
 
 def failure(results: Results, directory: Path) -> str:
     """The failure message: the verdict, the operations that prove it, the faults, the command and the report."""
-    lines = [f"{results.verdict}: {SENTENCES[results.verdict]}{results.sentence}"]
+    lines = [f"{results.verdict}: {VERDICT_PREFIXES[results.verdict]}{results.sentence}"]
     violations = [one for check in results.checks for one in check.violations]
     if violations:
-        lines += ["", f"rule     {violations[0].rule}", *_proof(violations[0], results.started_ns)]
-    landed = [fault.describe for fault in results.faults if fault.landed]
-    if landed:
-        more = len(landed) - FAULTS_SHOWN
-        lines += ["", "faults   " + "\n         ".join(landed[:FAULTS_SHOWN])]
+        lines += ["", f"rule     {violations[0].rule}", *_counterexample(violations[0], results.started_ns)]
+    effective = [fault.describe for fault in results.faults if fault.landed]
+    if effective:
+        more = len(effective) - FAULTS_SHOWN
+        lines += ["", "faults   " + "\n         ".join(effective[:FAULTS_SHOWN])]
         lines += [f"         and {more} more"] if more > 0 else []
     return "\n".join([*lines, "", f"repeat   {results.reproduce}", f"report   {directory / 'report.html'}"])
 
 
-def _proof(violation: Violation, started_ns: int) -> Iterator[str]:
-    """The operations that force the violation, a line each."""
+def _counterexample(violation: Violation, started_ns: int) -> Iterator[str]:
+    """Yield a line for each operation that proves the violation."""
     from harness.record.results import times_ns
     from reports.operations import operation_text
 

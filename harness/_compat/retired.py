@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import click
 
@@ -98,3 +98,11 @@ def evidence(self: Tally, kind: str) -> Evidence:
 def have_own_scratch(scratch: Path, folder: Path) -> None:
     """The released form of ``make_private``. Raises OSError."""
     make_private(scratch, [folder], boot_id(0, scratch.name, 0), isolated=False)
+
+
+def write_kill_matrix_page(matrix: Any, path: Path) -> Path:
+    from harness.devtools.kill_matrix.page import kill_matrix_html
+    from reports.page import write_page
+
+    write_page(path, kill_matrix_html(matrix))
+    return path

@@ -66,7 +66,7 @@ MODULES = {
     ),
     "harness.calibrate": "harness.devtools.calibration",
     "harness.regression.calibrate": "harness.devtools.calibration",
-    "reports.kill_matrix": "harness.devtools.kill_matrix.html",
+    "reports.kill_matrix": "harness.devtools.kill_matrix.page",
     "harness.checkers.counted": "harness.paxos.oracles.counted_votes",
     "harness.checkers.formats": "harness.histories",
     "harness.checkers.heard": "harness.paxos.oracles.counted_promises",
@@ -85,7 +85,11 @@ MODULES = {
     "harness.search.shrink_by_trying": "harness._compat.shrink_by_trying",
     "harness.pytest_plugin": "harness._compat.pytest_plugin",
     "harness.moved": "harness._compat.moved",
-    "harness.doctor": "harness.commands.machine",
+    "harness.doctor": "harness.commands.probes",
+    "harness.commands.closing_words": "harness.commands.make_summary",
+    "harness.commands.machine": "harness.commands.probes",
+    "harness.commands.plain_signs": "harness.commands.ascii_fallback",
+    "harness.commands.watch": "harness.commands.output",
     "harness.judgement": "harness.runs.checking",
     "harness.kill_matrix_page": "harness.devtools.kill_matrix.page",
     "harness.matrix_confirmation": "harness.devtools.kill_matrix.confirmation",
@@ -128,7 +132,8 @@ SPLIT = {"harness.record": "harness.record.rows", "harness.paxos.oracles": "harn
 """Package that replaced a module -> the submodule that now holds that module's names."""
 
 NAMES = {
-    "harness._compat.pytest_plugin": _now_in("harness.pytest_fixture", "FAULTS_SHOWN QUIET SENTENCES Torture failure"),
+    "harness._compat.pytest_plugin": _now_in("harness.pytest_fixture", "FAULTS_SHOWN Torture failure")
+    | {"QUIET": "harness.pytest_fixture:PASSES_TO_FORGET", "SENTENCES": "harness.pytest_fixture:VERDICT_PREFIXES"},
     "harness._compat.shrink_by_trying": {"FEW": "harness.search.tactics:FEW_FAULTS"}
     | _now_in("harness.search.blackbox_tactics", "AFTERWARDS_NS GAP_NS WARM_UP_NS earlier")
     | _now_in("harness.search.recorded_runner", "DATA KINDS NO_DATA NO_RECOVERY")
@@ -154,16 +159,69 @@ NAMES = {
     | _now_in("harness.paxos.checkers.registry", "CHECKERS MODULES SIMULATED"),
     "harness.checkers.transactions.levels": _now_in("harness._compat.retired", "ONLY_DIRTY"),
     "harness.checkers.transactions.witness": _now_in("harness._compat.retired", "ROUNDS has_legal_order"),
+    "harness.cli": {
+        "REFUSALS": "USER_DISK_ERRORS",
+        "EXIT_BROKE": "EXIT_HARNESS_ERROR",
+        "ReaderGone": "OutputClosed",
+        "EXIT_READER_GONE": "EXIT_OUTPUT_CLOSED",
+    },
     "harness.clients.black_box": {"ForeignClients": "BlackBoxClients"},
     "harness.clients.processes": _now_in("harness._compat.retired", "opened"),
+    "harness.commands.ascii_fallback": {
+        "NAME": "HANDLER_NAME",
+        "PLAIN": "REPLACEMENTS",
+        "plain": "replace_with_ascii",
+        "write_plain_signs": "install_ascii_fallback",
+    },
+    "harness.commands.gate": {
+        "BASELINE": "harness.regression.gate:BASELINE",
+        "HERE": "harness.regression.gate:HERE",
+        "PLANS": "harness.regression.gate:PLANS",
+    },
+    "harness.commands.gate_output": {"MARKS": "harness.commands.output:MARKS"},
+    "harness.commands.maelstrom": {"LIKE": "LIKE_MAELSTROM", "SAFE_SO_FAR": "CHECKABLE_EARLY"},
+    "harness.commands.maelstrom_plan": {
+        "ALONE": "LOCAL_WORKLOADS",
+        "ALONE_S": "LOCAL_SETTLE_S",
+        "NEARLY_NEVER": "SINGLE_REQUEST_RATE",
+    },
+    "harness.commands.make_summary": {"words": "summary_lines", "worse": "worst_exit_code"},
     "harness.commands.matrix": _now_in("harness.commands.matrix_output", "FEW PLAIN_EVERY_S SLIPS"),
-    "harness.commands.options": _now_in("harness._compat.retired", "deployment_for note_changes")
+    "harness.commands.matrix_output": {
+        "SLIPS": "TYPO_ERRORS",
+        "Watch": "ProgressPrinter",
+        "slips_in": "suspected_typos",
+        "fate": "outcome",
+        "FEW": "FEW_TRIALS",
+        "sentence_of": "headline",
+        "short": "short_name",
+        "verdict": "harness.commands.output:verdict_of",
+        "power_document": "harness.devtools.kill_matrix.power:document",
+    },
+    "harness.commands.options": {"emit": "harness.commands.output:emit"}
+    | _now_in("harness._compat.retired", "deployment_for note_changes")
     | _now_in("harness.search.time_limit", "LOAD_S loading"),
+    "harness.commands.probes": {"LEAST_PYTHON": "MIN_PYTHON"},
     "harness.commands.run": _now_in("harness.commands.progress", "PLAIN_EVERY_S")
     | _now_in("harness.paxos.planning", "LARGE_STATE_BYTES SEEDS_TRIED"),
     "harness.commands.simulate": _now_in("harness.api.running", "REPORTS_AT_MOST")
     | _now_in("harness.commands.campaign_output", "SITUATIONS_AT_MOST")
     | _now_in("harness.commands.progress", "PLAIN_EVERY_S"),
+    "harness.devtools.calibration": {"Figured": "Slowdown", "SLOWER": "REAL_SLOWDOWNS"},
+    "harness.devtools.documents.rules": {"judges": "checkers_with_rules"},
+    "harness.devtools.documents.tables": {"markdown": "markdown_table"},
+    "harness.devtools.kill_matrix.confirmation": {
+        "FREE_TRIES": "REAL_TIME_TRIES",
+        "FREE_DURATION_NS": "MIN_DURATION_NS",
+        "plan_for_free": "plans_for_real_time",
+        "not_free": "why_not_in_real_time",
+    },
+    "harness.devtools.kill_matrix.document": {"origin": "harness.devtools.documents.planted_bugs:origin"},
+    "harness.devtools.kill_matrix.page": {"write_kill_matrix_page": "harness._compat.retired:write_kill_matrix_page"},
+    "harness.devtools.known_bugs.matrix": {
+        "GATE_TRIES": "harness.devtools.known_bugs.trial:REAL_TIME_RUNS",
+        "told": "describe",
+    },
     "harness.histories.answers": {
         "loose": "nil_reads_as_unknown",
         "other_steps": "step_mismatch",

@@ -5,22 +5,27 @@ from __future__ import annotations
 import gc
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, BinaryIO
+from typing import IO, TYPE_CHECKING, Any, BinaryIO
 
 import click
 
 from harness.commands.control_characters import one_line
-from harness.commands.options import Choice, Name, emit, json_option
+from harness.commands.options import Choice, Name, json_option
+from harness.commands.output import (
+    emit,
+    emit_result,
+    print_headline,
+)
 from harness.consistency_levels import ISOLATION, LEVELS
 from harness.errors import UserError
 
 if TYPE_CHECKING:
     from harness.record.results import CheckResult
 
-MOST_LINE = 2000
+MAX_LINE = 2000
 """Longer lines of an explanation are cut; ``--json`` has them in full."""
-_UNASKED = (None, "auto", ())
-"""What the options on histories hold as long as nobody asks for something."""
+_DEFAULTS = (None, "auto", ())
+"""The default values of the options that apply only to history files."""
 
 
 def _models() -> list[str]:
@@ -30,7 +35,7 @@ def _models() -> list[str]:
 
 
 class ModelName(Name):
-    """A name of the list, or a user's own file."""
+    """The name of a built-in model, or a user's own file."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
         from harness.own_files import is_own_file
@@ -127,7 +132,7 @@ def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> i
     from harness.runs.checking import check_run, render
 
     directory = find_run(path)
-    unused = [f"--{name.replace('_', '-')}" for name, value in options.items() if value not in _UNASKED]
+    unused = [f"--{name.replace('_', '-')}" for name, value in options.items() if value not in _DEFAULTS]
     if unused:
         raise UserError(
             f"{', '.join(unused)}: only for a history file; leave this out for a recorded run, whose plan specifies "
@@ -146,24 +151,21 @@ def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> i
 
 
 def _check_stream(path: Path, as_json: bool, options: dict[str, Any]) -> int:
-    """What comes through a pipe: a history is looked at twice, so it is kept in a file meanwhile."""
+    """Check a history from a pipe. It must be read twice, so it is copied to a temporary file first."""
     import sys
     import tempfile
 
     with tempfile.TemporaryDirectory(prefix="torture-") as directory:
-        kept = Path(directory) / "stdin"
-        with kept.open("wb") as target:
-            if str(path) == "-":
-                if sys.stdin is None:
-                    raise UserError("the standard input is closed; name a file, or pipe a history into it")
-                _copy(sys.stdin.buffer, target)
-            else:
-                with path.open("rb") as source:
-                    _copy(source, target)
-        return _check_file(kept, as_json, options, "standard input" if str(path) == "-" else str(path))
+        copy = Path(directory) / "stdin"
+        with copy.open("wb") as target:
+            if str(path) == "-" and sys.stdin is None:
+                raise UserError("the standard input is closed; name a file, or pipe a history into it")
+            with click.open_file(path, "rb") as source:
+                _copy(source, target)
+        return _check_file(copy, as_json, options, "standard input" if str(path) == "-" else str(path))
 
 
-def _copy(source: BinaryIO, target: BinaryIO) -> None:
+def _copy(source: IO[bytes], target: BinaryIO) -> None:
     from harness.histories.limits import MAX_UNPACKED_BYTES, MB
 
     while piece := source.read(MB):
@@ -176,9 +178,7 @@ def _copy(source: BinaryIO, target: BinaryIO) -> None:
 
 
 def _check_file(path: Path, as_json: bool, options: dict[str, Any], name: str = "") -> int:
-    """``name``: what the user knows the file by, if it is not its path."""
-    import msgspec
-
+    """``name`` replaces the path in error messages."""
     from harness.histories.fields import parse_pairs
     from harness.histories.files import check_file
     from harness.histories.interpretation import parse_init
@@ -187,8 +187,8 @@ def _check_file(path: Path, as_json: bool, options: dict[str, Any], name: str = 
 
     steps = options.pop("steps")
     init = parse_init(options.pop("init"))
-    collects = gc.isenabled()
-    gc.disable()  # a long history is millions of objects, and none refers to itself
+    gc_was_enabled = gc.isenabled()
+    gc.disable()  # a long history is millions of objects, without reference cycles
     try:
         options["fields"] = parse_pairs(options["fields"], "--fields")
         options["names"] = parse_pairs(options["names"], "--names")
@@ -199,23 +199,19 @@ def _check_file(path: Path, as_json: bool, options: dict[str, Any], name: str = 
     except OSError as error:
         raise UserError(f"cannot read {name or path}: {error.strerror}") from error
     finally:
-        if collects:
+        if gc_was_enabled:
             gc.enable()
     code = EXIT_CODES[result.verdict]
     if as_json:
-        emit({"verdict": result.verdict, "exit_code": code, "run_directory": None} | msgspec.to_builtins(result))
-    else:
-        _print(result)
+        return emit_result(code, result)
+    _print(result)
     return code
 
 
 def _print(result: CheckResult) -> None:
-    from harness.commands.progress import MARKS
-
-    mark, colour = MARKS[result.verdict]
-    click.secho(one_line(f"{mark} {result.verdict}  {result.summary}"), fg=colour, bold=True)
+    print_headline(result.verdict, one_line(result.summary))
     for line in _details(result):
-        click.echo(f"  {one_line(line[:MOST_LINE])}{'…' if len(line) > MOST_LINE else ''}")
+        click.echo(f"  {one_line(line[:MAX_LINE])}{'…' if len(line) > MAX_LINE else ''}")
 
 
 def _details(result: CheckResult) -> Iterator[str]:
@@ -239,13 +235,13 @@ def _details(result: CheckResult) -> Iterator[str]:
 
 
 def _operation(operation: dict[str, Any]) -> str:
-    """One line: where it stands in the history, who asked for what and when, and the answer."""
+    """Describe an operation in one line: its index, client, request, result and times."""
     from harness.checkers.linearizability.history import freeze, show_value
     from harness.record.rows import client_name
 
     key = "" if operation["key"] is None else f" {operation['key']}"
     value, result, ret = operation["value"], operation["result"], operation["ret"]
-    asked = "" if value is None else f" {show_value(freeze(value))}"
+    argument = "" if value is None else f" {show_value(freeze(value))}"
     if ret is None:
         answer = f"no answer, called at {operation['call']}"
     else:
@@ -258,4 +254,4 @@ def _operation(operation: dict[str, Any]) -> str:
         elif operation["f"] in ("read", "dequeue") or result not in (None, "unknown", value):
             answer = f"-> {show_value(freeze(result))}, {answer}"
     client = client_name(operation["process"])
-    return f"[{operation['index']}] client {client}: {operation['f']}{key}{asked}  {answer}"
+    return f"[{operation['index']}] client {client}: {operation['f']}{key}{argument}  {answer}"

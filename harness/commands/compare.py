@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Any
 
 import click
-import msgspec
 
 from harness.commands.gate_output import finish
-from harness.commands.options import Duration, emit, jobs_option, json_option, only_with
+from harness.commands.options import Duration, comparisons_option, jobs_option, json_option, only_with
+from harness.commands.output import (
+    emit_result,
+    progress_printer,
+)
 
 
 @click.command()
@@ -52,13 +56,7 @@ from harness.commands.options import Duration, emit, jobs_option, json_option, o
     type=click.Path(path_type=Path, dir_okay=False),
     help="With --calibrate: save the runs in this file, and reuse those already in it.",
 )
-@click.option(
-    "--comparisons",
-    type=click.IntRange(1),
-    default=1000,
-    show_default=True,
-    help="With --calibrate: number of comparisons.",
-)
+@comparisons_option
 @click.option(
     "--out",
     type=click.Path(path_type=Path, file_okay=False),
@@ -70,19 +68,12 @@ from harness.commands.options import Duration, emit, jobs_option, json_option, o
 def command(
     base: str | None,
     head: str | None,
-    pairs: int,
-    duration: int,
-    virtual: bool,
-    wall: bool,
-    hard_wall: bool,
-    plans: Path | None,
-    salts: int,
-    jobs: int,
     runs: int | None,
     runs_file: Path | None,
     comparisons: int,
     out: Path,
     as_json: bool,
+    **options: Any,
 ) -> int:
     """Compare HEAD with BASE: violations, metrics in virtual time, and real-time performance.
 
@@ -91,57 +82,29 @@ def command(
     directories of runs. With a single run on each side, the result is inconclusive. The exit codes are those of `torture
     gate`.
     """
-    from harness.regression.compare import compare_recorded, compare_revisions, recorded
+    from harness.devtools.calibration import calibrate_wall, table
+    from harness.regression.compare import compare_recorded, compare_revisions, recorded, repeated_runs
+    from harness.regression.gate import PLANS
 
-    def say(text: str) -> None:
-        if not as_json:
-            click.echo(f"  {text}", err=True)
-
+    progress, duration_ns = progress_printer(quiet=as_json, indent="  "), options.pop("duration")
+    only_with("--calibrate", runs is not None, "runs_file", "comparisons")
     if runs is not None:
         if base is not None:
             raise click.UsageError("--calibrate compares the working tree with itself; leave BASE and HEAD out")
-        return _calibrate(runs, runs_file, duration, pairs, comparisons, as_json)
-    only_with("--calibrate", False, "runs_file", "comparisons")
+        figures = repeated_runs(Path.cwd(), runs, duration_ns, progress, runs_file)
+        calibration = calibrate_wall(figures, pairs=options["pairs"], comparisons=comparisons)
+        if as_json:
+            return emit_result(0, calibration, runs=figures)
+        click.echo(table(calibration))
+        return 0
     if base is None or head is None:
         raise click.UsageError("name BASE and HEAD: two revisions, baselines, or directories of runs")
-    if not virtual and not wall:
+    if not options["virtual"] and not options["wall"]:
         raise click.UsageError("--no-virtual and --no-wall leave nothing to compare")
-    sides = recorded(Path(base)), recorded(Path(head))
-    if sides[0] is not None and sides[1] is not None:
-        result = compare_recorded(base, sides[0], head, sides[1], hard_wall=hard_wall)
+    base_record, head_record = recorded(Path(base)), recorded(Path(head))
+    if base_record is not None and head_record is not None:
+        result = compare_recorded(base, base_record, head, head_record, hard_wall=options["hard_wall"])
     else:
-        from harness.regression.gate import PLANS
-
-        result = compare_revisions(
-            base,
-            head,
-            Path.cwd(),
-            pairs=pairs,
-            duration_ns=duration,
-            plans=plans or PLANS,
-            salts=salts,
-            virtual=virtual,
-            wall=wall,
-            hard_wall=hard_wall,
-            jobs=jobs,
-            say=say,
-        )
+        options["plans"] = options["plans"] or PLANS
+        result = compare_revisions(base, head, Path.cwd(), duration_ns=duration_ns, say=progress, **options)
     return finish(result, out, as_json)
-
-
-def _calibrate(runs: int, runs_file: Path | None, duration_ns: int, pairs: int, comparisons: int, as_json: bool) -> int:
-    from harness.devtools.calibration import calibrate_wall, table
-    from harness.regression.compare import repeated_runs
-
-    def say(text: str) -> None:
-        if not as_json:
-            click.echo(f"  {text}", err=True)
-
-    figures = repeated_runs(Path.cwd(), runs, duration_ns, say, runs_file)
-    found = calibrate_wall(figures, pairs=pairs, comparisons=comparisons)
-    if as_json:
-        told = {"verdict": "PASS", "exit_code": 0, "run_directory": None, "runs": msgspec.to_builtins(figures)}
-        emit(told | msgspec.to_builtins(found))
-    else:
-        click.echo(table(found))
-    return 0

@@ -1,4 +1,4 @@
-"""Escape control characters on their way to the terminal, so that text from a history or a node cannot act on it."""
+"""Escape control characters on their way to the terminal, so that text from a history or a node cannot control it."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 _CONTROL = r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]"
 _ANY = re.compile(rf"{_CONTROL}|\n")
 _NOT_STYLE = re.compile(rf"(?!\x1b\[(?:[012]|3[1-6])m){_CONTROL}")
-"""The output's own bold, dim and colours pass."""
+"""Matches control characters, except the bold, dim and colour codes that the commands themselves print."""
 
 
 def one_line(text: str) -> str:

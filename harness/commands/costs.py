@@ -7,8 +7,11 @@ from pathlib import Path
 import click
 import msgspec
 
-from harness.commands.options import emit, json_option
-from harness.commands.watch import Counter
+from harness.commands.options import json_option
+from harness.commands.output import (
+    Counter,
+    emit_result,
+)
 
 
 @click.command()
@@ -30,8 +33,7 @@ def command(rounds: int, directory: Path, as_json: bool) -> int:
     counter = Counter("rounds")
     found = measure(directory, rounds, lambda done: None if as_json else counter.show(done, rounds))
     if as_json:
-        emit({"verdict": "PASS", "exit_code": 0, "run_directory": None} | msgspec.to_builtins(found))
-        return 0
+        return emit_result(0, found)
     click.echo(f"{'load':14} {'processor time':>14}   predicted")
     for load in found.loads:
         click.echo(f"{load.name:14} {load.cpu_ns / 1e6:11.0f} ms {found.explained(load):12.0%}")

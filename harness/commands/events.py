@@ -7,7 +7,11 @@ from pathlib import Path
 import click
 import msgspec
 
-from harness.commands.options import Duration, emit, json_option
+from harness.commands.options import Duration, json_option
+from harness.commands.output import (
+    emit_result,
+    print_warnings,
+)
 from harness.errors import UserError
 
 
@@ -32,8 +36,8 @@ def command(run: Path, since: int | None, until: int | None, who: str | None, sl
     directory = find_run(run)
     record = RecordedRun(directory)
     events = merged(record, shown, brief)
-    judged = (directory / "results.json").is_file()
-    begin_ns = read_results(directory).started_ns if judged else load_began_ns(record)
+    checked = (directory / "results.json").is_file()
+    begin_ns = read_results(directory).started_ns if checked else load_began_ns(record)
     if begin_ns is None:
         begin_ns = events[0].time_ns if events else 0
     if who is not None:
@@ -55,18 +59,13 @@ def command(run: Path, since: int | None, until: int | None, who: str | None, sl
     warnings = [str(torn) for torn in record.torn]
     if as_json:
         rows = [
-            {"who": event.who, "what": event.what} | _named(event.row) | {"time_ns": event.time_ns - begin_ns}
+            {"who": event.who, "what": event.what}
+            | msgspec.structs.asdict(event.row)
+            | {"time_ns": event.time_ns - begin_ns}
             for event in chosen
         ]
-        emit({"verdict": None, "exit_code": 0, "run_directory": str(directory), "events": rows, "warnings": warnings})
-        return 0
-    for warning in warnings:
-        click.echo(f"warning: {warning}", err=True)
+        return emit_result(0, verdict=None, run_directory=str(directory), events=rows, warnings=warnings)
+    print_warnings(warnings)
     for event in chosen:
         click.echo(f"{(event.time_ns - begin_ns) / 1e9:11.6f}  {event.who:<10} {printable(event.what, LONGEST_LINE)}")
     return 0
-
-
-def _named(row: msgspec.Struct) -> dict[str, object]:
-    """The fields of a row by name; it is stored as a list."""
-    return {name: getattr(row, name) for name in row.__struct_fields__}

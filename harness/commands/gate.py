@@ -6,13 +6,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
-import msgspec
 
 from harness.commands.gate_output import finish
 from harness.commands.options import (
     Duration,
     asked_for,
-    emit,
+    comparisons_option,
     jobs_option,
     json_option,
     mutant_option,
@@ -22,7 +21,10 @@ from harness.commands.options import (
     store_option,
     system_option,
 )
-from harness.commands.watch import Counter
+from harness.commands.output import (
+    Counter,
+    emit_result,
+)
 from harness.errors import UserError
 
 if TYPE_CHECKING:
@@ -30,9 +32,6 @@ if TYPE_CHECKING:
     from harness.runs.system_plan import Asked
     from nemesis.plan import Plan
 
-HERE = Path(__file__).parent.parent / "regression" / "baseline"
-PLANS = HERE / "plans.jsonl"
-BASELINE = HERE / "metrics.json"
 PATH = click.Path(path_type=Path, dir_okay=False)
 
 
@@ -45,10 +44,7 @@ PATH = click.Path(path_type=Path, dir_okay=False)
 @click.option(
     "--duration",
     type=Duration(),
-    help=(
-        "With --system, when plans are generated: the length of each run. The fault lasts for half of it.  [default: "
-        "8s]"
-    ),
+    help="With --system, when plans are generated: the length of each run. The fault lasts for half of it.  [default: 8s]",
 )
 @click.option("--plans", type=PATH, help="File with the plans, one per line.  [default: baselines/SYSTEM/plans.jsonl]")
 @click.option("--baseline", type=PATH, help="The baseline.  [default: baselines/SYSTEM/metrics.json]")
@@ -61,13 +57,7 @@ PATH = click.Path(path_type=Path, dir_okay=False)
 @click.option(
     "--calibrate", is_flag=True, help="Built-in Paxos: measure the gate's false alarms and statistical power."
 )
-@click.option(
-    "--comparisons",
-    type=click.IntRange(1),
-    default=1000,
-    show_default=True,
-    help="With --calibrate: number of comparisons.",
-)
+@comparisons_option
 @jobs_option(2)
 @mutant_option
 @store_option
@@ -92,18 +82,18 @@ def command(
     only_with("--calibrate", calibrate, "comparisons")
     if mutant is not None and (draw_plans or calibrate):
         raise click.UsageError("--mutant cannot be combined with --draw-plans or --calibrate")
-    asked, plans_path, baseline_path = _subject(options)
+    asked, plans_path, baseline_path = _system_and_files(options)
     if asked is not None:
         _prepare_plans(asked, plans_path, options["duration"], draw=draw_plans, write_baseline=write_baseline)
     if draw_plans:
-        return _draw(plans_path, asked, as_json)
+        return _generate_plans(plans_path, asked, as_json)
     if calibrate:
         return _calibrate(plans_path, options["comparisons"], jobs, as_json)
     progress = None if as_json else Counter("runs").show
     if write_baseline:
         chosen = gate.planted(gate.read_plans(plans_path, asked), plant_of(mutant))
         measured = gate.measure_all(chosen, range(salts), jobs=jobs, progress=progress)
-        return _write(chosen, measured, plans_path, baseline_path, salts, store, as_json)
+        return _write_baseline(chosen, measured, plans_path, baseline_path, salts, store, as_json)
     ensure_writable(store / "gate")
     result = gate.gate(
         plans_path, baseline_path, jobs=jobs, store=store, mutant=plant_of(mutant), progress=progress, asked=asked
@@ -111,8 +101,9 @@ def command(
     return finish(result, store / "gate", as_json)
 
 
-def _subject(options: dict[str, Any]) -> tuple[Asked | None, Path, Path]:
-    """The user's system, if there is one, and the files of plans and baseline."""
+def _system_and_files(options: dict[str, Any]) -> tuple[Asked | None, Path, Path]:
+    """Returns the system to measure (None for the built-in Paxos), the plans file and the baseline file."""
+    from harness.regression.gate import BASELINE, PLANS
     from harness.regression.system_plans import default_files
     from harness.runs.system_plan import Asked, system_used
     from harness.systems.find import OURS
@@ -132,7 +123,7 @@ def _subject(options: dict[str, Any]) -> tuple[Asked | None, Path, Path]:
 
 
 def _prepare_plans(asked: Asked, path: Path, duration_ns: int | None, *, draw: bool, write_baseline: bool) -> None:
-    """A system's first baseline generates its plans."""
+    """Generate a system's plans if that was requested, or if its first baseline is being written."""
     from harness.regression.system_plans import DURATION_NS, write_system_plans
     from harness.runs.system_plan import base_plan
 
@@ -146,20 +137,19 @@ def _prepare_plans(asked: Asked, path: Path, duration_ns: int | None, *, draw: b
         )
 
 
-def _draw(path: Path, asked: Asked | None, as_json: bool) -> int:
+def _generate_plans(path: Path, asked: Asked | None, as_json: bool) -> int:
     from harness.regression import gate
 
     if asked is None:
         gate.write_plans(gate.draw_plans(), path)
-    drawn = gate.read_plans(path, asked)
+    plans = gate.read_plans(path, asked)
     if as_json:
-        emit({"verdict": "PASS", "exit_code": 0, "run_directory": None, "plans": len(drawn), "path": str(path)})
-    else:
-        click.echo(f"{len(drawn)} plans written to {path}; run again with --write-baseline to measure them")
+        return emit_result(0, plans=len(plans), path=str(path))
+    click.echo(f"{len(plans)} plans written to {path}; run again with --write-baseline to measure them")
     return 0
 
 
-def _write(
+def _write_baseline(
     plans: list[Plan], measured: Measurement, plans_path: Path, path: Path, salts: int, store: Path, as_json: bool
 ) -> int:
     from harness.regression import gate
@@ -172,18 +162,10 @@ def _write(
         except OSError as error:
             raise UserError(f"cannot write {path}: {error.strerror}; choose another file with --baseline") from error
     if as_json:
-        emit(
-            {
-                "verdict": {0: "PASS", 1: "FAIL"}.get(exit_code, "INCONCLUSIVE"),
-                "exit_code": exit_code,
-                "run_directory": None,
-                "plans": len(plans),
-                "salts": salts,
-                "broken": msgspec.to_builtins(broken),
-                "baseline": str(path) if exit_code == 0 else None,
-            }
+        return emit_result(
+            exit_code, plans=len(plans), salts=salts, broken=broken, baseline=None if exit_code else str(path)
         )
-    elif exit_code == 0:
+    if exit_code == 0:
         click.echo(f"{path}: {len(plans)} plans, {salts} runs each")
     else:
         for one in broken:
@@ -200,8 +182,6 @@ def _calibrate(plans_path: Path, comparisons: int, jobs: int, as_json: bool) -> 
     found = calibrate_virtual(read_plans(plans_path), comparisons=comparisons, jobs=jobs, progress=progress)
     exit_code = 130 if found.interrupted else 0
     if as_json:
-        verdict = "INCONCLUSIVE" if found.interrupted else "PASS"
-        emit({"verdict": verdict, "exit_code": exit_code, "run_directory": None} | msgspec.to_builtins(found))
-    else:
-        click.echo(table(found))
+        return emit_result(exit_code, found)
+    click.echo(table(found))
     return exit_code

@@ -9,13 +9,14 @@ from typing import TYPE_CHECKING
 import click
 import msgspec
 
-from harness.commands.options import emit
+from harness.commands.output import (
+    emit_result,
+    print_headline,
+)
 from harness.errors import UserError
 
 if TYPE_CHECKING:
     from harness.regression.decision import GateResult
-
-MARKS = {"PASS": ("✔ PASS", "cyan"), "FAIL": ("✘ FAIL", "magenta"), "INCONCLUSIVE": ("? INCONCLUSIVE", "yellow")}
 
 
 def finish(result: GateResult, directory: Path, as_json: bool) -> int:
@@ -29,20 +30,14 @@ def finish(result: GateResult, directory: Path, as_json: bool) -> int:
             raise
         warnings = [str(error)]  # the gate's finding matters more than this error
     if as_json:
-        emit(
-            {
-                "verdict": result.verdict,
-                "exit_code": result.exit_code,
-                "run_directory": None,
-                "sentence": result.sentence,
-                "reports": str(directory),
-                "warnings": warnings,
-            }
-            | msgspec.to_builtins(result)
-        )
-        return result.exit_code
-    mark, colour = MARKS[result.verdict]
-    click.secho(f"{mark}  {result.sentence}", fg=colour, bold=True)
+        fields = {
+            "verdict": result.verdict,
+            "sentence": result.sentence,
+            "reports": str(directory),
+            "warnings": warnings,
+        }
+        return emit_result(result.exit_code, result, **fields)
+    print_headline(result.verdict, result.sentence)
     for line in (*lines(result), *(f"  warning: {warning}" for warning in warnings)):
         click.echo(line)
     click.echo(f"reports    {directory}")
@@ -50,7 +45,7 @@ def finish(result: GateResult, directory: Path, as_json: bool) -> int:
 
 
 def write(result: GateResult, directory: Path) -> list[str]:
-    """Write gate.json, summary.md, junit.xml and compare.png. One failure is a warning; an unwritable place a UserError."""
+    """Write gate.json and the reports. Returns a warning for each report that fails; raises UserError if gate.json does."""
     from harness.regression.plot import compare_png
     from harness.regression.text import junit_xml, markdown
 

@@ -14,7 +14,10 @@ import click
 import msgspec
 
 from harness.commands.control_characters import one_line
-from harness.commands.options import emit, json_option
+from harness.commands.options import json_option
+from harness.commands.output import (
+    emit_result,
+)
 from harness.errors import UserError
 from harness.systems.image import Image
 
@@ -84,8 +87,7 @@ def command(file: Path, compose: Path | None, client: str | None, as_json: bool)
     run = f"torture run --system {shlex.quote(str(file))}"
     if as_json:
         facts = {"file": str(file), "client": str(source), "not_translated": notes, "next": f"{run} --faults none"}
-        emit({"verdict": None, "exit_code": 0, "run_directory": None} | facts)
-        return 0
+        return emit_result(0, facts, verdict=None)
     if notes:
         click.echo("\n  ".join(["Not translated:", *notes]))
     written = " and ".join(map(str, [file, *texts]))
@@ -124,7 +126,7 @@ def _build(source: Path) -> str:
 
 
 def _from_compose(compose: Compose, notes: list[str]) -> Iterator[str]:
-    """The lines of the file up to its client."""
+    """Yield the lines of the system file that precede its client."""
     yield '"""A system for `torture run --system`, translated from a Compose file. Each service is a role."""\n'
     if notes:
         yield "\n#   ".join(["# Not translated:", *notes]) + "\n"
@@ -143,7 +145,7 @@ def _from_compose(compose: Compose, notes: list[str]) -> Iterator[str]:
 
 
 def _literal(value: object) -> str:
-    """A long list or dict gets a line for each item."""
+    """Format a value as Python source. A long list or dict gets a line for each item."""
     if len(text := repr(value)) < 80 or not isinstance(value, dict | list):
         return text
     items = [f"{key!r}: {one!r}" for key, one in value.items()] if isinstance(value, dict) else map(repr, value)

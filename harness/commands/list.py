@@ -1,4 +1,4 @@
-"""`torture list`: what is available."""
+"""`torture list`: list the stored runs, or the available systems, workloads, faults and so on."""
 
 from __future__ import annotations
 
@@ -8,7 +8,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
-from harness.commands.options import Name, emit, json_option, store_option
+from harness.commands.options import Name, json_option, store_option
+from harness.commands.output import (
+    emit_result,
+)
 
 if TYPE_CHECKING:
     from harness.systems.system import System
@@ -55,8 +58,7 @@ def command(what: str, system: str | None, store: Path, as_json: bool) -> int:
         "systems": _systems,
     }[what]()
     if as_json:
-        emit({"verdict": None, "exit_code": 0, "run_directory": None, what: rows})
-        return 0
+        return emit_result(0, {what: rows}, verdict=None)
     if not rows:
         click.echo(f"no {what}" + (f" in {store}: start one with `torture run`" if what == "runs" else ""))
         return 0
@@ -67,18 +69,12 @@ def command(what: str, system: str | None, store: Path, as_json: bool) -> int:
             | {"about": row["about"]}
             for row in rows
         ]
-    columns = list(rows[0])
-    rows = [{column: "-" if value is None else value for column, value in row.items()} for row in rows]
-    widths = [max(len(column), *(len(str(row[column])) for row in rows)) for column in columns]
-    for row in [dict(zip(columns, columns, strict=True)), *rows]:
-        last = len(columns) - 1
-        cells = [
-            str(row[column]) if place == last else str(row[column]).ljust(width)
-            for place, (column, width) in enumerate(zip(columns, widths, strict=True))
-        ]
-        click.echo("  ".join(cells).rstrip())
+    lines = [list(rows[0]), *(["-" if value is None else str(value) for value in row.values()] for row in rows)]
+    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
+    for line in lines:
+        click.echo("  ".join(map(str.ljust, line, widths)).rstrip())
     if what == "faults":
-        click.echo("\n" + "\n".join(map(_in_a_line, parameters())), err=True)
+        click.echo("\n" + "\n".join(map(_describe_parameter, parameters())), err=True)
     if what in LEGENDS:
         click.echo(f"\n{LEGENDS[what]}", err=True)
     return 0
@@ -170,32 +166,32 @@ def _targets() -> list[dict[str, Any]]:
 
 
 class FaultParameter(NamedTuple):
-    """A parameter that some kinds of fault share, in words."""
+    """The description of a parameter that one or more fault kinds have."""
 
     name: str
     kinds: list[str]
     about: str
     default: str
     allowed: str
-    """Empty: any text."""
+    """The allowed values; empty if any text is allowed."""
 
 
 def parameters() -> Iterator[FaultParameter]:
     """All parameters of faults, in the order of their kinds."""
     from nemesis.faults import KINDS
 
-    users: dict[tuple[str, ParameterSpec], list[str]] = {}
+    kinds_of: dict[tuple[str, ParameterSpec], list[str]] = {}
     for kind in KINDS.values():
         for name, spec in kind.params.items():
-            users.setdefault((name, spec), []).append(kind.name)
-    for (name, spec), kinds in users.items():
+            kinds_of.setdefault((name, spec), []).append(kind.name)
+    for (name, spec), kinds in kinds_of.items():
         allowed = ", ".join(spec.choices)
         if spec.lowest is not None and spec.highest is not None:
             allowed = f"{spec.lowest:.15g} to {spec.highest:.15g}"
         yield FaultParameter(name, kinds, spec.about, str(spec.default) or "none", allowed)
 
 
-def _in_a_line(one: FaultParameter) -> str:
+def _describe_parameter(one: FaultParameter) -> str:
     allowed = f"; {one.allowed}" if one.allowed else ""
     return f"{one.name} ({', '.join(one.kinds)}): {one.about}  [default: {one.default}{allowed}]"
 
@@ -237,17 +233,17 @@ def _systems() -> list[dict[str, Any]]:
     from nemesis.plan import DEFAULT_MIX, SystemUsed
 
     more = {"txn", "transfer", "balances", "add", "members", "increment", "count", "generate", "enqueue", "dequeue"}
-    ours = {
+    paxos = {
         "system": OURS,
         "offers": ", ".join(sorted({*DEFAULT_MIX, *more})),
         "settings": "",
         "about": "the built-in Paxos, which is tested if you give no --system",
     }
     systems = [(name, load(SystemUsed(name))) for name in SHIPPED]
-    return [ours, *({"system": name, **_of_system(one)} for name, one in systems)]
+    return [paxos, *({"system": name, **_describe_system(one)} for name, one in systems)]
 
 
-def _of_system(system: System) -> dict[str, str]:
+def _describe_system(system: System) -> dict[str, str]:
     from harness.systems.settings import described
     from harness.systems.system import offers
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 import shutil
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -12,7 +14,11 @@ import click
 import psutil
 
 from harness.commands.maelstrom_plan import FAULTS, LEVELS, maelstrom_plan
-from harness.commands.options import Choice, Duration, emit, json_option, store_option
+from harness.commands.options import Choice, Duration, json_option, store_option
+from harness.commands.output import (
+    emit,
+    print_warnings,
+)
 from harness.errors import UserError
 from harness.maelstrom.beginners import ProgramError, maelstrom_words
 from harness.maelstrom.setting import LATENCIES, MESSAGES_LOG
@@ -27,14 +33,14 @@ WORKLOADS = (
     *("echo", "unique-ids", "broadcast", "g-set", "g-counter", "pn-counter", "lin-kv", "kafka"),
     *("txn-list-append", "txn-rw-register"),
 )
-SAFE_SO_FAR = ("echo", "unique-ids", "lin-kv")
-"""Workloads whose first answers can be judged before the others are there."""
+CHECKABLE_EARLY = ("echo", "unique-ids", "lin-kv")
+"""Workloads whose history can be checked while the run is still going."""
 FIRST_ANSWERS = 2
-LIKE = "--like-maelstrom"
+LIKE_MAELSTROM = "--like-maelstrom"
 
 
 class Concurrency(click.ParamType[str]):
-    """``10``, or ``2n``: twice the nodes."""
+    """A number of clients: ``10``, or ``2n`` for twice the number of nodes."""
 
     name = "count"
 
@@ -49,7 +55,7 @@ class Concurrency(click.ParamType[str]):
 
 
 class Time(click.FloatRange):
-    """A bare number of the flag's own unit, as Maelstrom takes it; or with a unit, as our other commands do: ``10s``."""
+    """A number in the option's default unit, as in Maelstrom, or a duration with a unit such as ``10s``."""
 
     name = "time"
 
@@ -66,7 +72,7 @@ class Time(click.FloatRange):
 
 
 class Availability(click.ParamType[float]):
-    """``total``, or a share."""
+    """A fraction between 0 and 1, or ``total`` for 1."""
 
     name = "share"
 
@@ -81,7 +87,7 @@ class Availability(click.ParamType[float]):
 
 
 class ConsistencyModel(click.ParamType[str]):
-    """Several, with commas between them, are the strongest of them: each holds all that the weaker ones promise."""
+    """A comma-separated list of isolation levels. Converts to the strongest, which implies the others."""
 
     name = "level"
 
@@ -94,11 +100,11 @@ class ConsistencyModel(click.ParamType[str]):
 
 
 class MaelstromCommand(click.Command):
-    """Knows the words of Maelstrom's own command line, and its exit codes."""
+    """A command that also accepts Maelstrom's own command line, and can use its exit codes."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         options = {name for param in self.params for name in param.opts}
-        with maelstrom_codes(ctx, LIKE in args):
+        with maelstrom_codes(ctx, LIKE_MAELSTROM in args):
             try:
                 return super().parse_args(ctx, maelstrom_words(args, options, note))
             except click.NoSuchOption as error:
@@ -111,21 +117,18 @@ def note(text: str) -> None:
     click.echo(f"note: {text}", err=True)
 
 
-class maelstrom_codes:
-    """If requested, end a user's error with Maelstrom's exit code, which is 255 once it tries to run a program."""
-
-    def __init__(self, ctx: click.Context, asked: bool, running: bool = False) -> None:
-        self.ctx, self.asked, self.running = ctx, asked, running
-
-    def __enter__(self) -> None:
-        return None
-
-    def __exit__(self, _: Any, error: BaseException | None, __: Any) -> None:
+@contextmanager
+def maelstrom_codes(ctx: click.Context, asked: bool, running: bool = False) -> Iterator[None]:
+    """If ``asked``, exit on a user error with Maelstrom's code: 254 for bad arguments, 255 once the program is ``running``."""
+    try:
+        yield
+    except (UserError, click.UsageError) as error:
         from harness.runs.like_maelstrom import BAD_ARGUMENTS, CRASHED
 
-        if self.asked and isinstance(error, UserError | click.UsageError):
-            click.echo(f"Error: {error.format_message() if isinstance(error, click.UsageError) else error}", err=True)
-            self.ctx.exit(CRASHED if self.running or isinstance(error, ProgramError) else BAD_ARGUMENTS)
+        if not asked:
+            raise
+        click.echo(f"Error: {error.format_message() if isinstance(error, click.UsageError) else error}", err=True)
+        ctx.exit(CRASHED if running or isinstance(error, ProgramError) else BAD_ARGUMENTS)
 
 
 @click.command(cls=MaelstromCommand)
@@ -202,7 +205,7 @@ class maelstrom_codes:
 @click.option("--log-stderr", is_flag=True, help="Show what nodes print to standard error.")
 @click.option("--log-net-send", is_flag=True, help="Show each message as it is sent.")
 @click.option("--log-net-recv", is_flag=True, help="Show each message as it is received.")
-@click.option(LIKE, is_flag=True, help="Use Maelstrom's verdict and exit codes (0, 1, 2, 254, 255).")
+@click.option(LIKE_MAELSTROM, is_flag=True, help="Use Maelstrom's verdict and exit codes (0, 1, 2, 254, 255).")
 @click.option("--seed", type=int, help="Seed for requests, latencies and faults.  [default: from the clock]")
 @click.option(
     "--backend",
@@ -237,7 +240,7 @@ def command(ctx: click.Context, /, store: Path, as_json: bool, **options: Any) -
 
 
 def _run(plan: Plan, store: Path, as_json: bool, options: dict[str, Any]) -> int:
-    """One run; its exit code. The verdict is told before the pictures are drawn."""
+    """Run the plan and return the exit code. The verdict is printed before the report is rendered."""
     from harness.commands.run import print_verdict, summary
     from harness.runs.checking import index_store, render
     from harness.runs.execute import execute
@@ -245,34 +248,39 @@ def _run(plan: Plan, store: Path, as_json: bool, options: dict[str, Any]) -> int
     from harness.runs.maelstrom import figures_of, mistakes_of
 
     backend = "virtual" if options["backend"] == "virtual" else None
-    watch = None if as_json else _Watch(plan, options)
+    progress = None if as_json else _Progress(plan, options)
     try:
         run = execute(
-            plan, store, backend=backend, adaptive=True, report=False, progress=None if watch is None else watch.show
+            plan,
+            store,
+            backend=backend,
+            adaptive=True,
+            report=False,
+            progress=None if progress is None else progress.show,
         )
     finally:
-        if watch is not None:
-            watch.close()
+        if progress is not None:
+            progress.close()
     directory, results, warnings = run.directory, run.results, list(run.warnings)
     shutil.rmtree(directory / "data", ignore_errors=True)
     figures, mistakes = figures_of(directory, results), mistakes_of(directory)
     wanted = options["availability"]
     available = wanted is None or figures.succeeded >= wanted
     code = results.exit_code or (0 if available else 1)
-    milder = as_maelstrom(directory, results, available)
-    differs = milder.exit_code != UNKNOWN and (milder.exit_code == VALID) != (code == 0)
+    maelstrom = as_maelstrom(directory, results, available)
+    differs = maelstrom.exit_code != UNKNOWN and (maelstrom.exit_code == VALID) != (code == 0)
     if options["like_maelstrom"] and not results.interrupted:
-        code = milder.exit_code
+        code = maelstrom.exit_code
     if as_json:
-        told = {
+        fields = {
             "exit_code": code,
             "warnings": warnings,
             "figures": figures,
             "mistakes": mistakes,
             "available": available,
-            "maelstrom": {"verdict": milder.word, "exit_code": milder.exit_code, "why": milder.why},
+            "maelstrom": {"verdict": maelstrom.word, "exit_code": maelstrom.exit_code, "why": maelstrom.why},
         }
-        emit(summary(results, directory) | told)
+        emit(summary(results, directory) | fields)
     else:
         for mistake in mistakes:
             click.secho(f"mistake    {mistake}", fg="yellow")
@@ -283,19 +291,18 @@ def _run(plan: Plan, store: Path, as_json: bool, options: dict[str, Any]) -> int
                 f"✘ availability: {figures.succeeded:.2%} succeeded, but {wanted:.2%} were required", fg="magenta"
             )
         if options["like_maelstrom"] or differs:
-            click.echo(f"Maelstrom  would say {milder.word}: {milder.why}")
+            click.echo(f"Maelstrom  would say {maelstrom.word}: {maelstrom.why}")
     if options["report"]:
         _draw_messages(directory, results, as_json)
         click.echo("drawing the report …", err=True)
-        for warning in (*render(directory), *index_store(store)):
-            click.echo(f"warning: {warning}", err=True)
+        print_warnings((*render(directory), *index_store(store)))
         if not as_json:
             click.echo(f"report     {directory / 'report.html'}")
     return code
 
 
 def _draw_messages(directory: Path, results: Results, as_json: bool) -> None:
-    """What cannot be drawn never changes the verdict."""
+    """Write the message diagram. A failure is only a warning, and never changes the verdict."""
     from reports.messages import write_messages_page
 
     try:
@@ -307,8 +314,8 @@ def _draw_messages(directory: Path, results: Results, as_json: bool) -> None:
         click.echo(f"diagram    {path}")
 
 
-class _Watch:
-    """Live counts, a first verdict as soon as there are answers, and what nodes print if that is asked for."""
+class _Progress:
+    """Prints live counts, a preliminary verdict after the first replies, and, on request, the nodes' logs."""
 
     def __init__(self, plan: Plan, options: dict[str, Any]) -> None:
         from harness.commands.progress import Terminal
@@ -317,19 +324,18 @@ class _Watch:
         self._counts = Terminal()
         self._counts.run_started(plan)
         self._plan = plan
-        self._judged = options["workload"] not in SAFE_SO_FAR
+        self._checked = options["workload"] not in CHECKABLE_EARLY
         net = options["log_net_send"] or options["log_net_recv"]
-        self._patterns = [f"{name}.*.log" for name, _ in members(plan.cluster) if options["log_stderr"]] + [
-            MESSAGES_LOG
-        ] * net
+        self._patterns = [f"{name}.*.log" for name, _ in members(plan.cluster) if options["log_stderr"]]
+        self._patterns += [MESSAGES_LOG] if net else []
         self._logs: dict[Path, int] = {}
-        """File -> how much of it was shown."""
+        """Log file -> the number of bytes already printed."""
         self._directory: Path | None = None
 
     def show(self, status: Status) -> None:
         self._counts.run_progress(status)
-        if not self._judged and status.operations.get("ok", 0) >= FIRST_ANSWERS:
-            self._judged = True
+        if not self._checked and status.operations.get("ok", 0) >= FIRST_ANSWERS:
+            self._checked = True
             self._first_verdict(status.directory)
         self._directory = status.directory
         self._show_logs()

@@ -1,4 +1,4 @@
-"""The plan of `torture maelstrom`."""
+"""Builds a plan from the options of `torture maelstrom`."""
 
 from __future__ import annotations
 
@@ -15,19 +15,17 @@ from nemesis.plan import Plan
 
 LEVELS = ("read-uncommitted", "read-committed", "snapshot-isolation", "serializable", "strict-serializable")
 FAULTS = ("partition", "kill", "pause", "drop", "duplicate", "reorder", "delay", "throttle", "stutter", "hog")
-"""What can happen to ordinary processes and their messages."""
+"""The fault kinds that apply to Maelstrom nodes: those that affect processes and messages."""
 ECHO_S, OTHERS_S = 1.0, 60.0
-"""Default seconds of load. An echo node needs no longer test."""
-ALONE, ALONE_S = ("echo", "unique-ids"), 2.0
+"""The default durations of the load: for the echo workload, and for all others."""
+LOCAL_WORKLOADS, LOCAL_SETTLE_S = ("echo", "unique-ids"), 2.0
 """Workloads in which each node answers alone, and how long to wait for replies if there were no faults."""
 PARTITIONS = ("isolate", "halves", "majority", "ring")
-"""Shapes of a cut, as Maelstrom has them: one node alone, halves or a minority, and majorities that overlap."""
-
-
-NEARLY_NEVER = 1e-6
-"""Requests a second for --rate 0: the first one is made, and no other."""
+"""Maelstrom's partition shapes: one isolated node, two halves, a majority and a minority, and overlapping majorities."""
+SINGLE_REQUEST_RATE = 1e-6
+"""The rate used for --rate 0, so low that only the first request is sent."""
 SETTINGS = {"key_count": "keys", "max_txn_length": "steps", "max_writes_per_key": "writes"}
-"""Options -> settings of our workloads."""
+"""Maelstrom's options -> the settings of the built-in workloads."""
 
 
 def maelstrom_plan(options: dict[str, Any], note: Callable[[str], None]) -> Plan:
@@ -54,8 +52,8 @@ def maelstrom_plan(options: dict[str, Any], note: Callable[[str], None]) -> Plan
         one_mistake=options["like_maelstrom"],
     )
     seed = options["seed"] if options["seed"] is not None else int(time.time()) % 1_000_000
-    many = options["concurrency"]
-    clients = int(many[:-1]) * nodes if many.endswith("n") else int(many)
+    concurrency = options["concurrency"]
+    clients = int(concurrency[:-1]) * nodes if concurrency.endswith("n") else int(concurrency)
     duration_s = options["time_limit"] or (ECHO_S if workload == "echo" else OTHERS_S)
     duration_ns = int(duration_s * SECOND)
     faults = tuple(_faults(options | {"node_count": nodes}, seed, duration_ns, note))
@@ -67,8 +65,8 @@ def maelstrom_plan(options: dict[str, Any], note: Callable[[str], None]) -> Plan
         final_power_cut=False,
         cluster=Cluster("maelstrom", nodes, names=names if named else ()),
         timing=replace(TIMING, operation_timeout_ns=int(Maelstrom.operation_timeout_s * SECOND)),
-        workload=Workload(clients=clients, rate=options["rate"] or NEARLY_NEVER),
-        system=SystemUsed("maelstrom", setting.words(), workload=_our_workload(WORKLOADS[workload], options, note)),
+        workload=Workload(clients=clients, rate=options["rate"] or SINGLE_REQUEST_RATE),
+        system=SystemUsed("maelstrom", setting.words(), workload=_workload_spec(WORKLOADS[workload], options, note)),
         faults=faults,
     )
     validate(plan)
@@ -79,11 +77,13 @@ def _settle_s(workload: str, faulted: bool) -> float:
     """How long clients may wait for an answer when the load is over."""
     from harness.systems.maelstrom import Maelstrom
 
-    return Maelstrom.recovery_s if faulted else ALONE_S if workload in ALONE else Maelstrom.recovery_s / 2
+    return (
+        Maelstrom.recovery_s if faulted else LOCAL_SETTLE_S if workload in LOCAL_WORKLOADS else Maelstrom.recovery_s / 2
+    )
 
 
-def _our_workload(name: str, options: dict[str, Any], note: Callable[[str], None]) -> str:
-    """``append@serializable,keys=20``."""
+def _workload_spec(name: str, options: dict[str, Any], note: Callable[[str], None]) -> str:
+    """The built-in workload with its settings, such as ``append@serializable,keys=20``."""
     from harness.workloads.catalogue import find_workload
 
     words = []
@@ -103,7 +103,7 @@ def _our_workload(name: str, options: dict[str, Any], note: Callable[[str], None
 
 
 def _faults(options: dict[str, Any], seed: int, duration_ns: int, note: Callable[[str], None]) -> list[Fault]:
-    """Quiet for one interval, a fault for the next, and so on."""
+    """Alternate between an interval without faults and an interval with one fault."""
     from nemesis.draws import choice, stream
     from nemesis.faults import KINDS
     from nemesis.suggest import did_you_mean
@@ -118,7 +118,7 @@ def _faults(options: dict[str, Any], seed: int, duration_ns: int, note: Callable
     draw = stream(f"{seed}/maelstrom")
     interval_ns = min(int(options["nemesis_interval"] * 1e9), duration_ns // 3)
     faults = []
-    last_ns = duration_ns - interval_ns // 2  # a shorter one would do nothing
+    last_ns = duration_ns - interval_ns // 2  # a later fault would be too short to have an effect
     for at_ns in range(interval_ns, last_ns, 2 * interval_ns) if kinds else ():
         kind, shape = choice(draw, kinds), choice(draw, PARTITIONS)
         params: Any = {"shape": shape} if kind == "partition" and options["node_count"] > 2 else {}

@@ -2,32 +2,27 @@
 
 from __future__ import annotations
 
+import math
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 import msgspec
 
-from harness.commands.matrix_output import (
-    Watch,
-    power_document,
-    print_gate,
-    print_matrix,
-    print_power,
-    state_line,
-    summary,
-    verdict,
-)
+from harness.commands.matrix_output import ProgressPrinter, print_gate, print_matrix, print_power, state_line, summary
 from harness.commands.options import (
+    Duration,
     Name,
     StrategyName,
     asked_for,
-    emit,
     jobs_option,
     json_option,
     only_with,
 )
-from harness.errors import UserError
+from harness.commands.output import (
+    emit,
+    emit_result,
+)
 from harness.search.time_limit import loading
 
 if TYPE_CHECKING:
@@ -60,10 +55,10 @@ class Options(msgspec.Struct, frozen=True):
         """Raises UsageError for options that do not go together."""
         if sum((self.as_gate, self.power, self.confirm)) > 1:
             raise click.UsageError("use only one of --gate, --power and --confirm")
-        fixed = asked_for("mutants", "strategies", "budget", "trials", "state", "write") if self.as_gate else []
-        if fixed:
+        refused = asked_for("mutants", "strategies", "budget", "trials", "state", "write") if self.as_gate else []
+        if refused:
             raise click.UsageError(
-                f"{', '.join(fixed)} cannot be combined with --gate, which takes its settings from the recorded matrix"
+                f"{', '.join(refused)} cannot be combined with --gate, which takes its settings from the recorded matrix"
             )
         if self.mutants is not None and self.write:
             raise click.UsageError(
@@ -122,6 +117,15 @@ class Options(msgspec.Struct, frozen=True):
     ),
 )
 @click.option(
+    "--for",
+    "time_limit",
+    type=Duration(),
+    help="With --systems: start no run after this time. The same command then continues with the remaining trials.",
+)
+@click.option(
+    "--again", is_flag=True, help="With --systems and --ids: discard the recorded results of these bugs first."
+)
+@click.option(
     "--power", is_flag=True, help="Compare the default strategy with a Jepsen-style nemesis (statistical power)."
 )
 @click.option("--confirm", is_flag=True, help="Shrink each failing plan, and run it in lockstep and in real time.")
@@ -155,14 +159,15 @@ def command(**given: Any) -> int:
 
     if given.pop("systems"):
         return _systems(**given)
-    options = Options(**given)
+    only_with("--systems", False, "time_limit", "again")
+    options = Options(**{name: given[name] for name in Options.__struct_fields__})
     options.check()
-    watch = None if options.as_json else Watch(options.mutants)
+    progress = None if options.as_json else ProgressPrinter(options.mutants)
     names = _names(options.ids, options.mutants)
     click.get_current_context().with_resource(held(names or ()))
     if options.as_gate:
-        return _gate(options, names, watch)
-    result = _measure(options, names, watch)
+        return _gate(options, names, progress)
+    result = _measure(options, names, progress)
     if result.interrupted and (options.power or options.confirm or options.write):
         click.echo("interrupted: the trials are incomplete, so nothing is compared, confirmed or written", err=True)
         options = msgspec.structs.replace(options, power=False, confirm=False, write=False)
@@ -176,20 +181,23 @@ def command(**given: Any) -> int:
 def _systems(
     ids: str | None, trials: int | None, state: Path, as_gate: bool, write: bool, as_json: bool, **others: Any
 ) -> int:
-    """Reproduce known bugs of real systems."""
     from harness.commands.matrix_systems import matrix_systems
 
-    if meant := asked_for(*(name for name in others if name != "jobs")):
+    if refused := asked_for(*others.keys() - {"jobs", "time_limit", "again"}):
         raise click.UsageError(
-            f"{', '.join(meant)} cannot be combined with --systems, because each known bug has its own settings"
+            f"{', '.join(refused)} cannot be combined with --systems, because each known bug has its own settings"
         )
-    if as_gate and (meant := asked_for("trials", "state", "write")):
-        raise click.UsageError(f"{', '.join(meant)} cannot be combined with --systems --gate, which writes no results")
-    jobs = others["jobs"] if asked_for("jobs") else 1
-    return matrix_systems(ids, trials, state if asked_for("state") else None, as_gate, write, as_json, jobs)
+    if as_gate and (refused := asked_for("trials", "state", "write", "time_limit", "again")):
+        raise click.UsageError(
+            f"{', '.join(refused)} cannot be combined with --systems --gate, which writes no results"
+        )
+    only_with("--ids", ids is not None, "again")
+    jobs, file = others["jobs"] if asked_for("jobs") else 1, state if asked_for("state") else None
+    seconds = (others["time_limit"] or math.inf) / 1e9
+    return matrix_systems(ids, trials, file, as_gate, write, as_json, jobs, seconds, others["again"])
 
 
-def _gate(options: Options, names: list[str] | None, watch: Watch | None) -> int:
+def _gate(options: Options, names: list[str] | None, progress: ProgressPrinter | None) -> int:
     from harness.devtools.kill_matrix.gate import gate
     from harness.devtools.kill_matrix.record import read_recorded
 
@@ -198,30 +206,26 @@ def _gate(options: Options, names: list[str] | None, watch: Watch | None) -> int
         ids=names,
         deepest=None if options.deep else 20.0,
         jobs=options.jobs,
-        progress=None if watch is None else watch.show,
+        progress=None if progress is None else progress.show,
     )
     if options.as_json:
-        told = {"verdict": verdict(result.exit_code), "exit_code": result.exit_code, "run_directory": None}
-        emit(told | msgspec.to_builtins(result))
-    else:
-        print_gate(result)
+        return emit_result(result.exit_code, result)
+    print_gate(result)
     return result.exit_code
 
 
-def _measure(options: Options, names: list[str] | None, watch: Watch | None) -> MatrixResult:
+def _measure(options: Options, names: list[str] | None, progress: ProgressPrinter | None) -> MatrixResult:
     """Run the trials that the state file does not hold yet."""
-    from harness.devtools.kill_matrix.power import PORTFOLIO, RIVALS
+    from harness.devtools.kill_matrix.power import RIVALS
     from harness.paxos.mutation import matrix
+    from harness.paxos.mutation.aim import PORTFOLIO
     from harness.paxos.mutation.summary import versions
     from harness.paxos.mutation.trial import short_code
+    from harness.record import state_file
     from harness.search.pool import local_executor
 
     state = options.state
-    try:
-        state.parent.mkdir(parents=True, exist_ok=True)
-        state.open("ab").close()
-    except OSError as error:
-        raise UserError(f"cannot write {state}: {error.strerror}; choose another file with --state") from error
+    state_file.create(state)
     one_each = options.trials is None and options.mutants is not None and not options.power
     result = matrix.run_matrix(
         names,
@@ -230,12 +234,11 @@ def _measure(options: Options, names: list[str] | None, watch: Watch | None) -> 
         jobs=options.jobs,
         bases=1 if one_each else options.trials,
         state=state,
-        progress=None if watch is None else watch.show,
-        on_round=None if watch is None else watch.begin,
+        progress=None if progress is None else progress.show,
+        on_round=None if progress is None else progress.begin,
         make_executor=local_executor,
     )
-    others = [one for one in versions(result.trials) if one != short_code()]
-    if others:
+    if set(versions(result.trials)) - {short_code()}:
         click.echo(
             f"warning: some trials in {state} were run with an older version of the code; delete that file to "
             "measure the current code",
@@ -269,6 +272,7 @@ def _report(result: MatrixResult, options: Options) -> int:
 
 
 def _names(ids: str | None, mutants: Path | None) -> list[str] | None:
+    """The full names of the bugs to measure, or None for all built-in bugs."""
     wanted = None if ids is None else [[part.strip() for part in one.split("+")] for one in ids.split(",")]
     if mutants is not None:
         from paxos_impl.mutants.registry import load_file
@@ -287,18 +291,18 @@ def _in_file(name: str, mutants: Path, known: list[str]) -> str:
 
 
 def _confirm(result: MatrixResult, options: Options) -> int:
-    """0: every kill was confirmed in lockstep. 1: some were not. 3: there was no kill to confirm. 130: interrupted."""
-    from harness.devtools.kill_matrix.confirmation import confirm_all, first_kills, table
+    """Returns 0 if every kill was confirmed in lockstep, 1 if some were not, and 3 if there was no kill to confirm."""
+    from harness.devtools.kill_matrix.confirmation import confirm_all, document, first_kills, table
     from harness.record.results import EXIT_INTERRUPTED
 
     def show(done: Confirmation, number: int, total: int) -> None:
-        freely = (
+        in_real_time = (
             f"reproduced in real time in try {done.free_tries}"
             if done.free_rule
             else f"not reproduced in real time in {done.free_tries} tries"
         )
-        said = f"{done.mutant}: {done.faults_before} → {done.faults} faults, lockstep {done.lockstep}, {freely}"
-        click.echo(f"  {number}/{total} {said}", err=True)
+        text = f"{done.mutant}: {done.faults_before} → {done.faults} faults, lockstep {done.lockstep}, {in_real_time}"
+        click.echo(f"  {number}/{total} {text}", err=True)
 
     state = options.state.with_name("confirmed.jsonl")
     found = confirm_all(result.trials, tries=options.tries, state=state, progress=None if options.as_json else show)
@@ -306,30 +310,25 @@ def _confirm(result: MatrixResult, options: Options) -> int:
     code = 3 if not found else 0 if all(one.lockstep for one in found) else 1
     code = EXIT_INTERRUPTED if interrupted and code != 1 else code
     if options.as_json:
-        rows = msgspec.to_builtins(found)
-        emit({"verdict": verdict(code), "exit_code": code, "run_directory": None, "confirmations": rows})
+        emit_result(code, confirmations=found)
     else:
         click.echo(table(found))
     if options.write and not interrupted:
         CONFIRMED.parent.mkdir(exist_ok=True)
-        CONFIRMED.write_text(
-            "# Kills confirmed on real processes\n\nEach failing plan was shrunk in the simulator and then run on real "
-            "processes: step by step (*lockstep*), and in real time.\n\n" + table(found)
-        )
+        CONFIRMED.write_text(document(found))
     return code
 
 
 def _compare(result: MatrixResult, options: Options) -> int:
-    from harness.devtools.kill_matrix.power import compare_all, exit_code
+    from harness.devtools.kill_matrix.power import compare_all, document, exit_code
 
     compared = compare_all(result.trials)
     code = exit_code(compared)
     if options.as_json:
-        rows = msgspec.to_builtins(compared)
-        emit({"verdict": verdict(code), "exit_code": code, "run_directory": None, "comparisons": rows})
+        emit_result(code, comparisons=compared)
     else:
         print_power(compared)
     if options.write:
         POWER.parent.mkdir(exist_ok=True)
-        POWER.write_text(power_document(compared))
+        POWER.write_text(document(compared))
     return code

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from pathlib import Path
 
 import click
-import msgspec
 
-from harness.commands.matrix_output import verdict
-from harness.commands.options import Name, emit
+from harness.commands.options import Name
+from harness.commands.output import emit_result, progress_printer
 from harness.devtools.known_bugs.matrix import Outcome, gate, measure
 from harness.devtools.known_bugs.page import document
 from harness.devtools.known_bugs.rows import Row, read_rows
-from harness.devtools.known_bugs.state import State, read_lines
-from harness.errors import UserError
+from harness.devtools.known_bugs.state import State, forget, read_lines
+from harness.devtools.known_bugs.trial import installed_version
+from harness.record import state_file
+from reports.wording import count
 
 STATE = Path("docs/real-bugs.jsonl")
 DOCUMENT = Path("docs/reference/real-bugs.md")
@@ -22,30 +24,34 @@ TRIALS = 3
 
 
 def matrix_systems(
-    ids: str | None, trials: int | None, state: Path | None, as_gate: bool, write: bool, as_json: bool, jobs: int = 1
+    ids: str | None,
+    trials: int | None,
+    state: Path | None,
+    as_gate: bool,
+    write: bool,
+    as_json: bool,
+    jobs: int = 1,
+    seconds: float = math.inf,
+    again: bool = False,
 ) -> int:
-    """``state`` None: the project's own record. ``jobs``: runs side by side."""
-    rows = _chosen(ids)
-
-    def tell(text: str) -> None:
-        if not as_json:
-            click.echo(text, err=True)
-
+    """Run the command with these options, and return its exit code. Without ``state``, it uses the project's own record."""
+    rows, file, progress = _chosen(ids), state or STATE, progress_printer(quiet=as_json)
     if as_gate:
-        outcome = gate([row for row in rows if row.quick or ids], tell)
+        outcome = gate([row for row in rows if row.quick or ids], progress)
     else:
-        file = state or STATE
-        try:
-            file.parent.mkdir(parents=True, exist_ok=True)
-            file.open("ab").close()
-        except OSError as error:
-            raise UserError(f"cannot write {file}: {error.strerror}; choose another file with --state") from error
-        known = State(read_rows(), read_lines(file))
-        outcome = measure(rows, known, file, trials or TRIALS, tell, jobs)
+        state_file.create(file)
+        if again:
+            for row in rows:
+                installed_version(row)  # keep the results of a row that cannot be measured here
+            forget(file, rows)
+        recorded = State(read_rows(), read_lines(file))
+        outcome = measure(rows, recorded, file, trials or TRIALS, progress, jobs, seconds)
         if write:
-            DOCUMENT.parent.mkdir(exist_ok=True)
-            DOCUMENT.write_text(document(read_rows(), known), encoding="utf-8")
-    _report(outcome, as_json)
+            DOCUMENT.parent.mkdir(parents=True, exist_ok=True)
+            DOCUMENT.write_text(document(read_rows(), recorded), encoding="utf-8")
+    if as_json:
+        return emit_result(outcome.exit_code, outcome)
+    _print(outcome)
     return outcome.exit_code
 
 
@@ -57,18 +63,14 @@ def _chosen(ids: str | None) -> Sequence[Row]:
     return [rows[name.convert(one.strip(), None, None)] for one in ids.split(",")]
 
 
-def _report(outcome: Outcome, as_json: bool) -> None:
-    code = outcome.exit_code
-    if as_json:
-        emit({"verdict": verdict(code), "exit_code": code, "run_directory": None} | msgspec.to_builtins(outcome))
-        return
+def _print(outcome: Outcome) -> None:
     for row, why in outcome.skipped.items():
         click.echo(f"skipped {row}: {why}")
     for trial in outcome.alarms:
         click.echo(f"FALSE ALARM in the control {trial.row}, which should pass: {trial.sentence}")
     if outcome.not_found:
         click.echo(f"not found again: {', '.join(outcome.not_found)}")
-    runs = "1 run" if outcome.ran == 1 else f"{outcome.ran} runs"
-    click.echo(f"{runs}, {len(outcome.alarms)} false alarms in controls")
-    if outcome.interrupted:
-        click.echo("interrupted: finished trials are saved, and the same command continues from them")
+    click.echo(f"{count(outcome.ran, 'trial')}, {count(len(outcome.alarms), 'false alarm')} in controls")
+    if outcome.interrupted or outcome.out_of_time:
+        cause = "interrupted" if outcome.interrupted else "the time is up (--for)"
+        click.echo(f"{cause}: finished trials are saved; to continue, run the same command, without --again")

@@ -1,28 +1,21 @@
-"""Options and output that several commands share."""
+"""Options and parameter types that several commands share."""
 
 from __future__ import annotations
 
-import contextlib
 import difflib
 import math
-import os
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 import click
-import msgspec
 from click.core import ParameterSource
 
-if TYPE_CHECKING:
-    pass
+from harness.commands.output import stdout_reserved_for_json
 
 JOBS_MAX = 1024
 Function = TypeVar("Function", bound=Callable[..., Any])
-
-_kept: int | None = None
-"""A descriptor of standard output, while nothing but a JSON object may go there."""
 
 
 class Duration(click.ParamType[int]):
@@ -31,7 +24,7 @@ class Duration(click.ParamType[int]):
     name = "duration"
 
     def __init__(self, *, zero: bool = False) -> None:
-        """``zero``: it is a time since the start, so 0 is allowed."""
+        """``zero`` allows 0, for a time relative to the start of a run."""
         self._zero = zero
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
@@ -46,7 +39,7 @@ class Duration(click.ParamType[int]):
 
 
 class Rate(click.FloatRange):
-    """A number of times a second: finite, and not negative."""
+    """A finite, non-negative rate per second."""
 
     def __init__(self) -> None:
         super().__init__(min=0)
@@ -59,18 +52,18 @@ class Rate(click.FloatRange):
 
 
 class Choice(click.Choice[str]):
-    """One of the few words that the help shows, with a suggestion for a near miss."""
+    """Like ``click.Choice``, but suggests a correction for a typo."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
         close = difflib.get_close_matches(str(value), self.choices, n=1)
         if close and value not in self.choices:
-            there_are = ", ".join(map(repr, self.choices))
-            self.fail(f"{value!r} is not one of {there_are}; did you mean {close[0]!r}?", param, ctx)
+            choices = ", ".join(map(repr, self.choices))
+            self.fail(f"{value!r} is not one of {choices}; did you mean {close[0]!r}?", param, ctx)
         return super().convert(value, param, ctx)
 
 
 class Name(click.ParamType[str]):
-    """One of a few names, with a suggestion for a near miss."""
+    """A name from a list that is loaded on first use. Suggests a correction for a typo."""
 
     name = "name"
 
@@ -89,7 +82,7 @@ class Name(click.ParamType[str]):
 
 
 class StrategyName(Name):
-    """A strategy's descriptive or released name. Converts to the released one, which records use."""
+    """Accepts either name of a strategy, and converts it to the one that plans and records store."""
 
     def __init__(self) -> None:
         super().__init__("strategy", strategy_names)
@@ -104,7 +97,7 @@ class StrategyName(Name):
 
 
 def backend_names() -> list[str]:
-    """With the values that --world had."""
+    """The names of the backends, and the values of the older option --world."""
     from harness.backends.registry import BACKENDS
 
     return list(dict.fromkeys([*BACKENDS, *(entry.world for entry in BACKENDS.values())]))
@@ -116,62 +109,34 @@ def strategy_names() -> list[str]:
     return list(STRATEGIES)
 
 
+def _reserve_stdout(context: click.Context, parameter: click.Parameter, as_json: bool) -> bool:
+    if as_json and sys.stdout is not None and sys.stdout is sys.__stdout__:  # a replaced stream has no file descriptor
+        context.with_resource(stdout_reserved_for_json())
+    return as_json
+
+
 def json_option(function: Function) -> Function:
-    return click.option(
-        "--json",
-        "as_json",
-        is_flag=True,
-        callback=_nothing_else,
-        help="Print one JSON object, and nothing else, on standard output.",
-    )(function)
-
-
-def _nothing_else(context: click.Context, parameter: click.Parameter, asked: bool) -> bool:
-    if asked and sys.stdout is not None and sys.stdout is sys.__stdout__:  # else there is no descriptor behind it
-        context.with_resource(_standard_output_kept())
-    return asked
-
-
-@contextlib.contextmanager
-def _standard_output_kept() -> Iterator[None]:
-    """Redirect all output, even that of child processes, to standard error. Only ``emit`` writes to standard output."""
-    global _kept
-    out = sys.stdout.fileno()
-    sys.stdout.flush()
-    _kept = os.dup(out)
-    try:
-        if sys.stderr is None:
-            with Path(os.devnull).open("wb") as nowhere:
-                os.dup2(nowhere.fileno(), out)
-        else:
-            os.dup2(sys.stderr.fileno(), out)
-        yield
-    finally:
-        kept, _kept = _kept, None
-        with contextlib.suppress(OSError):  # standard error may be full, or nobody reads it: the object was told
-            sys.stdout.flush()
-        os.dup2(kept, out)
-        os.close(kept)
+    about = "Print one JSON object, and nothing else, on standard output."
+    return click.option("--json", "as_json", is_flag=True, callback=_reserve_stdout, help=about)(function)
 
 
 def store_option(function: Function) -> Function:
-    return click.option(
-        "--store",
-        type=click.Path(path_type=Path, file_okay=False),
-        default=Path("store"),
-        show_default=True,
-        help="Where results are stored.",
-    )(function)
+    folder, about = click.Path(path_type=Path, file_okay=False), "Where results are stored."
+    return click.option("--store", type=folder, default=Path("store"), show_default=True, help=about)(function)
 
 
 def mutant_option(function: Function) -> Function:
-    return click.option(
-        "--mutant",
-        metavar="ID",
-        help="Built-in Paxos: plant a bug from `torture list mutants`, two as A+B, or your own as FILE.py:ID.",
-    )(function)
+    about = "Built-in Paxos: plant a bug from `torture list mutants`, two as A+B, or your own as FILE.py:ID."
+    return click.option("--mutant", metavar="ID", help=about)(function)
 
 
+comparisons_option = click.option(
+    "--comparisons",
+    type=click.IntRange(1),
+    default=1000,
+    show_default=True,
+    help="With --calibrate: number of comparisons.",
+)
 system_option = click.option(
     "--system",
     metavar="NAME|FILE.py",
@@ -200,7 +165,7 @@ cluster_option = click.option("--cluster", metavar="ADDRESS", help="Run the camp
 
 
 def backend_option(default_text: str) -> Callable[[Function], Function]:
-    """--world is the released name."""
+    """``--world`` is the option's older name."""
     return click.option(
         "--backend",
         "--world",
@@ -238,7 +203,7 @@ def jobs_option(default: int | None, default_text: str = "", note: str = "") -> 
 
 
 def asked_for(*names: str) -> list[str]:
-    """Those of these parameters of the running command that were given on the command line, as flags."""
+    """Return the flags, such as "--budget", of those parameters in ``names`` that were given on the command line."""
     context = click.get_current_context()
     given = [
         parameter
@@ -249,14 +214,14 @@ def asked_for(*names: str) -> list[str]:
 
 
 def only_with(option: str, given: bool, *names: str) -> None:
-    """Refuse options that need another option which is missing, instead of ignoring them."""
-    lonely = [] if given else asked_for(*names)
-    if lonely:
-        raise click.UsageError(f"{', '.join(lonely)}: only with {option}")
+    """Raise a usage error if one of the parameters ``names`` was used, but ``option``, which they need, was not ``given``."""
+    misplaced = [] if given else asked_for(*names)
+    if misplaced:
+        raise click.UsageError(f"{', '.join(misplaced)}: only with {option}")
 
 
 def api_options(options: dict[str, Any]) -> dict[str, Any]:
-    """The options that were given, as the public API takes them."""
+    """Convert the command's options to keyword arguments of the Python API, omitting those that were not given."""
     types = {one.name: one.type for one in click.get_current_context().command.params}
     return {
         name: f"{value}ns" if isinstance(types[name], Duration) else value
@@ -266,16 +231,7 @@ def api_options(options: dict[str, Any]) -> dict[str, Any]:
 
 
 def plant_of(mutant: str | None) -> Any:
-    """The planted bug as a plan stores it; None if none is asked for."""
+    """Convert the value of --mutant to the form that a plan stores."""
     from harness.paxos import planning
 
     return planning.plant_of(mutant)
-
-
-def emit(data: Any) -> None:
-    """One JSON object on standard output: UTF-8, however the terminal is set."""
-    line = msgspec.json.encode(data) + b"\n"
-    if _kept is None:
-        click.echo(line, nl=False)
-    while _kept is not None and line:
-        line = line[os.write(_kept, line) :]

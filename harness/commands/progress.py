@@ -10,6 +10,10 @@ from typing import TYPE_CHECKING, Self
 import click
 
 from harness.api.listener import Listener
+from harness.commands.output import (
+    PLAIN_EVERY_S,
+)
+from reports.wording import count
 
 if TYPE_CHECKING:
     from rich.live import Live
@@ -18,14 +22,9 @@ if TYPE_CHECKING:
     from harness.search.tally import CampaignState
     from nemesis.plan import Plan
 
-PLAIN_EVERY_S = 5.0
-
-MARKS = {"PASS": ("✔", "cyan"), "FAIL": ("✘", "magenta"), "INCONCLUSIVE": ("?", "yellow"), "ERROR": ("!", "yellow")}
-LONGEST_SENTENCE = 4000
-
 
 class Terminal(Listener):
-    """Use it in a ``with`` block. ``quiet``: print notes only. ``runs`` and ``seconds``: the limits of a campaign."""
+    """A context manager that prints progress, or only notes if ``quiet``. ``runs`` and ``seconds`` limit a campaign."""
 
     def __init__(self, *, quiet: bool = False, runs: int | None = None, seconds: float | None = None) -> None:
         self.warnings: list[str] = []
@@ -63,7 +62,7 @@ class Terminal(Listener):
 
         plugin = plugin_for(plan)
         what = " ".join((plugin.title(plan), *plugin.system(plan).arguments))
-        faults = "faults are generated during the run" if plan.storm else counted(len(plan.faults), "fault")
+        faults = "faults are generated during the run" if plan.storm else count(len(plan.faults), "fault")
         bug = f", planted bug {plan.mutant.id}" if plan.mutant else ""
         self.step(f"torture: {what}, {faults}, {plan.duration_ns / 1e9:g} s, seed {plan.seed}{bug}")
 
@@ -71,9 +70,9 @@ class Terminal(Listener):
         if status.interrupted:
             self._once("interrupted", "interrupted: stopping the nodes, then checking what was recorded")
         counts = status.operations
-        of = f"/{status.duration_ns / 1e9:g} s" if status.elapsed_ns <= status.duration_ns else " s"
+        limit = f"/{status.duration_ns / 1e9:g} s" if status.elapsed_ns <= status.duration_ns else " s"
         self._show(
-            f"{status.phase:9} {status.elapsed_ns / 1e9:5.1f}{of}  "
+            f"{status.phase:9} {status.elapsed_ns / 1e9:5.1f}{limit}  "
             f"ok {counts.get('ok', 0)}  fail {counts.get('fail', 0)}  unknown {counts.get('info', 0)}  "
             f"leader {status.leader or '-'}  up {len(status.up)}/{len(status.up) + len(status.down)}  "
             f"faults: {', '.join(status.active) or '-'}"
@@ -86,12 +85,12 @@ class Terminal(Listener):
     def campaign_progress(self, state: CampaignState) -> None:
         for rule in state.by_rule:
             self._once(rule, f"found {rule} after {state.wall_s:.0f} s, seed {state.first[rule][1].seed}")
-        runs = counted(state.runs, "run") if self._runs is None else f"{state.runs}/{self._runs} runs"
-        of = "" if self._seconds is None else f"/{self._seconds:g}"
-        others = "".join(f"  {count} {verdict.lower()}" for verdict, count in state.undecided.items())
+        runs = count(state.runs, "run") if self._runs is None else f"{state.runs}/{self._runs} runs"
+        limit = "" if self._seconds is None else f"/{self._seconds:g}"
+        others = "".join(f"  {number} {verdict.lower()}" for verdict, number in state.undecided.items())
         self._show(
-            f"{state.wall_s:4.0f}{of} s  {runs} ({pace(state.runs, state.wall_s)})  "
-            f"{counted(state.failures, 'failure')}{others}"
+            f"{state.wall_s:4.0f}{limit} s  {runs} ({pace(state.runs, state.wall_s)})  "
+            f"{count(state.failures, 'failure')}{others}"
         )
 
     def _once(self, key: str, text: str) -> None:
@@ -120,10 +119,6 @@ class Terminal(Listener):
         if time.monotonic() >= self._next_s:
             self._next_s = time.monotonic() + 0.09
             self._live.update(Text(line), refresh=True)
-
-
-def counted(number: int, what: str) -> str:
-    return f"{number} {what}" if number == 1 else f"{number:,} {what}s"
 
 
 def pace(runs: int, wall_s: float) -> str:

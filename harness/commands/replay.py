@@ -6,16 +6,18 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
-import msgspec
 
 from harness.commands.options import (
     Duration,
     api_options,
     backend_option,
-    emit,
     json_option,
     mutant_option,
     settings_option,
+)
+from harness.commands.output import (
+    LONGEST_SENTENCE,
+    emit_result,
 )
 from harness.commands.progress import Terminal
 
@@ -67,31 +69,23 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
         with Terminal(quiet=as_json) as terminal:
             result = replay(path, listener=terminal, **api_options(options))
     except Frozen:
-        if as_json:
-            emit({"verdict": None, "exit_code": 0, "run_directory": run})
-        return 0
+        return emit_result(0, verdict=None, run_directory=run) if as_json else 0
     if not as_json:
         _print(result)
         return result.exit_code
-    same = ("world", "backend", "reproduced", "recorded_rule", "recorded_digest", "deterministic", "changed_programs")
-    emit(
-        {
-            "verdict": result.verdict,
-            "exit_code": result.exit_code,
-            "run_directory": run,
-            **{name: getattr(result, name) for name in same},
-            "tries": len(result.tries),
-            "digest": result.tries[0].digest,
-            "mismatch": result.mismatch,
-            "results": msgspec.to_builtins(result.tries),
-            "replay_directory": result.directory or None,
-        }
+    copied = ("world", "backend", "reproduced", "recorded_rule", "recorded_digest", "deterministic", "changed_programs")
+    return emit_result(
+        result.exit_code,
+        run_directory=run,
+        **{name: getattr(result, name) for name in ("verdict", *copied, "mismatch")},
+        tries=len(result.tries),
+        digest=result.tries[0].digest,
+        results=result.tries,
+        replay_directory=result.directory or None,
     )
-    return result.exit_code
 
 
 def _print(result: ReplayResult) -> None:
-    from harness.commands.progress import LONGEST_SENTENCE
     from reports.wording import shown
 
     for number, one in enumerate(result.tries, 1):

@@ -6,7 +6,11 @@ from pathlib import Path
 
 import click
 
-from harness.commands.options import emit, json_option
+from harness.commands.options import json_option
+from harness.commands.output import (
+    emit_result,
+    print_warnings,
+)
 
 
 @click.command()
@@ -28,28 +32,18 @@ def command(run: Path, baseline: Path | None, as_json: bool) -> int:
         from harness.devtools.kill_matrix.page import write_page
         from harness.devtools.kill_matrix.record import read_recorded
 
-        return _told(as_json, None, run.parent, write_page(read_recorded(run).rows, run.with_suffix(".html")), [])
+        return _finish(as_json, None, run.parent, write_page(read_recorded(run).rows, run.with_suffix(".html")), [])
     if (run / "campaign.json").is_file():
-        return _told(as_json, None, run, run / "report.html", render_campaign(run, sorted(run.glob("failure-*"))))
+        return _finish(as_json, None, run, run / "report.html", render_campaign(run, sorted(run.glob("failure-*"))))
     directory = find_run(run)
     results = read_results(directory) if (directory / "results.json").is_file() else check_run(directory)
     warnings = render(directory, None if baseline is None else find_run(baseline))
-    return _told(as_json, results.verdict, directory, directory / "report.html", warnings)
+    return _finish(as_json, results.verdict, directory, directory / "report.html", warnings)
 
 
-def _told(as_json: bool, verdict: str | None, directory: Path, page: Path, warnings: list[str]) -> int:
+def _finish(as_json: bool, verdict: str | None, directory: Path, page: Path, warnings: list[str]) -> int:
     if as_json:
-        emit(
-            {
-                "verdict": verdict,
-                "exit_code": 0,
-                "run_directory": str(directory),
-                "report": str(page),
-                "warnings": warnings,
-            }
-        )
-        return 0
-    for warning in warnings:
-        click.echo(f"warning: {warning}", err=True)
+        return emit_result(0, verdict=verdict, run_directory=str(directory), report=str(page), warnings=warnings)
+    print_warnings(warnings)
     click.echo(page)
     return 0

@@ -17,7 +17,6 @@ from harness.commands.options import (
     cluster_option,
     continue_option,
     deployment_option,
-    emit,
     jobs_option,
     json_option,
     mutant_option,
@@ -27,7 +26,13 @@ from harness.commands.options import (
     strategy_option,
     system_option,
 )
-from harness.commands.progress import LONGEST_SENTENCE, MARKS, Terminal
+from harness.commands.output import (
+    LONGEST_SENTENCE,
+    MARKS,
+    emit,
+    print_headline,
+)
+from harness.commands.progress import Terminal
 
 if TYPE_CHECKING:
     from harness.record.results import Results
@@ -53,7 +58,7 @@ class FaultKinds(click.ParamType[tuple[str, ...]]):
 
 
 class DirectoryName(click.ParamType[str]):
-    """Becomes the name of one directory of the store."""
+    """A name that is safe to use for a directory in the store."""
 
     name = "text"
 
@@ -131,8 +136,10 @@ def command(as_json: bool, **options: Any) -> int:
                 click.echo(f"\nthe record is complete; check it with: torture check {terminal.recorded}", err=True)
             raise
     if as_json:
-        told = summary(result.results, result.directory) if isinstance(result, RunResult) else campaign_summary(result)
-        emit(told | {"warnings": terminal.warnings})
+        fields = (
+            summary(result.results, result.directory) if isinstance(result, RunResult) else campaign_summary(result)
+        )
+        emit(fields | {"warnings": terminal.warnings})
     elif isinstance(result, RunResult):
         print_verdict(result.results, result.directory, terminal.warnings)
     else:
@@ -167,13 +174,12 @@ def summary(results: Results, directory: Path) -> dict[str, Any]:
 
 
 def print_verdict(results: Results, directory: Path, warnings: list[str]) -> None:
-    """Print the verdict, the events that led to it, each check, and where to go from here."""
+    """Print the verdict, the events that led to it, each check, and the paths and commands for the next step."""
     from harness.commands.campaign_output import reach_lines
     from harness.record.results import leading_violation
-    from reports.wording import instant, shown
+    from reports.wording import count, instant, shown
 
-    mark, colour = MARKS[results.verdict]
-    click.secho(f"{mark} {results.verdict}  {shown(results.sentence, LONGEST_SENTENCE)}", fg=colour, bold=True)
+    print_headline(results.verdict, shown(results.sentence, LONGEST_SENTENCE))
     explained = leading_violation(results.checks)
     for event in explained.events if explained else ():
         click.echo(f"    {instant(event['time_ns']):>10}  {event['node']:4} {shown(event['text'], 160)}")
@@ -182,9 +188,7 @@ def print_verdict(results: Results, directory: Path, warnings: list[str]) -> Non
         click.secho(f"  {mark} {check.name:24}", fg=colour, nl=False)
         repeated = bool(check.violations) and check.summary == check.violations[0].sentence
         total = check.stats.get("violations", len(check.violations))
-        click.echo(
-            f" {total} violation{'s' * (total != 1)}" if repeated else f" {shown(check.summary, LONGEST_SENTENCE)}"
-        )
+        click.echo(f" {count(total, 'violation') if repeated else shown(check.summary, LONGEST_SENTENCE)}")
         listed = list({one.rule: one for one in reversed(check.violations)}.values())[::-1][:3]
         for violation in listed:
             click.echo(f"      {violation.rule}: {shown(violation.sentence, LONGEST_SENTENCE)}")

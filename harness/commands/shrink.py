@@ -12,13 +12,18 @@ from harness.commands.options import (
     Duration,
     api_options,
     backend_option,
-    emit,
     jobs_option,
     json_option,
     mutant_option,
 )
-from harness.commands.progress import LONGEST_SENTENCE, Terminal, counted
+from harness.commands.output import (
+    LONGEST_SENTENCE,
+    emit,
+    print_warnings,
+)
+from harness.commands.progress import Terminal
 from harness.commands.replay import other_system_option
+from reports.wording import count
 
 if TYPE_CHECKING:
     from harness.search.shrink import ShrinkResult
@@ -63,10 +68,10 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
         except Interrupted as interrupt:
             result, exit_code = interrupt.result, EXIT_INTERRUPTED
     if as_json:
-        told = {"verdict": "PASS" if result.rule is None else "FAIL", "exit_code": exit_code, "run_directory": run}
-        emit(told if result.rule is None else told | _summary(result) | {"warnings": terminal.warnings})
+        fields = {"verdict": "PASS" if result.rule is None else "FAIL", "exit_code": exit_code, "run_directory": run}
+        emit(fields if result.rule is None else fields | _summary(result) | {"warnings": terminal.warnings})
     elif result.rule is None:
-        click.echo(f"the plan broke no rule in {counted(result.replays, 'run')}: there is nothing to shrink")
+        click.echo(f"the plan broke no rule in {count(result.replays, 'run')}: there is nothing to shrink")
     else:
         _print(result, terminal.warnings)
     return exit_code
@@ -80,9 +85,9 @@ def _report(result: ShrinkResult) -> str | None:
 def _summary(result: ShrinkResult) -> dict[str, Any]:
     from harness.search.runner import runner_for
 
-    same = ("rule", "sentence", "faults_before", "faults_after", "replays", "wall_s", "minimal", "stopped", "backend")
+    copied = ("rule", "sentence", "faults_before", "faults_after", "replays", "wall_s", "minimal", "stopped", "backend")
     runner = runner_for(result.backend)
-    return {name: getattr(result, name) for name in (*same, "shown", "share_runs", "confirmation", "summary")} | {
+    return {name: getattr(result, name) for name in (*copied, "shown", "share_runs", "confirmation", "summary")} | {
         "mistake_chance": None if runner.deterministic else 0.5 ** runner.tactics().tries,
         "faults": list(result.sentences),
         "plan": result.plan_file,
@@ -98,7 +103,7 @@ def _print(result: ShrinkResult, warnings: list[str]) -> None:
     click.secho(shown(f"{result.rule}: {result.sentence}", LONGEST_SENTENCE), bold=True)
     if result.summary:
         click.echo(shown(result.summary, LONGEST_SENTENCE))
-    effort = f"{counted(result.replays, 'run')}, {result.wall_s:.1f} s"
+    effort = f"{count(result.replays, 'run')}, {result.wall_s:.1f} s"
     click.echo(f"from {result.faults_before} to {result.faults_after} faults in {effort}")
     for sentence in result.sentences or ["no fault is needed during the load"]:
         click.echo(f"  {shown(sentence, LONGEST_SENTENCE)}")
@@ -111,14 +116,9 @@ def _print(result: ShrinkResult, warnings: list[str]) -> None:
         click.echo(f"in real time: {result.confirmation}")
     if result.stopped:
         click.echo(f"a smaller plan may exist: {result.stopped}")
-    for warning in warnings:
-        click.echo(f"warning: {warning}", err=True)
+    print_warnings(warnings)
     again = f"torture replay --backend {result.backend} {shlex.quote(result.plan_file)}"
-    for name, text in (
-        ("plan", result.plan_file),
-        ("test", result.test_file),
-        ("report", _report(result)),
-        ("again", again),
-    ):
+    files = {"plan": result.plan_file, "test": result.test_file, "report": _report(result)}
+    for name, text in (*files.items(), ("again", again)):
         if text:
             click.echo(f"{name:<7} {text}")

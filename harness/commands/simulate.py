@@ -13,7 +13,6 @@ from harness.commands.options import (
     cluster_option,
     continue_option,
     deployment_option,
-    emit,
     jobs_option,
     json_option,
     mutant_option,
@@ -22,6 +21,9 @@ from harness.commands.options import (
     store_option,
     strategy_option,
     system_option,
+)
+from harness.commands.output import (
+    emit,
 )
 from harness.commands.progress import Terminal
 from harness.commands.run import faults_option, mix_option, plan_option, workload_option

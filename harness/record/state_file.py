@@ -8,12 +8,42 @@ from typing import Any
 
 import msgspec
 
+from harness.errors import UserError
+
+
+def create(state: Path) -> None:
+    """Create the file if it is missing. Raises UserError if it is not writable, before any work is wasted."""
+    try:
+        state.parent.mkdir(parents=True, exist_ok=True)
+        state.open("ab").close()
+    except OSError as error:
+        raise UserError(f"cannot write {state}: {error.strerror}; choose another file with --state") from error
+
 
 def append(state: Path, row: Any) -> None:
-    """Add a row. A line that was torn when another one was added is cut off first, or this one would be lost with it."""
+    """Add a row. An incomplete last line, left by a crash, is removed first so that it does not corrupt the new one."""
     with state.open("a+b") as file:
         if size := file.tell():
             file.seek(-1, os.SEEK_END)
             if file.read() != b"\n":
                 file.truncate(state.read_bytes().rfind(b"\n", 0, size) + 1)
         file.write(msgspec.json.encode(row) + b"\n")
+
+
+def read(state: Path, row_type: Any, what: str) -> list[Any]:
+    """Return the rows, ignoring an incomplete last line. A missing file has none.
+
+    Raises UserError if another line is not a ``row_type``; ``what`` names that type in the message, such as "a trial".
+    """
+    rows = []
+    lines = state.read_bytes().split(b"\n") if state.exists() else []
+    for number, line in enumerate(lines, 1):
+        try:
+            if line:
+                rows.append(msgspec.json.decode(line, type=row_type))
+        except msgspec.DecodeError as error:
+            if number < len(lines):
+                raise UserError(
+                    f"{state}, line {number} is not {what} ({error}); remove the line, or the file"
+                ) from error
+    return rows

@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-from pathlib import Path
+import sys
 
 from harness.devtools.documents.pages import DOCS, PAGES
 
 
 def main() -> None:
-    for name in PAGES:
+    if not DOCS.is_dir():
+        sys.exit(f"{DOCS} does not exist; run this command in a checkout of the project")
+    for name, generate in PAGES.items():
         path = DOCS / name
-        before = path.read_text(encoding="utf-8") if path.exists() else ""
-        now = PAGES[name](before)
-        if now != before:
-            Path(path).write_text(now, encoding="utf-8")
+        old = path.read_text(encoding="utf-8") if path.exists() else ""
+        if (new := generate(old)) != old:
+            path.write_text(new, encoding="utf-8")
             print(f"written: docs/{name}")
 
 

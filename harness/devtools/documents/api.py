@@ -1,4 +1,4 @@
-"""docs/reference/api.md, the public API. Signatures and descriptions come from the code; a test runs the examples."""
+"""Generates ``docs/reference/api.md``. Signatures and descriptions come from the code; a test runs the examples."""
 
 from __future__ import annotations
 
@@ -10,7 +10,8 @@ from typing import Any
 import harness
 from harness.api.options import Options
 from harness.checkers.recording import InjectedFault, Op, Recording
-from harness.devtools.documents.tables import field_descriptions, markdown
+from harness.devtools.documents.tables import field_descriptions
+from harness.devtools.markdown import markdown_table
 from harness.record.log_lines import LogLine
 from harness.runs.result import RunResult
 from harness.search.replay import ReplayResult
@@ -90,18 +91,17 @@ RECORDS = (Node, Image, RunResult, CampaignResult, ReplayResult, ShrinkResult, R
 
 def document() -> str:
     assert {*CLASSES, *FUNCTIONS} == set(harness.__all__), "describe every public name"
-    options = ((f"`{name}`", _line(about)) for name, about in field_descriptions(Options).items())
     parts = [
         INTRODUCTION.rstrip(),
         *(_function(name, getattr(harness, name)) for name in FUNCTIONS),
         "## Options\n\nThe `**options` of `run` and `simulate`.",
-        markdown(("option", "meaning"), options),
+        markdown_table(("option", "meaning"), _members(Options)),
         "## Classes",
-        markdown(("name", "purpose"), ((f"`{name}`", about) for name, about in CLASSES.items())),
+        markdown_table(("name", "purpose"), ((f"`{name}`", about) for name, about in CLASSES.items())),
         "## System\n\nDerive your class from `System`. It needs `command` or `image`, and `connect` or `client_command`.",
-        markdown(("attribute", "default", "meaning"), _attributes(System)),
-        markdown(("method", "meaning"), _methods(System)),
-        *(f"## {kind.__name__}\n\n{markdown(('member', 'meaning'), _members(kind))}" for kind in RECORDS),
+        markdown_table(("attribute", "default", "meaning"), _attributes(System)),
+        markdown_table(("method", "meaning"), _methods(System)),
+        *(f"## {kind.__name__}\n\n{markdown_table(('member', 'meaning'), _members(kind))}" for kind in RECORDS),
     ]
     return "\n\n".join(part.strip() for part in parts) + "\n"
 
@@ -120,14 +120,14 @@ def _signature(function: Callable[..., Any]) -> str:
 def _members(kind: type) -> Iterator[tuple[str, str]]:
     """The fields, properties and methods that have a description."""
     for name, about in field_descriptions(kind).items():
-        yield f"`{name}`", _line(about)
+        yield f"`{name}`", about
     yield from _methods(kind)
 
 
 def _attributes(kind: type) -> Iterator[tuple[str, str, str]]:
     for name, about in field_descriptions(kind).items():
         default = getattr(kind, name, None)
-        yield f"`{name}`", f"`{default!r}`" if default or isinstance(default, int | float) else "none", _line(about)
+        yield f"`{name}`", f"`{default!r}`" if default or isinstance(default, int | float) else "none", about
 
 
 def _methods(kind: type) -> Iterator[tuple[str, str]]:
@@ -135,10 +135,6 @@ def _methods(kind: type) -> Iterator[tuple[str, str]]:
         if name.startswith("_") or not member.__doc__:
             continue
         if isinstance(member, property | cached_property):
-            yield f"`{name}`", _line(member.__doc__)
+            yield f"`{name}`", member.__doc__
         elif inspect.isfunction(member):
-            yield f"`{name}{_signature(member)}`", _line(member.__doc__)
-
-
-def _line(text: str) -> str:
-    return " ".join(text.replace("``", "`").split())
+            yield f"`{name}{_signature(member)}`", member.__doc__

@@ -15,7 +15,9 @@ from harness.devtools.known_bugs.rows import read_rows
 from harness.devtools.known_bugs.state import State, read_lines
 from paxos_impl.rules import page as protocol
 
-DOCS = Path(__file__).parents[3] / "docs"
+_CHECKOUT = Path(__file__).parents[3]
+DOCS = (_CHECKOUT if (_CHECKOUT / "pyproject.toml").is_file() else Path.cwd()) / "docs"
+"""A wheel contains no docs, so an installed copy updates those of the working directory."""
 
 PAGES: dict[str, Callable[[str], str]] = {
     "reference/commands.md": lambda _: reference(),

@@ -1,4 +1,4 @@
-"""docs/reference/plan-format.md: the faults, targets, trigger events and fields of a plan."""
+"""Generates ``docs/reference/plan-format.md``: the faults, targets, trigger events and fields of a plan."""
 
 from __future__ import annotations
 

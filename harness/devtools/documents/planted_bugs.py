@@ -1,11 +1,12 @@
-"""``docs/reference/mutants.md``: how to plant a bug, the rule methods, and all planted bugs, from the code itself."""
+"""Generates ``docs/reference/mutants.md``: how to plant a bug, the methods to override, and all planted bugs."""
 
 from __future__ import annotations
 
 import inspect
+import re
 
-from harness.devtools.kill_matrix.document import origin
-from paxos_impl.mutants.registry import FAMILIES, all_mutants
+from harness.devtools.markdown import markdown_table
+from paxos_impl.mutants.registry import FAMILIES, Mutant, all_mutants
 from paxos_impl.mutants.rules import RULE_METHODS
 from paxos_impl.mutants.waiting import PAIRS
 from paxos_impl.parts import CORRECT
@@ -54,8 +55,7 @@ One trial per bug shows which bugs are found; `--trials 20` gives statistics.
 
 The default strategy, `portfolio`, rarely generates plans with leases, membership changes, lost disks, checksums, epochs,
 multi-key commands or a large state. If a bug is in one of these features, three in four of its plans therefore come from the
-strategy for that feature
-(`harness/paxos/mutation/aim.py`).
+strategy for that feature (`harness/paxos/mutation/aim.py`).
 `--strategy together` combines several of these features in each plan.
 
 ## When a bug survives
@@ -72,31 +72,27 @@ The output says how often the methods that it overrides were called:
 
 
 def document() -> str:
-    lines = [_INTRO, "## Rule methods", ""]
+    blocks = [_INTRO, "## Rule methods\n"]
     for place, methods in RULE_METHODS.items():
         base = getattr(CORRECT, place)
-        lines += [f"### `{base.__name__}` (`parts.{place}`, {base.__module__.replace('.', '/')}.py)", ""]
-        lines += ["| method | rule |", "|---|---|"]
-        lines += [f"| `{name}` | {_first_sentence(inspect.getdoc(getattr(base, name)))} |" for name in methods]
-        lines.append("")
-    lines += ["## The planted bugs", ""]
-    known = all_mutants().values()
+        rules = ((f"`{name}`", (inspect.getdoc(getattr(base, name)) or "").split("\n\n")[0]) for name in methods)
+        blocks.append(f"### `{base.__name__}` (`parts.{place}`, {base.__module__.replace('.', '/')}.py)\n")
+        blocks.append(markdown_table(("method", "rule"), rules))
+    blocks.append("## The planted bugs\n")
     for family in FAMILIES:
-        lines += [f"### {family.capitalize()}", "", "| id | bug | rule | paper | breaks | source | seen by |"]
-        lines.append("|---|---|---|---|---|---|---|")
-        for one in known:
-            if one.family == family:
-                seen = f"none: {one.equivalent}" if one.equivalent else one.oracle
-                cells = (one.id, one.about, one.rule, one.paper, one.breaks or "nothing", origin(one.source), seen)
-                lines.append("| " + " | ".join(cells) + " |")
-        lines.append("")
-    lines += ["### Pairs", "", "| ids | why they fail only together |", "|---|---|"]
-    lines += [f"| {pair.ids} | {pair.why} |" for pair in PAIRS]
-    return "\n".join(lines) + "\n"
+        bugs = (_cells(one) for one in all_mutants().values() if one.family == family)
+        blocks.append(f"### {family.capitalize()}\n")
+        blocks.append(markdown_table(("id", "bug", "rule", "paper", "breaks", "source", "detected by"), bugs))
+    return "\n".join([*blocks, "### Pairs\n", markdown_table(("ids", "why they fail only together"), PAIRS)])
 
 
-def _first_sentence(text: str | None) -> str:
-    if not text:
-        return ""
-    paragraph = " ".join(text.split("\n\n")[0].split())
-    return paragraph.replace("|", "\\|")
+def _cells(one: Mutant) -> tuple[str, ...]:
+    detected_by = f"none: {one.equivalent}" if one.equivalent else one.oracle
+    return one.id, one.about, one.rule, one.paper, one.breaks or "nothing", origin(one.source), detected_by
+
+
+def origin(source: str) -> str:
+    """The system in which a bug was found, without the report number."""
+    text = re.sub(r" \(docs/[^)]*\)|\s(?:#|PR )\d+", "", source)
+    text = re.sub(r"the seed package(?: \([^)]*\)|, [^;]*)?", "an earlier Paxos", text)
+    return re.sub(r"CASSANDRA-\d+", "cassandra", text)

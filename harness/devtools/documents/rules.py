@@ -1,4 +1,4 @@
-"""``docs/reference/rules.md``: every rule id that a checker can report, taken from the checkers' module docstrings."""
+"""Generates ``docs/reference/rules.md``, which lists every rule id, from the checkers' module docstrings."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from harness.checkers import blackbox, consistency, recorded
 from harness.checkers.linearizability.explain import RULES
 from harness.checkers.linearizability.outcome import NAME
 from harness.checkers.recorded import linearizable
+from harness.devtools.markdown import markdown_table
 from harness.paxos import checkers as paxos_checkers
 from harness.paxos import oracles
 
@@ -33,8 +34,9 @@ separate process. PMS is Lamport's "Paxos Made Simple", and PTP his "The Part-Ti
 _SECTION = re.compile(r"\n\nRules?\b[^\n]*\n(?:-+\n)?(.*?)(?=\n\n|\Z)", re.DOTALL)
 _BULLET = re.compile(r"^\* (?P<names>[^:]+): (?P<text>.*?)(?=^\* |\Z)", re.DOTALL | re.MULTILINE)
 _NAME = re.compile(r"[a-z0-9-]+/[A-Za-z0-9-]+")
+_LISTED_FIRST = ("blackbox/", "consistency/", "linearizable")
 _OVERVIEW = "all_oracles"
-"""Combines the other oracles, and has no rules of its own."""
+"""This module combines the other oracles, and has no rules of its own."""
 
 
 class Rule(msgspec.Struct, frozen=True):
@@ -55,8 +57,8 @@ def rules_of(docstring: str) -> list[Rule]:
     ]
 
 
-def judges() -> Iterator[tuple[str, str, list[Rule]]]:
-    """(file, its first paragraph, its rules) of each checker and oracle that has any."""
+def checkers_with_rules() -> Iterator[tuple[str, str, list[Rule]]]:
+    """Yield the file name, the first paragraph of the docstring and the rules of each checker and oracle."""
     modules = {
         (module.name, package.__name__)
         for package in (checkers, oracles, paxos_checkers, recorded, blackbox, consistency)
@@ -65,28 +67,17 @@ def judges() -> Iterator[tuple[str, str, list[Rule]]]:
     }
     for name, package in sorted(modules):
         docstring = inspect.getdoc(import_module(f"{package}.{name}")) or ""
-        rules = rules_of(docstring)
-        if rules:
-            yield (
-                f"{package.rpartition('.')[2]}/{name}"
-                if package in (blackbox.__name__, consistency.__name__)
-                else name,
-                " ".join(docstring.split("\n\n")[0].split()),
-                rules,
-            )
+        folder = f"{package.rpartition('.')[2]}/" if package in (blackbox.__name__, consistency.__name__) else ""
+        if rules := rules_of(docstring):
+            yield folder + name, " ".join(docstring.split("\n\n")[0].split()), rules
 
 
 def document() -> str:
-    lines = [_INTRO]
-    for name, about, rules in sorted(
-        judges(), key=lambda one: not one[0].startswith(("blackbox/", "consistency/", "linearizable"))
-    ):
-        lines += [f"## `{name}.py`", "", about, "", "| rule | what must hold |", "|---|---|"]
-        for rule in rules:
-            names = "<br>".join(f"`{one}`" for one in rule.names)
-            lines.append(f"| {names} | {rule.text.replace('|', chr(92) + '|')} |")
+    blocks = [_INTRO]
+    for name, about, rules in sorted(checkers_with_rules(), key=lambda one: not one[0].startswith(_LISTED_FIRST)):
+        rows = (("<br>".join(f"`{one}`" for one in rule.names), rule.text) for rule in rules)
+        blocks += [f"## `{name}.py`\n\n{about}\n", markdown_table(("rule", "what must hold"), rows)]
         if name == linearizable.__name__.rpartition(".")[2]:
-            lines += ["", "| rule | what was found |", "|---|---|"]
-            lines += [f"| `{NAME}/{one}` | {found} |" for one, found in RULES.items()]
-        lines.append("")
-    return "\n".join(lines)
+            anomalies = ((f"`{NAME}/{one}`", found) for one, found in RULES.items())
+            blocks.append(markdown_table(("rule", "what was found"), anomalies))
+    return "\n".join(blocks)

@@ -26,7 +26,7 @@ KEPT = ("report.html", "report.css", "spacetime.png", "timeline.png", "latency.p
 
 
 def sample_plan() -> Plan:
-    """Three replicas for a second and a half: a partition of the leader, and a power cut of all."""
+    """Three replicas for a second and a half: the leader is partitioned, then all nodes lose power."""
     return Plan(
         name="sample",
         seed=7,
@@ -42,7 +42,7 @@ def sample_plan() -> Plan:
 
 
 def write_sample(target: Path) -> list[str]:
-    """Write the sample into ``target``; returns warnings of the report."""
+    """Write the sample into ``target``, and return the warnings from rendering it."""
     target = target.resolve()
     with tempfile.TemporaryDirectory() as scratch, contextlib.chdir(scratch):
         run = Path("docs/sample")  # the page shows a replay command with this relative path

@@ -9,7 +9,7 @@ import ast
 import inspect
 import re
 import sys
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import pairwise
 from typing import Any
 
@@ -20,6 +20,7 @@ from harness.checkers.recorded import evidence
 from harness.checkers.registry import OUTSIDE
 from harness.commands.list import parameters
 from harness.devtools.documents.commands import EXIT_CODES
+from harness.devtools.markdown import markdown_table
 from harness.histories.registry import FORMATS
 from harness.paxos.checkers.registry import CHECKERS
 from harness.workloads.catalogue import WORKLOADS
@@ -28,30 +29,21 @@ from nemesis.faults.fault import Fault
 from nemesis.plan import Costs, Plan
 from nemesis.triggers import WATCHABLE
 
-_PLACE = re.compile(r"(?P<begin><!-- table: (?P<name>[a-z ]+) -->\n).*?(?P<end><!-- end of table -->)", re.DOTALL)
+_MARKERS = re.compile(r"(?P<begin><!-- table: (?P<name>[a-z ]+) -->\n).*?(?P<end><!-- end of table -->)", re.DOTALL)
 Row = Sequence[str]
 
 
 def fill(text: str) -> str:
     """The page with its tables regenerated. Raises KeyError for an unknown table."""
-    return _PLACE.sub(lambda place: place["begin"] + TABLES[place["name"]]() + place["end"], text)
-
-
-def markdown(columns: Row, rows: Iterable[Row]) -> str:
-    lines = [columns, ["---"] * len(columns), *rows]
-    return "".join("| " + " | ".join(_cell(cell) for cell in line) + " |\n" for line in lines)
-
-
-def _cell(text: str) -> str:
-    return " ".join(text.replace("``", "`").split()).replace("|", "\\|")
+    return _MARKERS.sub(lambda match: match["begin"] + TABLES[match["name"]]() + match["end"], text)
 
 
 def events() -> str:
-    return markdown(("event", "happens when"), ((f"`{name}`", about) for name, about in WATCHABLE.items()))
+    return markdown_table(("event", "happens when"), ((f"`{name}`", about) for name, about in WATCHABLE.items()))
 
 
 def faults() -> str:
-    return markdown(
+    return markdown_table(
         ("kind", "affects", "what it does", "parameters"),
         (
             (f"`{kind.name}`", kind.device, kind.about, ", ".join(f"`{name}`" for name in kind.params) or "none")
@@ -62,26 +54,26 @@ def faults() -> str:
 
 def fault_parameters() -> str:
     rows = ((f"`{one.name}`", ", ".join(one.kinds), one.about, one.default, one.allowed) for one in parameters())
-    return markdown(("parameter", "of", "meaning", "default", "allowed"), rows)
+    return markdown_table(("parameter", "fault kinds", "meaning", "default", "allowed"), rows)
 
 
 def targets() -> str:
-    return markdown(("target", "selects"), ((f"`{name}`", about) for name, about in TARGETS.items()))
+    return markdown_table(("target", "selects"), ((f"`{name}`", about) for name, about in TARGETS.items()))
 
 
 def black_box_checks() -> str:
     names = [(name, about) for name, about, _ in OUTSIDE]
-    return markdown(("check", "description"), [*names, (evidence.NAME, evidence.ABOUT)])
+    return markdown_table(("check", "description"), [*names, (evidence.NAME, evidence.ABOUT)])
 
 
 def checks() -> str:
     names = [(name, about) for name, about, *_ in CHECKERS]
-    return markdown(("check", "description"), [*names, (evidence.NAME, evidence.ABOUT)])
+    return markdown_table(("check", "description"), [*names, (evidence.NAME, evidence.ABOUT)])
 
 
 def fields() -> str:
     """Every field of a plan, with nested ones as ``part.field``."""
-    return markdown(("field", "default", "meaning"), _fields(Plan, ""))
+    return markdown_table(("field", "default", "meaning"), _fields(Plan, ""))
 
 
 def _fields(record: type[msgspec.Struct], prefix: str) -> Iterator[Row]:
@@ -114,23 +106,23 @@ def _value(value: Any) -> str:
 
 
 def field_descriptions(record: type) -> dict[str, str]:
-    """Field -> its docstring."""
+    """Map each field of the class to the docstring that follows it in the source."""
     module = ast.parse(inspect.getsource(sys.modules[record.__module__]))
     body = next(node.body for node in module.body if isinstance(node, ast.ClassDef) and node.name == record.__name__)
     return {
-        node.target.id: behind.value.value
-        for node, behind in pairwise(body)
+        node.target.id: following.value.value
+        for node, following in pairwise(body)
         if isinstance(node, ast.AnnAssign)
         and isinstance(node.target, ast.Name)
-        and isinstance(behind, ast.Expr)
-        and isinstance(behind.value, ast.Constant)
-        and isinstance(behind.value.value, str)
+        and isinstance(following, ast.Expr)
+        and isinstance(following.value, ast.Constant)
+        and isinstance(following.value.value, str)
     }
 
 
 def formats() -> str:
     rows = ((f"`{name}`", one.about) for name, one in FORMATS.items())
-    return markdown(("`--format`", "what"), rows)
+    return markdown_table(("`--format`", "description"), rows)
 
 
 def workloads() -> str:
@@ -138,11 +130,11 @@ def workloads() -> str:
         (f"`{name}`", ", ".join(f"`{method}`" for method in one.needs), one.model and f"`{one.model}`", one.about)
         for name, one in WORKLOADS.items()
     )
-    return markdown(("`--workload`", "needs", "model", "what the clients do"), rows)
+    return markdown_table(("`--workload`", "needs", "model", "what the clients do"), rows)
 
 
 def models() -> str:
-    return markdown(("model", "operations"), ((f"`{name}`", model.about) for name, model in MODELS.items()))
+    return markdown_table(("model", "operations"), ((f"`{name}`", model.about) for name, model in MODELS.items()))
 
 
 TABLES: dict[str, Callable[[], str]] = {

@@ -1,6 +1,6 @@
-"""The mutation check: every recorded bug must be killed again, within a multiple of the schedules that it took before.
+"""`torture matrix --gate`: every recorded bug must be found again, within a multiple of the runs that it took before.
 
-The number of schedules to a kill varies widely, so the multiple is large. The unmodified code and the equivalent mutants
+The number of runs to a kill varies widely, so the multiple is large. The unmodified code and the equivalent mutants
 must survive.
 """
 
@@ -21,32 +21,31 @@ from paxos_impl.mutants.registry import all_mutants, find
 from paxos_impl.mutants.waiting import PAIRS
 
 GATE_FACTOR = 13
-"""The budget in expected schedules to a kill. These are roughly geometric, so a bug survives with probability e^-13."""
+"""The budget, as a multiple of the expected runs. Their distribution is roughly geometric, so the chance of a miss is e^-13."""
 GATE_PRIOR = 20
-"""The schedules of an imaginary extra trial, in case the few recorded ones were all lucky."""
+"""The expectation includes an imaginary trial of this many runs, in case the few recorded trials were all lucky."""
 GATE_BASE = 1000
-"""Keeps the seeds apart from those of the recorded matrix."""
+"""The number of the gate's trials, chosen so that their seeds differ from those of the recorded matrix."""
 
 
 class GateResult(msgspec.Struct, frozen=True):
-    """``failures`` and ``unknown``: one sentence each."""
-
     checked: int
     failures: tuple[str, ...]
     unknown: tuple[str, ...]
+    """A sentence for each bug that could not be checked."""
     deep: tuple[str, ...]
-    """Mutants left to the nightly run."""
+    """Bugs that take too many runs for CI, and are left to the nightly check."""
 
     @property
     def exit_code(self) -> int:
-        """0: all as recorded. 1: a survivor, or a kill of clean code or of an equivalent mutant. 3: cannot tell."""
+        """1 if a bug survived or correct code failed, 3 if a bug could not be checked, otherwise 0."""
         if self.failures:
             return 1
         return 3 if self.unknown else 0
 
 
 def _expected(row: MatrixRow) -> float:
-    """Schedules to a kill, as if another trial had needed ``GATE_PRIOR``."""
+    """The expected number of runs to find the bug."""
     return (row.schedules_mean * row.killed + GATE_PRIOR) / (row.killed + 1)
 
 

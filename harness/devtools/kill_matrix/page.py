@@ -1,73 +1,125 @@
-"""Builds the rows of the kill-matrix page from recorded trials and the registry of planted bugs."""
+"""The kill matrix as an HTML page: which planted bugs are found, how fast, and by which rule."""
 
 from __future__ import annotations
 
 import math
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
-from statistics import fmean
+from statistics import geometric_mean
 
-from harness.devtools.kill_matrix.html import BugRow, HarmlessRow, KillMatrix, StrategyRow, write_kill_matrix_page
 from harness.paxos.mutation.override_calls import sentence
 from harness.paxos.mutation.state import bare
 from harness.paxos.mutation.summary import MatrixRow
 from harness.paxos.mutation.trial import is_equivalent
 from paxos_impl.mutants.registry import Mutant, MutantError, find
-from paxos_impl.mutants.waiting import PAIRS, WAITING
+from paxos_impl.mutants.waiting import PAIRS
+from reports import page
+
+ALWAYS, SOMETIMES, NEVER, NOT_YET = "always", "sometimes", "never", "not yet"
 
 
-def write_page(rows: Sequence[MatrixRow], path: Path) -> Path:
-    return write_kill_matrix_page(kill_matrix(rows), path)
+@dataclass(frozen=True)
+class BugRow:
+    """The results for one planted bug. A quantile is None if the trial at that rank did not find the bug."""
+
+    id: str
+    about: str
+    family: str
+    trials: int
+    killed: int
+    schedules_median: float | None
+    schedules_p95: float | None
+    events_median: float | None
+    rules: dict[str, int]
+    """Rule id -> the number of trials in which that rule detected the bug."""
+    seen_by_clients: int
+    """The number of kills that are visible in the client history alone."""
+    survived: str = ""
+    """How many runs the bug survived, and how often its code was called in them."""
+    unfinished: int = 0
+    """Trials that an interrupt ended before their budget was used up."""
+    events_p95: float | None = None
+
+    @property
+    def found(self) -> str:
+        if self.killed == self.trials:
+            return ALWAYS
+        return SOMETIMES if self.killed else NOT_YET if self.unfinished else NEVER
+
+    @property
+    def bar(self) -> float:
+        """The length of the median's bar, from 0 to 1, on a logarithmic scale from 1 to 10,000 runs."""
+        if self.schedules_median is None:
+            return 1.0
+        return min(1.0, 0.03 + math.log10(max(1.0, self.schedules_median)) / 4)
+
+
+@dataclass(frozen=True)
+class HarmlessRow:
+    id: str
+    about: str
+    why: str
+    schedules: int
+    killed: int
+
+
+@dataclass(frozen=True)
+class StrategyRow:
+    name: str
+    bugs: int
+    killed: int
+    typical: float | None
+    """The geometric mean of the runs that the strategy needs, over the bugs that it finds."""
+
+
+@dataclass(frozen=True)
+class KillMatrix:
+    bugs: tuple[BugRow, ...]
+    """Sorted by difficulty, easiest first."""
+    harmless: tuple[HarmlessRow, ...]
+    strategies: tuple[StrategyRow, ...]
+    waiting: tuple[tuple[str, str, str], ...] = ()
+    """Not shown. The field remains because the constructor was released with it."""
 
 
 def kill_matrix(rows: Sequence[MatrixRow]) -> KillMatrix:
-    """Split the rows into bugs and harmless changes. Each shows the portfolio's row if it has one."""
-    known = [row for row in rows if row.mutant]
-    measured: dict[str, list[MatrixRow]] = defaultdict(list)
-    for row in known:
-        measured[row.mutant].append(row)
-    told = [next((row for row in many if row.strategy == "portfolio"), many[0]) for many in measured.values()]
-    bugs = [row for row in told if not _harmless(row.mutant)]
+    """Split the rows into bugs and harmless changes. For each, the portfolio's row is shown if there is one."""
+    by_mutant: dict[str, MatrixRow] = {}
+    by_strategy: dict[str, list[MatrixRow]] = defaultdict(list)
+    for row in (row for row in rows if row.mutant):
+        if row.strategy == "portfolio" or row.mutant not in by_mutant:
+            by_mutant[row.mutant] = row
+        if not is_equivalent(_find(row.mutant)):
+            by_strategy[row.strategy].append(row)
+    harmless = [row for row in by_mutant.values() if is_equivalent(_find(row.mutant))]
+    bugs = [row for row in by_mutant.values() if row not in harmless]
     return KillMatrix(
-        bugs=tuple(map(_bug, sorted(bugs, key=lambda row: (row.schedules_mean, row.mutant)))),
-        harmless=tuple(map(_harmless_row, [row for row in told if _harmless(row.mutant)])),
-        strategies=_strategies([row for row in known if not _harmless(row.mutant)]),
-        waiting=tuple(
-            (one.id, one.about, one.waits_for) for one in WAITING if any(":" not in row.mutant for row in known)
-        ),
+        tuple(map(_bug_row, sorted(bugs, key=lambda row: (row.schedules_mean, row.mutant)))),
+        tuple(map(_harmless_row, harmless)),
+        tuple(_strategy_row(name, many) for name, many in sorted(by_strategy.items())),
     )
 
 
-def _known(label: str) -> list[Mutant]:
-    """Empty for a bug that this version does not know."""
+def _find(ids: str) -> list[Mutant]:
+    """Returns an empty list for a bug that this version does not know."""
     try:
-        return find(label)
+        return find(ids)
     except MutantError:
         return []
 
 
-def _harmless(label: str) -> bool:
-    """A bug that this version does not know counts as a real one."""
-    return is_equivalent(_known(label))
-
-
-def _bug(row: MatrixRow) -> BugRow:
-    known = _known(row.mutant)
+def _bug_row(row: MatrixRow) -> BugRow:
+    known = _find(row.mutant)
     one = known[0] if len(known) == 1 else None
+    copied = ("trials", "killed", "schedules_median", "schedules_p95", "events_median", "events_p95", "rules")
     return BugRow(
         id=bare(row.mutant),
         about=one.about if one else next((pair.why for pair in PAIRS if pair.ids == row.mutant), ""),
         family="pair" if "+" in row.mutant else "own" if one is None or ":" in row.mutant else one.family,
-        trials=row.trials,
-        killed=row.killed,
-        schedules_median=row.schedules_median,
-        schedules_p95=row.schedules_p95,
-        events_median=row.events_median,
-        rules=row.rules,
-        seen_by_clients=row.seen_by_clients,
         survived=sentence(row.calls),
-        unfinished=row.unfinished,
+        **{name: getattr(row, name) for name in (*copied, "seen_by_clients", "unfinished")},
     )
 
 
@@ -77,16 +129,27 @@ def _harmless_row(row: MatrixRow) -> HarmlessRow:
     return HarmlessRow(bare(row.mutant), one.about, one.equivalent, schedules, row.killed)
 
 
-def _strategies(rows: Sequence[MatrixRow]) -> tuple[StrategyRow, ...]:
-    by_name: dict[str, list[MatrixRow]] = defaultdict(list)
-    for row in rows:
-        by_name[row.strategy].append(row)
-    return tuple(
-        StrategyRow(name, len(many), sum(row.killed > 0 for row in many), _typical(many))
-        for name, many in sorted(by_name.items())
-    )
+def _strategy_row(name: str, rows: Sequence[MatrixRow]) -> StrategyRow:
+    means = [row.schedules_mean for row in rows if row.killed]
+    return StrategyRow(name, len(rows), len(means), geometric_mean(means) if means else None)
 
 
-def _typical(rows: Sequence[MatrixRow]) -> float | None:
-    logs = [math.log(row.schedules_mean) for row in rows if row.killed]
-    return math.exp(fmean(logs)) if logs else None
+def write_page(rows: Sequence[MatrixRow], path: Path) -> Path:
+    page.write_page(path, kill_matrix_html(kill_matrix(rows)))
+    return path
+
+
+def kill_matrix_html(matrix: KillMatrix) -> str:
+    found = Counter(row.found for row in matrix.bugs)
+    families = Counter(row.family for row in matrix.bugs)
+    always_found = Counter(row.family for row in matrix.bugs if row.found == ALWAYS)
+    checks = Counter(check for row in matrix.bugs for check in sorted({rule.split("/")[0] for rule in row.rules}))
+    context = {
+        "matrix": matrix,
+        "found": [
+            (state, found[state]) for state in (ALWAYS, SOMETIMES, NEVER, NOT_YET) if state != NOT_YET or found[state]
+        ],
+        "families": [(name, families[name], always_found[name]) for name in sorted(families)],
+        "first": checks.most_common(),
+    }
+    return page.render("kill_matrix.html.j2", context, scripts=("report.js",))

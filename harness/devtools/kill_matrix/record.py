@@ -16,7 +16,7 @@ class Recorded(msgspec.Struct, frozen=True):
 
     @property
     def codes(self) -> tuple[str, ...]:
-        """Versions of the code that the trials were run with."""
+        """The hashes of the harness versions that ran the trials."""
         return tuple(sorted({code for row in self.rows for code in row.codes}))
 
 
@@ -28,7 +28,7 @@ def write_recorded(result: MatrixResult, path: Path, before: Recorded | None = N
 
 
 def read_recorded(path: Path) -> Recorded:
-    """Raises UserError if the file is not there or not a matrix."""
+    """Raises UserError if the file is missing or invalid."""
     try:
         return msgspec.json.decode(path.read_bytes(), type=Recorded)
     except OSError as error:

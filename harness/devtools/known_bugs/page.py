@@ -1,39 +1,42 @@
-"""``docs/reference/real-bugs.md``: generated from the rows and the committed measurements."""
+"""Generates ``docs/reference/real-bugs.md`` from the rows and their record."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from statistics import median
 
 from harness.devtools.known_bugs.rows import Row
 from harness.devtools.known_bugs.state import Smallest, State, Trial
-from harness.runs.system_plan import DEFAULT_STRATEGY
+from harness.devtools.markdown import markdown_table
 
 NUMBER = re.compile(r"^#\d+ ")
 """A fault's index in its plan, which this page does not show."""
 MANY = 5
-"""A plan that is not minimal is only counted if it has more faults than this."""
+"""If a plan is not minimal and has more faults than this, the page gives only their number."""
+NOT_MEASURED = "not measured"
 INTRODUCTION = """\
-# Bugs of other programs
+# Bugs in real systems
 
-Each row names a system, its settings and the load. Faults and their times are left to the
-[default strategy](../search.md). `torture matrix --systems` continues this record;
-`--ids ID` runs one row.
-This page is generated from `docs/real-bugs.jsonl` and `harness/devtools/known_bugs/rows.toml`; do not edit it.
+Each row names a system, its settings and a workload. The [default search](../search.md) chooses the faults and their times.
+This page is generated from `harness/devtools/known_bugs/rows.toml` and `docs/real-bugs.jsonl`; do not edit it. To measure:
 
-* *Options* are what the row changes from `torture run --system NAME`. They were chosen with the bug in view, so a row with
-  options does not show that the defaults find it.
-* *Needs* is read from the smallest plan found: no fault, one fault, or a schedule (several, or one at a particular event).
-* *Found after* is the median over the trials that show it: seconds of load, or processor time of a search in virtual time.
-* The figures were recorded with the fixed scenarios of release 0bcf380, or with the strategy `outside` (marked †).
-  [Measurements](../measured.md#the-search) has those of the current search.
+```sh
+torture matrix --systems --write --trials 1 --for 30m     # the rows without a result; run it again to continue
+torture matrix --systems --write --ids ID --again         # replace the results of one row
+```
+
+* A *trial* is one search with its own seeds: in virtual time up to the row's budget, or up to three runs in real time.
+* *Processor time* is the median over the trials that found the failure, and includes the checks.
+* *Settings* are `defaults` if the bundled system was tested as it comes. Any others were chosen with the bug in view.
+* *Needs* describes the shrunk plan: no fault, one fault, or a schedule (several faults, or one at a particular event).
+* A row is *not measured* if the record has no trial of the current search for it.
 """
 SECTIONS = (
     (
         "Real bugs",
         ("bug", "new"),
-        "Publicly known or evident from the source. For those marked *new*, no public report was found.",
+        "These are publicly known or evident from the source. *New* means that we found no report.",
     ),
     (
         "Documented limitations",
@@ -43,150 +46,119 @@ SECTIONS = (
     (
         "Planted bugs",
         ("planted",),
-        "Classic mistakes, planted in the example Raft server `harness/examples/raft_kv.py`.",
+        "These classic mistakes are planted in the example server `harness/examples/raft_kv.py`.",
     ),
 )
 
 
 def document(rows: Sequence[Row], state: State) -> str:
-    bugs = [row for row in rows if row.kind != "control"]
-    found = [
-        row for row in bugs if not row.why_not and any(trial.found_s is not None for trial in state.trials[row.id])
-    ]
-    tried = [row for row in bugs if row not in found and state.trials[row.id]]
-    waiting = [row for row in bugs if not state.trials[row.id]]
-    systems = {row.system.split()[0] for row in found}
-    lines = [INTRODUCTION, f"{len(found)} of {len(bugs)} rows are found, in {len(systems)} systems."]
+    blocks = [INTRODUCTION]
     for title, kinds, about in SECTIONS:
-        if listed := [row for row in found if row.kind in kinds]:
-            lines += ["", f"## {title}", "", f"{about} {_counts(listed, state)}", ""]
-            lines += [
-                "| row | system | options | symptom | needs | found after | in trials | smallest plan |",
-                "|---|---|---|---|---|---:|---:|---|",
-            ]
-            lines += [_line(row, state.trials[row.id], state.smallest.get(row.id)) for row in listed]
-    if tried:
-        lines += [
-            "",
-            "## Not found",
-            "",
-            "| row | system | symptom | trials | why |",
-            "|---|---|---|---:|---|",
-        ]
-        lines += [
-            f"| [{row.id}](#{row.id}) | {_system(row, state)} | {row.seen} | {len(state.trials[row.id])} | "
-            f"{row.why_not or 'not known'} |"
-            for row in tried
-        ]
-    if waiting:
-        lines += ["", f"Not run yet: {', '.join(f'[{row.id}](#{row.id})' for row in waiting)}."]
-    lines += [
-        "",
-        "## Controls",
-        "",
-        "These should pass: an alarm is a mistake of the harness or a new bug. Inconclusive runs do not count.",
-        "",
-    ]
-    lines += ["| control | system | promised | runs | minutes of load | alarms |", "|---|---|---|---:|---:|---:|"]
-    lines += [_control(row, state) for row in rows if row.kind == "control" and not row.broken_by]
-    if broken := [row for row in rows if row.broken_by]:
-        lines += ["", "These were tried as controls, but their alarms turned out to be bugs of the systems.", ""]
-        lines += ["| tried | system | promised | runs | minutes of load | alarms |", "|---|---|---|---:|---:|---|"]
-        lines += [_control(row, state) for row in broken]
-    lines += ["", "## Each row"]
-    for row in rows:
-        lines += ["", *_details(row, state.smallest.get(row.id))]
-    return "\n".join(lines) + "\n"
-
-
-def _options(row: Row) -> list[str]:
-    numbers = {"nodes": row.nodes, "clients": row.clients, "rate": row.rate}
-    chosen = [f"--{name} {value:g}" for name, value in numbers.items() if value is not None]
-    return [*row.system.split(maxsplit=1)[1:], *(f"{name}={value}" for name, value in row.settings.items()), *chosen]
-
-
-def _counts(rows: Sequence[Row], state: State) -> str:
-    plain = sum(not _options(row) for row in rows)
-    only_cut = sum(one.last_cut and not one.faults for row in rows if (one := state.smallest.get(row.id)))
-    once = sum(len(state.trials[row.id]) == 1 for row in rows)
-    return (
-        f"Of these {len(rows)}: found without options, {plain}; needing only the power cut that ends every run, {only_cut}; "
-        f"tried only once, {once}."
+        if listed := [row for row in rows if row.kind in kinds]:
+            table = markdown_table(
+                ("row", "system", "symptom", "settings", "processor time", "found in trials", "needs"),
+                (_bug_cells(row, state) for row in listed),
+            )
+            blocks += [f"## {title}", f"{about} {_totals(listed, state)}", table]
+    controls = markdown_table(
+        ("control", "system", "expected", "runs", "minutes of load", "alarms"),
+        (_control_cells(row, state) for row in rows if row.kind == "control" and not row.broken_by),
     )
+    about = "These should pass, so an alarm is a mistake of the harness or a new bug. Inconclusive runs do not count."
+    blocks += ["## Controls", about, controls, "## Details"]
+    for row in rows:
+        details = "\n".join(f"* {line.rstrip('.')}." for line in _details(row, state.smallest.get(row.id)))
+        blocks += [f"### {row.id}", details, f"```console\n$ {row.command}\n```"]
+    return "\n\n".join(block.strip() for block in blocks) + "\n"
+
+
+def _finds(row: Row, state: State) -> list[Trial]:
+    return [trial for trial in state.trials[row.id] if trial.found_s is not None and not row.why_not]
+
+
+def _finds_with_defaults(row: Row, state: State) -> list[Trial]:
+    tried = row.try_defaults or not row.options
+    return [trial for trial in _finds(row, state) if tried and trial.defaults_missed_s is None]
+
+
+def _totals(rows: Sequence[Row], state: State) -> str:
+    measured = sum(bool(state.trials[row.id]) for row in rows)
+    found = sum(bool(_finds(row, state)) for row in rows)
+    with_defaults = sum(bool(_finds_with_defaults(row, state)) for row in rows)
+    return f"Measured: {measured} of {len(rows)}. Found: {found}. Found with the defaults: {with_defaults}."
 
 
 def _system(row: Row, state: State) -> str:
-    versions = dict.fromkeys(trial.version for trial in state.trials[row.id] if trial.version)
-    return " ".join((row.system.split()[0], ", ".join(versions))).strip()
+    return f"{row.system_name} {', '.join(dict.fromkeys(trial.version for trial in state.trials[row.id]))}"
 
 
-def _line(row: Row, trials: Sequence[Trial], smallest: Smallest | None) -> str:
-    times = [trial.cpu_s or trial.found_s for trial in trials if trial.found_s is not None]
-    cells = [
+def _bug_cells(row: Row, state: State) -> tuple[str, ...]:
+    trials, smallest = state.trials[row.id], state.smallest.get(row.id)
+    with_defaults = _finds_with_defaults(row, state)
+    finds = with_defaults or _finds(row, state)
+    options = ", ".join(f"`{option}`" for option in row.options)
+    if with_defaults or not options:
+        settings = "defaults"
+    elif not row.try_defaults:
+        settings = f"needs {options}"
+    elif finds:
+        settings = (
+            f"needs {options}; not found in {sum(one.defaults_missed_s or 0 for one in trials):.0f} s with the defaults"
+        )
+    else:
+        settings = f"defaults, then {options}"
+    if finds:
+        time = f"{median(trial.cpu_s or 0 for trial in finds):.0f} s"
+    elif trials:
+        time = "unconfirmed" if row.why_not else f"not found in {sum(trial.cpu_s or 0 for trial in trials):.0f} s"
+    else:
+        time = NOT_MEASURED
+    return (
         f"[{row.id}](#{row.id}){' (new)' * (row.kind == 'new')}",
-        f"{row.system.split()[0]} {trials[-1].version}".strip(),
-        ", ".join(f"`{one}`" for one in _options(row)) or "none",
+        _system(row, state),
         row.seen,
-        "not shrunk" if smallest is None else ("" if smallest.minimal else "at most ") + smallest.needs,
-        f"{median(times):.0f} s{' of CPU' * bool(row.search_s)}",
-        f"{len(times)} of {len(trials)}{_mark(trials)}",
-        _smallest(smallest),
-    ]
-    return f"| {' | '.join(cells)} |"
-
-
-def _mark(trials: Sequence[Trial]) -> str:
-    return " †" * any(trial.strategy != DEFAULT_STRATEGY for trial in trials)
-
-
-def _smallest(smallest: Smallest | None) -> str:
-    if smallest is None:
-        return "none yet"
-    if not smallest.minimal and len(smallest.faults) > MANY:
-        return f"{len(smallest.faults)} faults; fewer may do"
-    faults = [NUMBER.sub("", fault) for fault in smallest.faults]
-    if smallest.last_cut:
-        faults.append("the power cut of all nodes that ends every run")
-    text = "; ".join(faults) or "no fault at all"
-    share = "" if smallest.shown == smallest.of else f" ({smallest.shown} of {smallest.of} more runs)"
-    share += "" if smallest.minimal else "; fewer faults may do"
-    return (text[0].upper() + text[1:] + share).replace("|", "\\|")
-
-
-def _control(row: Row, state: State) -> str:
-    trials = [trial for trial in state.trials[row.id] if trial.verdict in ("PASS", "FAIL")]
-    minutes = sum(trial.load_s for trial in trials) / 60
-    count = sum(trial.verdict == "FAIL" for trial in trials)
-    alarms = (
-        f"{count}: [{row.broken_by}](#{row.broken_by})" if row.broken_by else f"{count}{', unexplained' * (count > 0)}"
+        settings,
+        time + " (real-time runs)" * bool(trials and not row.search_s),
+        f"{len(finds)} of {len(trials)}" if trials else "",
+        "" if smallest is None else "at most " * (not smallest.minimal) + smallest.needs,
     )
-    runs = f"{sum(trial.runs for trial in trials)}{_mark(trials)}"
-    return f"| [{row.id}](#{row.id}) | {_system(row, state)} | {row.promised} | {runs} | {minutes:.0f} | {alarms} |"
 
 
-def _file_systems(row: Row, smallest: Smallest | None) -> str:
-    """The simulated disk keeps only what both ext4 and xfs guarantee, so a real one may hide a finding."""
-    if row.file_systems or smallest is None:
-        return row.file_systems
+def _control_cells(row: Row, state: State) -> tuple[object, ...]:
+    trials = [trial for trial in state.trials[row.id] if trial.verdict in ("PASS", "FAIL")]
+    runs, minutes = sum(trial.runs for trial in trials), round(sum(trial.load_s for trial in trials) / 60)
+    figures = (runs, minutes, sum(trial.verdict == "FAIL" for trial in trials)) if trials else (NOT_MEASURED, "", "")
+    return f"[{row.id}](#{row.id})", _system(row, state), row.promised, *figures
+
+
+def _details(row: Row, smallest: Smallest | None) -> Iterator[str]:
+    facts = {
+        "Expected": row.promised,
+        f"Seen in {row.seen_in}" if row.seen_in else "Seen": row.seen,
+        "No longer a control, because it finds": row.broken_by and f"[{row.broken_by}](#{row.broken_by})",
+        "Unconfirmed": row.why_not,
+        "Cause": row.cause,
+        "Shrunk plan": _shrunk_plan(smallest) if smallest else "",
+        "File systems": row.file_systems or (_file_systems(smallest) if smallest else ""),
+        "Install": row.install,
+        "Unaffected version": row.unaffected,
+        "Source": f"[{row.source}]({row.link})" if row.link else row.source,
+    }
+    return (f"{label}: {text}" for label, text in facts.items() if text)
+
+
+def _shrunk_plan(smallest: Smallest) -> str:
+    if not smallest.minimal and len(smallest.faults) > MANY:
+        return f"{len(smallest.faults)} faults; fewer may be enough"
+    faults = [NUMBER.sub("", fault) for fault in smallest.faults]
+    text = "; ".join(faults + ["the final power cut of all nodes"] * smallest.last_cut) or "no fault"
+    if smallest.shown < smallest.of:
+        text += f" (failed again in {smallest.shown} of {smallest.of} runs)"
+    return text if smallest.minimal else f"{text}; fewer faults may be enough"
+
+
+def _file_systems(smallest: Smallest) -> str:
+    """The simulated disk keeps only what both ext4 and xfs guarantee, so a real file system may hide a finding."""
     if smallest.last_cut or any(re.search("power|sync|disk", fault) for fault in smallest.faults):
         return "found on the [simulated disk](../disk.md) only; not repeated on ext4 or xfs"
-    return "any; its smallest plan has no power cut or disk fault"
-
-
-def _details(row: Row, smallest: Smallest | None) -> list[str]:
-    source = f"[{row.source}]({row.link})" if row.link else row.source
-    kind = "Tried as a control" if row.broken_by else row.kind.capitalize()
-    lines = [f"### {row.id}", "", f"{kind}. Promised: {row.promised}"]
-    lines += [f"Seen: {row.seen}"] if row.seen else []
-    lines += [f"Cause: {row.cause}"] if row.cause else []
-    lines += [f"File systems: {where}"] if (where := _file_systems(row, smallest)) else []
-    lines += [f"Install: {row.install}"] if row.install else []
-    lines += [f"Unaffected version: {row.unaffected}"] if row.unaffected else []
-    lines += [f"Source: {source}"] if source else []
-    return [
-        *(line if not line or line[0] == "#" else f"{line.rstrip('.')}.  " for line in lines),
-        "",
-        "```console",
-        f"$ {row.command}",
-        "```",
-    ]
+    return "any, because the shrunk plan has no power cut or disk fault"

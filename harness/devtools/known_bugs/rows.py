@@ -1,4 +1,4 @@
-"""The benchmark of other programs: one row of ``rows.toml`` for each bug, documented limitation or control.
+"""The list of known bugs: ``rows.toml`` has a row for each bug, documented limitation or control.
 
 A row names the system, its settings, the workload and the load. It never names faults or their times: the default strategy must
 find those.
@@ -26,17 +26,21 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     """``limitation`` (formerly ``weak promise``): documented, or evidently by design. ``bug``: publicly known. ``new``: found
     here, with no known public report. ``planted``: in the example Raft server. ``control``: must raise no alarm."""
     system: str
-    """As ``--system`` takes it."""
+    """The value of ``--system``."""
     settings: dict[str, str] = {}
     nodes: int | None = None
     workload: str
     rate: float | None = None
-    """Operations a second."""
+    """Operations per second."""
     clients: int | None = None
     duration_s: int = 15
     """The duration of one run; 0 means the default."""
     search_s: int = 0
     """If not 0, a trial is a search in virtual time, limited to this many seconds of processor time."""
+    try_defaults: bool = False
+    """The row's options may only speed up the search, so each trial first searches without them."""
+    seen_in: str = ""
+    """The version in which the failure was first reproduced."""
     versions: str = ""
     """A regular expression for the affected versions. With another one installed, the row is skipped."""
     install: str = ""
@@ -51,20 +55,37 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     sentence: str = ""
     """If two bugs break the same rule: a regular expression that matches the violation of this one."""
     logged: str = ""
-    """Likewise, one that matches the output of a node."""
+    """For the same purpose: a regular expression that must match the output of a node."""
     cause: str = ""
-    """According to the system's source or manual."""
+    """The cause, according to the system's source or manual."""
     file_systems: str = ""
-    """Where it was repeated without the simulated disk, and with what result."""
+    """The real file systems on which the failure was tried, and the results."""
     broken_by: str = ""
     """For a control that turned out to have a bug: that bug's row. Such a control is no longer run."""
     source: str = ""
-    """Where it is described in public."""
+    """Where the behaviour is publicly described."""
     link: str = ""
     quick: bool = False
-    """One of the few rows that CI repeats."""
+    """Whether CI runs this row (``--gate``)."""
     why_not: str = ""
-    """Why it is not found, or why a run that seems to show it is doubted. The row then does not count as found."""
+    """Why the failure is unconfirmed. The row then does not count as found, whatever its trials show."""
+
+    @property
+    def options(self) -> list[str]:
+        """What the row changes from the defaults of the bundled system. Planting a bug is not a change."""
+        numbers = {"nodes": self.nodes, "clients": self.clients, "rate": self.rate}
+        return [
+            *([] if self.kind == "planted" else self.system.split(maxsplit=1)[1:]),
+            *(f"{name}={value}" for name, value in self.settings.items()),
+            *(f"--{name} {value:g}" for name, value in numbers.items() if value is not None),
+        ]
+
+    @property
+    def system_name(self) -> str:
+        return self.system.split()[0]
+
+    def with_defaults(self) -> Row:
+        return msgspec.structs.replace(self, system=self.system_name, settings={}, nodes=None, clients=None, rate=None)
 
     def asked(self, seed: int) -> Asked:
         return Asked(
@@ -82,7 +103,7 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
 
     @property
     def command(self) -> str:
-        """The command line that does the same."""
+        """The equivalent command line."""
         words = ["torture", "simulate" if self.search_s else "run", "--system", self.system]
         for name, value in self.settings.items():
             words += ["--set", f"{name}={value}"]

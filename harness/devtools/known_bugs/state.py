@@ -1,6 +1,6 @@
-"""The results measured so far, one JSON line each: trials of rows, and the smallest plans that reproduce them.
+"""The record of known bugs, one JSON line for each trial and for each shrunk plan.
 
-A line is valid while its row has the same command, so a changed row is measured again.
+A line counts only while its row has the same command and ``SEARCH`` the same value. Otherwise the row is "not measured".
 """
 
 from __future__ import annotations
@@ -12,8 +12,10 @@ from pathlib import Path
 import msgspec
 
 from harness.devtools.known_bugs.rows import Row
-from harness.errors import UserError
-from harness.runs.system_plan import DEFAULT_STRATEGY
+from harness.record import state_file
+
+SEARCH = 2
+"""The version of the default search. Increase it when a change makes the recorded times meaningless."""
 
 
 class Trial(msgspec.Struct, frozen=True, tag="trial", omit_defaults=True):
@@ -29,36 +31,40 @@ class Trial(msgspec.Struct, frozen=True, tag="trial", omit_defaults=True):
     rule: str = ""
     sentence: str = ""
     strategy: str = "outside"
-    """The default strategy at the time of the trial."""
     runs: int = 1
     cpu_s: float | None = None
-    """For a search in virtual time: the processor time of all its runs, including checks."""
+    """The processor time of all ``runs``, including their checks."""
+    search: int = 1
+    defaults_missed_s: float | None = None
+    """For a row with ``try_defaults``: the processor time spent without finding it, before its options were used."""
 
 
 class Smallest(msgspec.Struct, frozen=True, tag="smallest", omit_defaults=True):
+    """The result of shrinking a plan that reproduces a row."""
+
     row: str
     command: str
     rule: str
     sentence: str
     faults: tuple[str, ...]
-    """A sentence each."""
+    """One sentence for each fault."""
     last_cut: bool
-    """The power cut of all nodes at the end is needed."""
+    """Whether the plan needs the final power cut of all nodes."""
     shown: int
-    """How many of ``of`` runs of that plan reproduced it."""
+    """The plan was run ``of`` more times, and reproduced the failure this often."""
     of: int
     minimal: bool
 
     @property
     def needs(self) -> str:
-        """no fault, one fault or a schedule. A single fault that must hit a particular moment is a schedule too."""
+        """Either "no fault", "one fault" or "a schedule". A single fault with a trigger also counts as a schedule."""
         count = len(self.faults) + self.last_cut
         timed = any(re.match(r"(#\d+ )?(when |.{1,12} after )", fault) for fault in self.faults)
         return "a schedule" if count > 1 or timed else "one fault" if count else "no fault"
 
 
 class State:
-    """The valid results of the given rows, by id."""
+    """The lines that count, by row id."""
 
     def __init__(self, rows: Iterable[Row], lines: Iterable[Trial | Smallest]) -> None:
         commands = {row.id: row.command for row in rows}
@@ -69,26 +75,18 @@ class State:
                 self.add(line)
 
     def add(self, line: Trial | Smallest) -> None:
-        """Trials of the current default strategy replace those of an earlier one."""
-        if isinstance(line, Smallest):
-            self.smallest[line.row] = line
-        elif line.strategy == DEFAULT_STRATEGY:
-            self.trials[line.row] = [*self.current(line.row), line]
-        elif not self.current(line.row):
+        if isinstance(line, Trial) and line.search == SEARCH:
             self.trials[line.row].append(line)
-
-    def current(self, row: str) -> list[Trial]:
-        """The row's trials with the current default strategy."""
-        return [trial for trial in self.trials[row] if trial.strategy == DEFAULT_STRATEGY]
+        elif isinstance(line, Smallest) and self.trials[line.row]:
+            self.smallest[line.row] = line
 
 
 def read_lines(path: Path) -> list[Trial | Smallest]:
-    """Empty if the file does not exist. A torn last line is ignored."""
-    if not path.exists():
-        return []
-    decoder = msgspec.json.Decoder(Trial | Smallest)
-    lines = path.read_bytes().split(b"\n")
-    try:
-        return [decoder.decode(line) for line in lines[:-1] if line]
-    except msgspec.DecodeError as error:
-        raise UserError(f"{path} is not a record of real bugs: {error}; name another file with --state") from None
+    return state_file.read(path, Trial | Smallest, "a result of `torture matrix --systems`")
+
+
+def forget(path: Path, rows: Iterable[Row]) -> None:
+    """Remove the lines of these rows from the record."""
+    ids = {row.id for row in rows}
+    kept = [line for line in read_lines(path) if line.row not in ids]
+    path.write_bytes(msgspec.json.Encoder().encode_lines(kept))

@@ -1,21 +1,23 @@
-"""One trial of a row: runs with the default strategy, checked like any other, and the search for the smallest plan."""
+"""Runs one trial of a row, which is a search with the default strategy, and shrinks the plan that it finds."""
 
 from __future__ import annotations
 
 import importlib.metadata
+import math
+import os
 import re
 import shutil
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from harness.devtools.known_bugs.rows import SEEDS_PER_TRIAL, Row
-from harness.devtools.known_bugs.state import Smallest, Trial
+from harness.devtools.known_bugs.state import SEARCH, Smallest, Trial
 from harness.errors import UserError
 from harness.record.results import Results, Violation, read_results, times_ns
 from harness.runs.execute import execute
@@ -28,16 +30,21 @@ from harness.search.shrink import Shrinker
 from harness.systems.find import load, must_have_packages, named
 from nemesis.plan import load_plan
 
-BUDGET = 40
-"""The most runs for a shrink."""
-BUDGET_S = 2400
-"""The most seconds of load for a shrink, which limits rows that need long runs."""
+REAL_TIME_RUNS = 3
+"""The maximum number of runs in a real-time trial of a bug."""
+BUDGET, BUDGET_S = 40, 2400
+"""The limits of a shrink in real time: runs, and seconds of load."""
 TRIES = 3
+"""How often a shrink in real time runs each candidate plan."""
 VIRTUAL_S, REPLAYS = 120, 20
-"""In virtual time: the limit of a shrink on one core, and how often its result is replayed."""
-USUAL_S = 30
+"""The time limit of a shrink in virtual time, and how often its result is replayed."""
+DEFAULT_DURATION_S = 30
 ASK_S = 120
 """The timeout of a version query. On a busy machine `npm list` needs a minute."""
+
+
+class OutOfTime(Exception):
+    """The deadline (``--for``) passed before a trial or a shrink was complete."""
 
 
 def installed_version(row: Row) -> str:
@@ -53,57 +60,65 @@ def _version(row: Row) -> str:
     must_have_packages(system)
     if not system.version_command:
         return importlib.metadata.version(system.packages[0]) if system.packages else ""
-    said = _said(system.version_command)
-    if said is None:
+    command, version = system.version_command, None
+    if shutil.which(command[0]):
+        done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=ASK_S)
+        version = re.search(r"\d+(?:\.\d+)+", done.stdout + done.stderr)
+    if version is None:
         raise UserError(f"{system.name} is not installed: {system.missing}")
-    return said
+    return version[0]
 
 
-def _said(command: Sequence[str]) -> str | None:
-    """The first version number that it prints; None if it cannot."""
-    if shutil.which(command[0]) is None:
-        return None
-    said = subprocess.run(command, capture_output=True, text=True, check=False, timeout=ASK_S)
-    found = re.search(r"\d+(?:\.\d+)+", said.stdout + said.stderr)
-    return found[0] if found else None
+def run_trial(row: Row, seed: int, version: str, store: Path, deadline: float = math.inf) -> tuple[Trial, Path]:
+    """Run trial number ``seed``. Returns its result and the directory of its last run, which is below ``store``.
+
+    Raises OutOfTime instead of starting a run after ``deadline``, a value of ``time.monotonic()``.
+    """
+    if not row.try_defaults:
+        return _search(row, seed, version, store, deadline)
+    first, run = _search(row.with_defaults(), seed, version, store, deadline)
+    if first.found_s is not None:
+        return replace(first, command=row.command), run
+    shutil.rmtree(run)
+    second, run = _search(row, seed, version, store, deadline)
+    return replace(second, defaults_missed_s=first.cpu_s), run
 
 
-def run_trial(row: Row, seed: int, version: str, store: Path) -> tuple[Trial, Path]:
-    """One run, or a search in virtual time until the row shows or its budget is used up. Also returns the directory of the
-    last run, below ``store``. ``seed`` numbers the trial."""
-    began_s, backend_s, load_s = time.process_time(), 0.0, 0.0
+def _search(row: Row, number: int, version: str, store: Path, deadline: float) -> tuple[Trial, Path]:
+    """Run plans until one reproduces the row, or until the row's budget is used up."""
+    size = SEEDS_PER_TRIAL if row.search_s else 1 if row.kind == "control" else REAL_TIME_RUNS
+    first_seed = number * size if row.search_s else (number - 1) * size + 1
+    began_s, backend_s, load_s = sum(os.times()[:4]), 0.0, 0.0
     memory = CampaignMemory()
-    for runs, run_seed in enumerate(_seeds(row, seed), 1):
+    for runs, seed in enumerate(range(first_seed, first_seed + size), 1):
+        _check_deadline(deadline)
         with remembering(memory.packed()):
-            done = execute(plan_for(row.asked(run_seed)), store, backend=_backend(row), adaptive=True, report=False)
-        memory.add(learned_in(done.directory), run_seed)
+            done = execute(plan_for(row.asked(seed)), store, backend=_backend(row), adaptive=True, report=False)
+        memory.add(learned_in(done.directory), seed)
         results = done.results
         if results.interrupted:
             raise KeyboardInterrupt
         load_s += (results.healed_ns or results.duration_ns) / 1e9
         backend_s += results.environment.get("processor_s", 0.0)
-        cpu_s = backend_s + time.process_time() - began_s
+        cpu_s = backend_s + sum(os.times()[:4]) - began_s  # counted as in a campaign
         first = min(found(row, results, done.directory), key=lambda one: seen_ns(results, one), default=None)
         alarm = row.kind == "control" and results.verdict == "FAIL"
-        if first or alarm or runs == SEEDS_PER_TRIAL or cpu_s >= row.search_s:
+        if first or alarm or runs == size or 0 < row.search_s <= cpu_s:
             break
         shutil.rmtree(done.directory)
-    trial = Trial(
-        row.id, row.command, version, seed, results.verdict, round(load_s, 1), strategy=DEFAULT_STRATEGY, runs=runs
-    )
-    if row.search_s:
-        trial = replace(trial, cpu_s=round(cpu_s, 1))
+    trial = Trial(row.id, row.command, version, number, results.verdict, round(load_s, 1))
+    trial = replace(trial, strategy=DEFAULT_STRATEGY, search=SEARCH, runs=runs, cpu_s=round(cpu_s, 1))
     if first is not None:
-        trial = replace(
-            trial, found_s=round(seen_ns(results, first) / 1e9, 1), rule=first.rule, sentence=first.sentence
-        )
+        found_s = round(seen_ns(results, first) / 1e9, 1)
+        trial = replace(trial, found_s=found_s, rule=first.rule, sentence=first.sentence)
     elif results.verdict != "PASS":
         trial = replace(trial, sentence=results.sentence)
     return trial, done.directory
 
 
-def _seeds(row: Row, trial: int) -> range:
-    return range(trial * SEEDS_PER_TRIAL, (trial + 1) * SEEDS_PER_TRIAL) if row.search_s else range(trial, trial + 1)
+def _check_deadline(deadline: float) -> None:
+    if time.monotonic() >= deadline:
+        raise OutOfTime
 
 
 def _backend(row: Row) -> str:
@@ -111,6 +126,7 @@ def _backend(row: Row) -> str:
 
 
 def found(row: Row, results: Results, run: Path) -> list[Violation]:
+    """The violations that are this row's failure, and not another bug of the same system."""
     outputs = (path.read_text("utf-8", "replace") for path in (run / "logs").glob("n*.log"))
     if row.logged and not any(re.search(row.logged, output) for output in outputs):
         return []
@@ -123,17 +139,23 @@ def found(row: Row, results: Results, run: Path) -> list[Violation]:
 
 
 def seen_ns(results: Results, violation: Violation) -> int:
-    """When the last operation of the proof ended, since the start of the run."""
+    """When the last operation of the counterexample ended, relative to the start of the run."""
     return max(
         (end_ns for one in violation.operations if (end_ns := times_ns(one, results.started_ns)[1])),
         default=violation.time_ns,
     )
 
 
-def find_smallest(row: Row, seed: int, run: Path | None, progress: Callable[[str], None]) -> Smallest | None:
-    """``run``: the directory of a run that shows the row; without it, that trial is repeated. None: no run shows it."""
+def find_smallest(
+    row: Row, seed: int, run: Path | None, progress: Callable[[str], None], deadline: float = math.inf
+) -> Smallest | None:
+    """Shrink ``run``, or else repeat trial ``seed`` and shrink its last run. Returns None if that does not reproduce the row.
+
+    Raises OutOfTime if ``deadline`` cuts the shrink short.
+    """
+    _check_deadline(deadline)
     with tempfile.TemporaryDirectory(prefix="torture-smallest-") as folder:
-        run = run or run_trial(row, seed, "", Path(folder))[1]
+        run = run or run_trial(row, seed, "", Path(folder), deadline)[1]
         runner = RecordedRunner(_backend(row), partial(found, row))
         recorded = runner.read(read_results(run), run)
         if not recorded.rule:
@@ -143,13 +165,15 @@ def find_smallest(row: Row, seed: int, run: Path | None, progress: Callable[[str
             tactics.final_runs = REPLAYS
         shrinker = Shrinker(
             load_plan(run / "plan.json"),
-            VIRTUAL_BUDGET if row.search_s else max(1, min(BUDGET, BUDGET_S // (row.duration_s or USUAL_S))),
+            VIRTUAL_BUDGET if row.search_s else max(1, min(BUDGET, BUDGET_S // (row.duration_s or DEFAULT_DURATION_S))),
             lambda plan, runs: progress(f"{runs} runs: {len(plan.faults)} faults are enough"),
             runner=runner,
             tactics=tactics,
-            seconds=VIRTUAL_S if row.search_s else None,
+            seconds=min(VIRTUAL_S if row.search_s else math.inf, deadline - time.monotonic()),
         )
         result = shrinker.shrink(recorded)
+    if result.stopped:
+        _check_deadline(deadline)
     if result.rule is None:
         return None
     return Smallest(

@@ -9,12 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-import msgspec
 from msgspec.structs import replace
 
-from harness.errors import UserError
 from harness.paxos.mutation.trial import Task, Trial, joined, short_code
-from harness.record.state_file import append
+from harness.record import state_file
 from paxos_impl.mutants.registry import find, hash_of
 
 Progress = Callable[[Trial, int, int], None]
@@ -63,7 +61,7 @@ class Search:
         before = [self.reached[task]] if task in self.reached else []
         trial = joined([*before, trial], task.budget if trial.over else part.skip + part.budget)
         if self._state is not None:
-            append(self._state, trial)
+            state_file.append(self._state, trial)
         if trial.over or trial.budget == task.budget:
             self.ended[task] = trial
             self.reached.pop(task, None)
@@ -87,18 +85,4 @@ def _key(trial: Trial) -> tuple[str, str, str, int]:
 
 def read_trials(state: Path) -> list[Trial]:
     """The trials of a state file. The last one for each key counts, and a torn last line is ignored."""
-    if not state.exists():
-        return []
-    trials: dict[tuple[str, str, str, int], Trial] = {}
-    lines = state.read_bytes().split(b"\n")
-    for number, line in enumerate(lines, 1):
-        if not line:
-            continue
-        try:
-            trial = msgspec.json.decode(line, type=Trial)
-        except msgspec.DecodeError as error:
-            if number == len(lines):
-                break
-            raise UserError(f"{state}, line {number} is not a trial ({error}); remove the line, or the file") from error
-        trials[_key(trial)] = trial
-    return list(trials.values())
+    return list({_key(trial): trial for trial in state_file.read(state, Trial, "a trial")}.values())

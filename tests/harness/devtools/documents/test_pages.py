@@ -12,7 +12,8 @@ import pytest
 
 from harness.cli import COMMANDS, torture
 from harness.devtools.documents.pages import DOCS, PAGES
-from harness.devtools.documents.tables import fill, markdown
+from harness.devtools.documents.tables import fill
+from harness.devtools.markdown import markdown_table
 
 HAND_WRITTEN = [DOCS.parent / "README.md", *sorted(DOCS.glob("*.md"))]
 EVERY_PAGE = [*HAND_WRITTEN, *sorted(DOCS.glob("reference/*.md"))]
@@ -101,5 +102,5 @@ def test_fill_regenerates_a_table_in_place() -> None:
         fill(text.replace("targets", "nothing"))
 
 
-def test_pipe_in_a_table_cell_is_escaped() -> None:
-    assert markdown(("a",), [("x | ``y``\nz",)]) == "| a |\n| --- |\n| x \\| `y` z |\n"
+def test_markdown_table_escapes_pipes_and_right_aligns_numbers() -> None:
+    assert markdown_table(("a", "n"), [("x | ``y``\nz", 1)]) == "| a | n |\n| --- | ---: |\n| x \\| `y` z | 1 |\n"

@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from harness.devtools.documents.rules import Rule, judges, rules_of
+from harness.devtools.documents.rules import Rule, checkers_with_rules, rules_of
 
 ROOT = Path(__file__).parents[4]
 
 
 def test_every_rule_in_the_code_is_documented() -> None:
-    told = {name for _, _, rules in judges() for rule in rules for name in rule.names}
+    told = {name for _, _, rules in checkers_with_rules() for rule in rules for name in rule.names}
     folders = [
         ROOT / "harness" / name for name in ("checkers", "paxos/oracles", "paxos/checkers", "paxos/backends/simulated")
     ]

@@ -6,7 +6,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.devtools.kill_matrix.document import document, origin
+from harness.devtools.documents.planted_bugs import origin
+from harness.devtools.kill_matrix.document import document
 from harness.devtools.kill_matrix.record import Recorded, read_recorded, write_recorded
 from harness.paxos.mutation.summary import summarise
 from harness.paxos.mutation.trial import Task, run_trial, short_code

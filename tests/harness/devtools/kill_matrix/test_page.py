@@ -33,7 +33,6 @@ def test_bug_unknown_to_the_registry_is_still_listed() -> None:
     found = kill_matrix([replace(ROW, mutant="mine.py:X1")])
     (row,) = found.bugs
     assert (row.id, row.about, row.family) == ("X1", "", "own")
-    assert not found.waiting and kill_matrix([ROW]).waiting
 
 
 def test_survivor_row_shows_its_method_calls(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""The record of real bugs: rows that can be run, a state that goes on where it stopped, and a page that tells it."""
+"""The known bugs of real systems: their rows, resuming the record, the CI check and the page."""
 
 from __future__ import annotations
 
@@ -11,12 +11,14 @@ import pytest
 from msgspec.structs import replace
 
 from harness.devtools.known_bugs import matrix
+from harness.devtools.known_bugs import trial as trials
 from harness.devtools.known_bugs.page import document
 from harness.devtools.known_bugs.rows import Row, read_rows
-from harness.devtools.known_bugs.state import Smallest, State, Trial, read_lines
-from harness.devtools.known_bugs.trial import found
+from harness.devtools.known_bugs.state import SEARCH, Smallest, State, Trial, forget, read_lines
+from harness.devtools.known_bugs.trial import OutOfTime, found
 from harness.errors import UserError
 from harness.record.results import CheckResult, Verdict, Violation
+from harness.record.state_file import append
 from harness.systems.find import load, named
 from harness.systems.system import offers
 from harness.workloads.catalogue import find_workload
@@ -27,9 +29,14 @@ CONTROL = Row(id="control", kind="control", system="redis", workload="register",
 
 
 def trial(row: Row, seed: int = 1, **fields: Any) -> Trial:
-    return Trial(
-        row.id, row.command, "7.0", seed, **({"verdict": "PASS", "load_s": 60.0, "strategy": "storm"} | fields)
-    )
+    defaults = {"verdict": "PASS", "load_s": 60.0, "search": SEARCH, "cpu_s": fields.get("found_s") or 30.0}
+    return Trial(row.id, row.command, "7.0", seed, **(defaults | fields))
+
+
+def cells(row: Row, *lines: Trial | Smallest) -> list[str]:
+    """The cells of this row's line in the page."""
+    line = next(line for line in document([row], State([row], lines)).splitlines() if line.startswith(f"| [{row.id}]"))
+    return [cell.strip() for cell in line.split("|")[1:-1]]
 
 
 @pytest.mark.parametrize("row", read_rows(), ids=lambda row: row.id)
@@ -48,19 +55,19 @@ def test_ids_are_unique_and_rows_name_no_faults() -> None:
 
 
 @pytest.fixture
-def world(monkeypatch: pytest.MonkeyPatch) -> dict[str, list[Any]]:
-    """What trials of each row find, one after the other; the last for ever."""
+def results(monkeypatch: pytest.MonkeyPatch) -> dict[str, list[Any]]:
+    """Row id -> ``found_s`` of its successive trials. The last value repeats."""
     answers: dict[str, list[Any]] = {"bug": [3.0], "control": [None]}
 
-    def run_trial(row: Row, seed: int, version: str, store: Path) -> tuple[Trial, Path]:
+    def run_trial(row: Row, seed: int, version: str, store: Path, deadline: float = 0) -> tuple[Trial, Path]:
         found = answers[row.id].pop(0) if len(answers[row.id]) > 1 else answers[row.id][0]
-        if found is KeyboardInterrupt:
+        if found in (KeyboardInterrupt, OutOfTime):
             raise found
         run = store / f"{row.id}-{seed}"
         run.mkdir()
         return trial(row, seed, found_s=found, verdict="PASS" if found is None else "FAIL"), run
 
-    def find_smallest(row: Row, seed: int, run: Path | None, progress: object) -> Smallest:
+    def find_smallest(row: Row, seed: int, run: Path | None, progress: object, deadline: float) -> Smallest:
         return Smallest(row.id, row.command, "rule", "lost", (), True, 3, 3, True)
 
     monkeypatch.setattr(matrix, "installed_version", lambda row: "7.0")
@@ -74,22 +81,22 @@ def measure(file: Path, trials: int = 2) -> matrix.Outcome:
     return matrix.measure([BUG, CONTROL], state, file, trials, lambda text: None)
 
 
-def test_an_interrupted_record_goes_on_where_it_stopped(world: dict[str, list[Any]], tmp_path: Path) -> None:
+def test_an_interrupted_record_goes_on_where_it_stopped(results: dict[str, list[Any]], tmp_path: Path) -> None:
     file = tmp_path / "state.jsonl"
-    world["control"] = [None, KeyboardInterrupt, None]
+    results["control"] = [None, KeyboardInterrupt, None]
     assert measure(file).exit_code == 130
     assert [type(line).__name__ for line in read_lines(file)] == ["Trial", "Trial", "Smallest", "Trial"]
     assert measure(file).ran == 1
     assert measure(file).ran == 0
 
 
-def found_apart(row: Row, seed: int, version: str, store: Path) -> tuple[Trial, Path]:
+def found_apart(row: Row, seed: int, version: str, store: Path, deadline: float = 0) -> tuple[Trial, Path]:
     run = store / f"{row.id}-{seed}"
     run.mkdir()
     return trial(row, seed, found_s=float(seed), verdict="FAIL"), run
 
 
-def smallest_apart(row: Row, seed: int, run: Path, progress: object) -> Smallest:
+def smallest_apart(row: Row, seed: int, run: Path, progress: object, deadline: float) -> Smallest:
     assert run.is_dir()
     return Smallest(row.id, row.command, "rule", "lost", (), True, 3, 3, True)
 
@@ -106,18 +113,60 @@ def test_runs_side_by_side_are_each_done_once(monkeypatch: pytest.MonkeyPatch, t
     assert len(read_lines(file)) == 6
 
 
-def test_an_alarm_of_a_control_is_a_failure_whose_run_is_kept(world, tmp_path, monkeypatch):
+def test_an_alarm_of_a_control_is_a_failure_whose_run_is_kept(results, tmp_path, monkeypatch):
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
-    world["control"] = [None, 2.0]
+    results["control"] = [None, 2.0]
     assert measure(tmp_path / "state.jsonl").exit_code == 1
     assert [run.name for run in tmp_path.glob("torture-*/*")] == ["control-2"]
 
 
-def test_a_gate_looks_a_few_times_and_then_fails(world: dict[str, list[Any]]) -> None:
-    world["bug"] = [None, None, 4.0]
+def test_gate_fails_if_a_bug_is_missed_or_a_control_fails(results: dict[str, list[Any]]) -> None:
     assert matrix.gate([BUG, CONTROL], lambda text: None).exit_code == 0
-    world["bug"] = [None]
-    assert matrix.gate([BUG], lambda text: None).not_found == ("bug",)
+    results["control"] = [2.0]
+    assert matrix.gate([BUG, CONTROL], lambda text: None).exit_code == 1
+    results["bug"] = [None]
+    outcome = matrix.gate([BUG], lambda text: None)
+    assert (outcome.exit_code, outcome.not_found) == (1, ("bug",))
+
+
+def test_trial_cut_short_by_the_deadline_is_repeated_next_time(results: dict[str, list[Any]], tmp_path: Path) -> None:
+    file = tmp_path / "state.jsonl"
+    results["control"] = [OutOfTime, None]
+    first, second = measure(file, 1), measure(file, 1)
+    assert (first.ran, first.out_of_time, second.ran, second.out_of_time) == (1, True, 1, False)
+    assert [line.seed for line in read_lines(file) if line.row == "control"] == [1]
+
+
+def test_no_run_starts_after_the_deadline(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setattr(matrix, "installed_version", lambda row: "7.0")
+    outcome = matrix.measure([BUG], State([BUG], []), tmp_path / "state.jsonl", 1, lambda text: None, seconds=0)
+    assert (outcome.ran, outcome.out_of_time, outcome.exit_code) == (0, True, 3)
+
+
+def test_forgetting_a_row_keeps_the_others(tmp_path: Path) -> None:
+    file = tmp_path / "state.jsonl"
+    append(file, trial(BUG))
+    append(file, trial(CONTROL))
+    forget(file, [BUG])
+    assert read_lines(file) == [trial(CONTROL)]
+
+
+@pytest.mark.parametrize(
+    ("defaults_find", "options_find", "expected"),
+    [
+        (5.0, None, ["defaults", "5 s"]),
+        (None, 7.0, ["needs `log=always`; not found in 30 s with the defaults", "7 s"]),
+        (None, None, ["defaults, then `log=always`", "not found in 30 s"]),
+    ],
+)
+def test_options_are_used_only_if_the_defaults_miss(defaults_find, options_find, expected, monkeypatch, tmp_path):
+    def search(row, number, version, store, deadline):
+        (store / "run").mkdir()
+        return trial(row, found_s=options_find if row.options else defaults_find), store / "run"
+
+    monkeypatch.setattr(trials, "_search", search)
+    row = replace(BUG, settings={"log": "always"}, try_defaults=True, search_s=30)
+    assert cells(row, trials.run_trial(row, 1, "7.0", tmp_path)[0])[3:5] == expected
 
 
 def test_what_is_not_installed_is_skipped_and_told(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -136,19 +185,17 @@ def test_a_row_that_has_changed_is_measured_anew(tmp_path: Path) -> None:
     assert State([changed], [old]).trials["bug"] == []
 
 
-def test_the_page_tells_what_was_found_how_often_and_what_was_not() -> None:
-    missed = Row(
-        id="missed", kind="bug", system="etcd", workload="register", promised="all", seen="old", source="a page"
-    )
-    waits = Row(id="waits", kind="bug", system="etcd", workload="register", promised="all", seen="old", source="a page")
-    lines = [trial(BUG, 1, found_s=4.0), trial(BUG, 2, found_s=6.0), trial(BUG, 3), trial(missed), trial(CONTROL)]
+def test_page_gives_the_median_processor_time_and_the_shrunk_plan() -> None:
     smallest = Smallest("bug", BUG.command, "rule", "lost", ("#0 at 1 s: kill all",), False, 2, 3, True)
-    rows = [BUG, missed, waits, CONTROL]
-    text = document(rows, State(rows, [*lines, smallest]))
-    assert "1 of 3 rows are found" in text
-    assert re.search(r"\[bug\].*redis 7\.0.*\| 5 s \| 2 of 3 \| At 1 s: kill all \(2 of 3 more runs\) \|", text)
-    assert text.index("## Not found") < text.index("[missed](#missed)") < text.index("Not run yet: [waits](#waits)")
-    assert re.search(r"\[control\].*\| 1 \| 1 \| 0 \|", text)
+    lines = [trial(BUG, 1, found_s=4.0), trial(BUG, 2, found_s=6.0), trial(BUG, 3), smallest]
+    assert cells(BUG, *lines)[1:] == ["redis 7.0", "nothing", "defaults", "5 s (real-time runs)", "2 of 3", "one fault"]
+    assert "at 1 s: kill all (failed again in 2 of 3 runs)" in document([BUG], State([BUG], lines))
+
+
+def test_page_names_the_settings_that_a_row_needs() -> None:
+    row = replace(BUG, settings={"reads": "replica"}, nodes=1)
+    assert cells(row)[3] == "needs `reads=replica`, `--nodes 1`"
+    assert "Found: 1. Found with the defaults: 0." in document([row], State([row], [trial(row, found_s=1.0)]))
 
 
 def test_minutes_of_a_control_that_could_not_be_judged_do_not_count() -> None:
@@ -156,17 +203,16 @@ def test_minutes_of_a_control_that_could_not_be_judged_do_not_count() -> None:
     assert re.search(r"\[control\].*\| 1 \| 2 \| 0 \|", document([CONTROL], State([CONTROL], lines)))
 
 
-def test_a_control_that_a_bug_broke_is_told_apart_and_not_run(world: dict[str, list[Any]], tmp_path: Path) -> None:
+def test_a_control_that_a_bug_broke_is_told_apart_and_not_run(results: dict[str, list[Any]], tmp_path: Path) -> None:
     rows = [replace(CONTROL, broken_by="bug")]
     state = State(rows, [trial(CONTROL, verdict="FAIL")])
-    assert "| 1: [bug](#bug) |" in document(rows, state).partition("tried as controls")[2]
+    assert "| [control]" not in document(rows, state) and "[bug](#bug)" in document(rows, state)
     assert matrix.measure(rows, state, tmp_path / "state.jsonl", 3, lambda text: None).ran == 0
 
 
-def test_trials_of_an_earlier_default_strategy_are_marked_and_replaced() -> None:
-    old, new = trial(BUG, found_s=1.0, strategy="outside"), trial(BUG, found_s=2.0)
-    assert "1 of 1 †" in document([BUG], State([BUG], [old]))
-    assert State([BUG], [old, new]).trials["bug"] == [new]
+def test_row_with_results_of_an_earlier_search_is_not_measured() -> None:
+    smallest = Smallest("bug", BUG.command, "rule", "lost", (), True, 3, 3, True)
+    assert cells(BUG, trial(BUG, found_s=1.0, search=SEARCH - 1), smallest)[4:] == ["not measured", "", ""]
 
 
 @pytest.mark.parametrize(
@@ -183,7 +229,7 @@ def test_what_a_bug_needs(faults: tuple[str, ...], last_cut: bool, needs: str) -
     assert Smallest("bug", "", "rule", "lost", faults, last_cut, 3, 3, True).needs == needs
 
 
-def test_no_seed_is_run_twice(world: dict[str, list[Any]], tmp_path: Path) -> None:
+def test_no_seed_is_run_twice(results: dict[str, list[Any]], tmp_path: Path) -> None:
     state = State([CONTROL], [trial(CONTROL, 3)])
     matrix.measure([CONTROL], state, tmp_path / "state.jsonl", 4, lambda text: None)
     assert [one.seed for one in state.trials["control"]] == [3, 1, 2, 4]
@@ -207,10 +253,12 @@ def test_another_bug_of_the_same_system_does_not_count(fields: dict[str, Any], c
 
 
 def test_a_new_run_is_shrunk_if_the_old_seed_shows_nothing(
-    world: dict[str, list[Any]], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+    results: dict[str, list[Any]], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setattr(
-        matrix, "find_smallest", lambda row, seed, run, tell: run and smallest_apart(row, seed, run, tell)
+        matrix,
+        "find_smallest",
+        lambda row, seed, run, tell, deadline: run and smallest_apart(row, seed, run, tell, deadline),
     )
     state = State([BUG], [trial(BUG, found_s=1.0)])
     matrix.measure([BUG], state, tmp_path / "state.jsonl", 2, lambda text: None)
@@ -219,4 +267,4 @@ def test_a_new_run_is_shrunk_if_the_old_seed_shows_nothing(
 
 def test_a_finding_that_is_doubted_does_not_count() -> None:
     rows = [replace(BUG, why_not="a slow machine")]
-    assert "0 of 1 rows are found" in document(rows, State(rows, [trial(BUG, found_s=1.0)]))
+    assert "Measured: 1 of 1. Found: 0." in document(rows, State(rows, [trial(BUG, found_s=1.0)]))

@@ -8,7 +8,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from harness.commands import machine as doctor
+from harness.commands import probes as doctor
 
 
 def test_this_machine_can_run_the_tests_so_nothing_required_is_missing() -> None:
@@ -21,7 +21,7 @@ def test_this_machine_can_run_the_tests_so_nothing_required_is_missing() -> None
 
 def test_a_missing_optional_thing_is_told_with_what_to_do(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", "")
-    finding = doctor._find("etcd", False, doctor._etcd)
+    finding = doctor._run_probe("etcd", False, doctor._etcd)
     assert not finding.ok
     assert "apt-get install etcd-server" in finding.what
 
@@ -29,6 +29,6 @@ def test_a_missing_optional_thing_is_told_with_what_to_do(monkeypatch: pytest.Mo
 def test_a_place_that_cannot_be_written_is_found(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(os, "access", lambda *_: False)
-    finding = doctor._find("disk", True, doctor._disk)
+    finding = doctor._run_probe("disk", True, doctor._disk)
     assert not finding.ok
     assert "--store" in finding.what

@@ -1,7 +1,7 @@
 """The last lines of `make torture`: a summary of the real run and the simulation, and where their reports are.
 
-Run it as ``python -m harness.commands.closing_words RUN SIMULATE`` with the exit codes of `torture run` and `torture
-simulate`. It exits with the worse of the two: a violation, then an error, then missing evidence.
+Run it as ``python -m harness.commands.make_summary RUN SIMULATE`` with the exit codes of `torture run` and `torture
+simulate`. It exits with the worse of the two codes.
 """
 
 from __future__ import annotations
@@ -13,9 +13,10 @@ from pathlib import Path
 import msgspec
 
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, EXIT_USAGE, Results, Verdict, read_results
+from reports.wording import count
 
 REAL, SIMULATED = Path("latest"), Path("campaign", "latest")
-"""Where the store keeps the newest run, and the newest campaign."""
+"""The links in the store to the newest run and the newest campaign."""
 _WORST_FIRST = (
     EXIT_CODES[Verdict.FAIL],
     EXIT_INTERRUPTED,
@@ -33,45 +34,46 @@ class Campaign(msgspec.Struct):
     failures: int
 
 
-def worse(codes: tuple[int, ...]) -> int:
-    """The exit code of both halves together."""
+def worst_exit_code(codes: tuple[int, ...]) -> int:
     return next((code for code in _WORST_FIRST if code in codes), max(codes))
 
 
-def words(store: Path, run: int, simulated: int) -> list[str]:
-    lines = ["Summary", _line(run, "Real processes", lambda: _of_run(run, read_results(store / REAL)))]
+def summary_lines(store: Path, run: int, simulated: int) -> list[str]:
+    lines = ["Summary", _line(run, "Real processes", lambda: _describe_run(run, read_results(store / REAL)))]
     if run != EXIT_INTERRUPTED:
-        lines.append(_line(simulated, "Simulator", lambda: _of_campaign(store / SIMULATED / "campaign.json")))
+        lines.append(_line(simulated, "Simulator", lambda: _describe_campaign(store / SIMULATED / "campaign.json")))
     pages = {REAL: "the run on real processes", SIMULATED: "the simulated runs"}
-    pages = {place: about for place, about in pages.items() if (store / place / "report.html").is_file()}
+    pages = {folder: about for folder, about in pages.items() if (store / folder / "report.html").is_file()}
     if pages:
         lines += ["Reports"]
-        lines += [f"  {store / place / 'report.html'!s:36} {about}" for place, about in pages.items()]
+        lines += [f"  {store / folder / 'report.html'!s:36} {about}" for folder, about in pages.items()]
     return lines
 
 
-def _line(code: int, half: str, tell: Callable[[], str]) -> str:
+def _line(code: int, title: str, describe: Callable[[], str]) -> str:
     verdict = next((str(verdict) for verdict, known in EXIT_CODES.items() if known == code), "NOT DONE")
     text = _WITHOUT_RESULTS.get(code)
     if text is None:
         try:
-            text = tell()
+            text = describe()
         except Exception:
             text = "the harness failed; see the output above"
-    return f"  {verdict:12} {half}: {text}"
+    return f"  {verdict:12} {title}: {text}"
 
 
-def _of_run(code: int, results: Results) -> str:
+def _describe_run(code: int, results: Results) -> str:
     if code == EXIT_CODES[Verdict.PASS]:
-        served, landed = results.counts["by_type"]["ok"], sum(fault.landed for fault in results.faults)
-        faults = "1 fault" if landed == 1 else f"{landed} faults"
-        return f"{served:,} operations succeeded while {faults} hit the cluster, and no rule was broken."
+        succeeded, faults = (
+            results.counts["by_type"]["ok"],
+            count(sum(fault.landed for fault in results.faults), "fault"),
+        )
+        return f"{succeeded:,} operations succeeded while {faults} hit the cluster, and no rule was broken."
     if code == EXIT_CODES[Verdict.FAIL]:
         return f"a rule was broken. {results.sentence}\n{'':15}Reproduce: {results.reproduce}"
     return f"no violation was found, but the run did not pass. {results.sentence}"
 
 
-def _of_campaign(path: Path) -> str:
+def _describe_campaign(path: Path) -> str:
     campaign = msgspec.json.decode(path.read_bytes(), type=Campaign)
     if campaign.failures:
         broke = f"{campaign.failures} of {campaign.runs:,} simulated runs broke a rule"
@@ -81,5 +83,5 @@ def _of_campaign(path: Path) -> str:
 
 if __name__ == "__main__":
     codes = int(sys.argv[1]), int(sys.argv[2])
-    print("\n".join(words(Path("store"), *codes)))
-    sys.exit(worse(codes))
+    print("\n".join(summary_lines(Path("store"), *codes)))
+    sys.exit(worst_exit_code(codes))

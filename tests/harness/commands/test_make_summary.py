@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.commands.closing_words import words, worse
+from harness.commands.make_summary import summary_lines, worst_exit_code
 from harness.paxos.simulated_run import write_simulated_run
 from harness.record.results import Results
 from nemesis.faults import Fault
@@ -30,7 +30,7 @@ def store(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def test_a_pass_is_told_in_plain_words_with_the_pages_to_look_at(store: Path) -> None:
-    title, real, simulated, where, *pages = words(store, 0, 0)
+    title, real, simulated, where, *pages = summary_lines(store, 0, 0)
     assert title == "Summary"
     assert real.startswith("  PASS         Real processes: ") and "operations succeeded while 1 faults" not in real
     assert real.endswith("while 1 fault hit the cluster, and no rule was broken.")
@@ -43,20 +43,23 @@ def test_a_pass_is_told_in_plain_words_with_the_pages_to_look_at(store: Path) ->
 
 
 def test_what_is_no_pass_is_not_called_one(store: Path) -> None:
-    assert "  INCONCLUSIVE Real processes: no violation was found, but the run did not pass." in words(store, 3, 0)[1]
-    assert words(store, 1, 0)[1].startswith("  FAIL         Real processes: a rule was broken.")
-    assert words(store, 2, 0)[1] == "  NOT DONE     Real processes: could not start; see the output above"
+    assert (
+        "  INCONCLUSIVE Real processes: no violation was found, but the run did not pass."
+        in summary_lines(store, 3, 0)[1]
+    )
+    assert summary_lines(store, 1, 0)[1].startswith("  FAIL         Real processes: a rule was broken.")
+    assert summary_lines(store, 2, 0)[1] == "  NOT DONE     Real processes: could not start; see the output above"
 
 
 def test_an_interrupt_ends_both_halves(store: Path) -> None:
-    assert words(store, 130, 0)[1:3] == [
+    assert summary_lines(store, 130, 0)[1:3] == [
         "  NOT DONE     Real processes: was interrupted",
         "Reports",
     ]
 
 
 def test_nothing_is_made_up_where_a_half_left_no_results(tmp_path: Path) -> None:
-    assert words(tmp_path, 70, 70) == [
+    assert summary_lines(tmp_path, 70, 70) == [
         "Summary",
         "  ERROR        Real processes: the harness failed; see the output above",
         "  ERROR        Simulator: the harness failed; see the output above",
@@ -68,4 +71,4 @@ def test_nothing_is_made_up_where_a_half_left_no_results(tmp_path: Path) -> None
     [((0, 0), 0), ((3, 0), 3), ((0, 1), 1), ((70, 1), 1), ((3, 70), 70), ((130, 0), 130), ((0, 9), 9)],
 )
 def test_the_exit_code_is_that_of_the_worse_half(codes: tuple[int, int], both: int) -> None:
-    assert worse(codes) == both
+    assert worst_exit_code(codes) == both

@@ -1,6 +1,6 @@
 """Probe this machine for everything that the harness needs or can use, by trying it.
 
-Every probe cleans up after itself. A missing requirement makes real runs impossible. A missing option makes a fault
+Every probe cleans up after itself. A missing requirement makes real runs impossible. A missing optional feature makes a fault
 unsupported, which the run reports, or removes part of the report.
 """
 
@@ -24,7 +24,7 @@ import msgspec
 
 from harness.backends.boxes.machine import abilities
 
-LEAST_PYTHON = (3, 11)
+MIN_PYTHON = (3, 11)
 SYNCS = 20
 BROWSERS = ("chromium", "chromium-browser", "google-chrome", "chrome")
 _PR_SET_PDEATHSIG = 1
@@ -34,21 +34,21 @@ class Finding(msgspec.Struct, frozen=True):
     name: str
     ok: bool
     required: bool
-    """Without it no run on real processes."""
+    """Whether runs on real processes are impossible without it."""
     what: str
-    """What was seen, or what is missing and what to do."""
+    """What the probe found, or what is missing and how to fix that."""
 
 
 class Missing(Exception):
-    """A probe's answer: it is not there; the text says what to do."""
+    """Raised by a probe if its feature is missing. The message says what to do."""
 
 
 def examine() -> list[Finding]:
-    """Try everything; takes about a second."""
-    return [_find(name, required, probe) for name, required, probe in _PROBES]
+    """Run all probes, which takes about a second."""
+    return [_run_probe(name, required, probe) for name, required, probe in _PROBES]
 
 
-def _find(name: str, required: bool, probe: Callable[[], str]) -> Finding:
+def _run_probe(name: str, required: bool, probe: Callable[[], str]) -> Finding:
     try:
         return Finding(name, True, required, probe())
     except (Missing, OSError, AttributeError, ImportError, subprocess.SubprocessError) as error:
@@ -56,8 +56,8 @@ def _find(name: str, required: bool, probe: Callable[[], str]) -> Finding:
 
 
 def _python() -> str:
-    if sys.version_info < LEAST_PYTHON:
-        raise Missing(f"{sys.version.split()[0]}; at least {'.'.join(map(str, LEAST_PYTHON))} is needed")
+    if sys.version_info < MIN_PYTHON:
+        raise Missing(f"{sys.version.split()[0]}; at least {'.'.join(map(str, MIN_PYTHON))} is needed")
     return f"{sys.version.split()[0]} ({sys.implementation.name})"
 
 
@@ -84,7 +84,7 @@ def _psutil() -> str:
 
 
 def _parent_death_signal() -> str:
-    """A child that asks for it dies with its parent."""
+    """Check that PR_SET_PDEATHSIG kills a child when its parent exits."""
     reader, writer = os.pipe()
     pid = os.fork()
     if pid == 0:
@@ -109,15 +109,15 @@ def _parent_death_signal() -> str:
 def _mailboxes() -> str:
     from harness.ipc.seq_queue import MAX_FRAME_BYTES, SeqQueue
 
-    near, far = SeqQueue.pair()
+    sender, receiver = SeqQueue.pair()
     try:
         frame = bytes(MAX_FRAME_BYTES)
-        near.put(frame, timeout=1)
-        if far.get(timeout=1) != frame:
+        sender.put(frame, timeout=1)
+        if receiver.get(timeout=1) != frame:
             raise Missing("a test message was not delivered intact")
     finally:
-        near.close()
-        far.close()
+        sender.close()
+        receiver.close()
     return f"SOCK_SEQPACKET, frames of {MAX_FRAME_BYTES >> 10} kB"
 
 
@@ -128,23 +128,23 @@ def _shared_memory() -> str:
 
 
 def _memory_disk() -> str:
-    place = Path("/dev/shm")
-    if not os.access(place, os.W_OK):
+    directory = Path("/dev/shm")
+    if not os.access(directory, os.W_OK):
         raise Missing("/dev/shm cannot be written: --disk memory is not available")
-    return f"/dev/shm, {shutil.disk_usage(place).free >> 20} MB free; one sync takes {_sync_ms(place):.3f} ms"
+    return f"/dev/shm, {shutil.disk_usage(directory).free >> 20} MB free; one sync takes {_sync_ms(directory):.3f} ms"
 
 
 def _disk() -> str:
-    place = Path.cwd()
-    free = shutil.disk_usage(place).free
-    if not os.access(place, os.W_OK):
-        raise Missing(f"{place} is not writable, so runs cannot be stored there; use --store")
-    return f"{place}: {free >> 20} MB free; one sync takes {_sync_ms(place):.2f} ms (median of {SYNCS})"
+    directory = Path.cwd()
+    free = shutil.disk_usage(directory).free
+    if not os.access(directory, os.W_OK):
+        raise Missing(f"{directory} is not writable, so runs cannot be stored there; use --store")
+    return f"{directory}: {free >> 20} MB free; one sync takes {_sync_ms(directory):.2f} ms (median of {SYNCS})"
 
 
-def _sync_ms(place: Path) -> float:
+def _sync_ms(directory: Path) -> float:
     times = []
-    with tempfile.TemporaryFile(dir=place) as file:
+    with tempfile.TemporaryFile(dir=directory) as file:
         for _ in range(SYNCS):
             file.write(b"x" * 128)
             file.flush()
@@ -155,7 +155,7 @@ def _sync_ms(place: Path) -> float:
 
 
 def _signals() -> str:
-    """A child can be stopped, seen to be stopped, and continued."""
+    """Check that SIGSTOP stops a child, and that the parent can observe it."""
     pid = os.fork()
     if pid == 0:
         time.sleep(30)
@@ -179,7 +179,7 @@ def _affinity() -> str:
     return "processes can be pinned to a CPU (hog)"
 
 
-def _drawing() -> str:
+def _plotting_libraries() -> str:
     return ", ".join(f"{name} {metadata.version(name)}" for name in ("matplotlib", "pandas", "jinja2"))
 
 
@@ -198,34 +198,42 @@ def _etcd() -> str:
     return f"{found}, {version.stdout.splitlines()[0]}"
 
 
-def _boxes() -> str:
-    found = abilities()
-    if found.boxes:
-        raise Missing(f"no system can run in boxes: {found.boxes}")
-    return "namespaces: each node runs in its own box"
+def _box_feature(feature: str, present: str, absent: str) -> Callable[[], str]:
+    """A probe for one field of ``abilities()``, which holds the reason if that feature is missing."""
+
+    def probe() -> str:
+        found = abilities()
+        if found.boxes or getattr(found, feature):
+            raise Missing(f"{absent}: {getattr(found, feature) or 'no boxes'}")
+        return present
+
+    return probe
 
 
-def _box_files() -> str:
-    found = abilities()
-    if found.boxes or found.private:
-        raise Missing(f"no system can run, because it could overwrite your files: {found.private or 'no boxes'}")
-    return "/tmp, /var, /run and /dev/shm are private to each node"
-
-
-def _box_isolation() -> str:
-    found = abilities()
-    if found.boxes or found.isolation:
-        raise Missing(f"no system with isolated = True can run: {found.isolation or 'no boxes'}")
-    return "with isolated = True a node can change nothing on this machine"
-
-
-def _box_sync_calls() -> str:
-    found = abilities()
-    if found.boxes or found.sync_calls:
-        raise Missing(
-            f"data synced only by sync() or syncfs() will be lost in a power cut: {found.sync_calls or 'no boxes'}"
-        )
-    return "seccomp: sync and syncfs reach a node's disk"
+_boxes = _box_feature("boxes", "namespaces: each node runs in its own box", "no system can run in boxes")
+_box_files = _box_feature(
+    "private",
+    "/tmp, /var, /run and /dev/shm are private to each node",
+    "no system can run, because it could overwrite your files",
+)
+_box_isolation = _box_feature(
+    "isolation",
+    "with isolated = True a node can change nothing on this machine",
+    "no system with isolated = True can run",
+)
+_box_networks = _box_feature(
+    "network", "TUN: packets between boxes can be dropped, delayed, duplicated and reordered", "no link faults in boxes"
+)
+_box_disks = _box_feature(
+    "disks",
+    "FUSE: a node's disk can lose unsynced data, fill up, slow down and fail",
+    "no power cuts or disk faults in boxes",
+)
+_box_sync_calls = _box_feature(
+    "sync_calls",
+    "seccomp: sync and syncfs reach a node's disk",
+    "data synced only by sync() or syncfs() will be lost in a power cut",
+)
 
 
 def _virtual() -> str:
@@ -234,20 +242,6 @@ def _virtual() -> str:
     if reason := why_not():
         raise Missing(f"no system can run in virtual time: {reason}")
     return "ptrace and seccomp: torture simulate --system works"
-
-
-def _box_networks() -> str:
-    found = abilities()
-    if found.boxes or found.network:
-        raise Missing(f"no link faults in boxes: {found.network or 'no boxes'}")
-    return "TUN: packets between boxes can be dropped, delayed, duplicated and reordered"
-
-
-def _box_disks() -> str:
-    found = abilities()
-    if found.boxes or found.disks:
-        raise Missing(f"no power cuts or disk faults in boxes: {found.disks or 'no boxes'}")
-    return "FUSE: a node's disk can lose unsynced data, fill up, slow down and fail"
 
 
 _PROBES: tuple[tuple[str, bool, Callable[[], str]], ...] = (
@@ -269,7 +263,7 @@ _PROBES: tuple[tuple[str, bool, Callable[[], str]], ...] = (
     ("disks of boxes", False, _box_disks),
     ("syncfs in boxes", False, _box_sync_calls),
     ("virtual time", False, _virtual),
-    ("drawing", False, _drawing),
+    ("drawing", False, _plotting_libraries),
     ("browser", False, _browser),
     ("etcd", False, _etcd),
 )

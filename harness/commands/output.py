@@ -1,0 +1,91 @@
+"""Output that several commands share: the JSON object of ``--json``, the verdict line, warnings and progress lines."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+import time
+from collections.abc import Callable, Iterable, Iterator
+from pathlib import Path
+from typing import Any
+
+import click
+import msgspec
+
+MARKS = {"PASS": ("✔", "cyan"), "FAIL": ("✘", "magenta"), "INCONCLUSIVE": ("?", "yellow"), "ERROR": ("!", "yellow")}
+LONGEST_SENTENCE = 4000
+PLAIN_EVERY_S = 5.0
+"""The interval between progress lines."""
+
+_json_fd: int | None = None
+"""The original standard output, while ``stdout_reserved_for_json`` is in effect."""
+
+
+@contextlib.contextmanager
+def stdout_reserved_for_json() -> Iterator[None]:
+    """Redirect all output, even that of child processes, to standard error. Only ``emit`` writes to standard output."""
+    global _json_fd
+    out = sys.stdout.fileno()
+    sys.stdout.flush()
+    _json_fd = os.dup(out)
+    try:
+        if sys.stderr is None:
+            with Path(os.devnull).open("wb") as nowhere:
+                os.dup2(nowhere.fileno(), out)
+        else:
+            os.dup2(sys.stderr.fileno(), out)
+        yield
+    finally:
+        original, _json_fd = _json_fd, None
+        with contextlib.suppress(OSError):  # the JSON object is out, so a broken standard error does not matter
+            sys.stdout.flush()
+        os.dup2(original, out)
+        os.close(original)
+
+
+def emit(data: Any) -> None:
+    """Print one JSON object on standard output, in UTF-8 whatever the terminal's encoding."""
+    line = msgspec.json.encode(data) + b"\n"
+    if _json_fd is None:
+        click.echo(line, nl=False)
+    while _json_fd is not None and line:
+        line = line[os.write(_json_fd, line) :]
+
+
+def emit_result(exit_code: int, record: Any = None, /, **fields: Any) -> int:
+    """Print the keys that every command has, then the fields of ``record``, then ``fields``. Returns ``exit_code``."""
+    common = {"verdict": verdict_of(exit_code), "exit_code": exit_code, "run_directory": None}
+    emit(common | (msgspec.to_builtins(record) or {}) | fields)
+    return exit_code
+
+
+def verdict_of(exit_code: int) -> str:
+    return {0: "PASS", 1: "FAIL"}.get(exit_code, "INCONCLUSIVE")
+
+
+def print_headline(verdict: str, sentence: str) -> None:
+    mark, colour = MARKS[verdict]
+    click.secho(f"{mark} {verdict}  {sentence}", fg=colour, bold=True)
+
+
+def print_warnings(warnings: Iterable[str]) -> None:
+    for warning in warnings:
+        click.echo(f"warning: {warning}", err=True)
+
+
+def progress_printer(*, quiet: bool, indent: str = "") -> Callable[[str], None]:
+    return lambda text: None if quiet else click.echo(indent + text, err=True)
+
+
+class Counter:
+    """Prints "3/10 runs" to standard error, at most every few seconds."""
+
+    def __init__(self, noun: str) -> None:
+        self._noun = noun
+        self._next_s = time.monotonic() + PLAIN_EVERY_S
+
+    def show(self, done: int, total: int) -> None:
+        if time.monotonic() >= self._next_s:
+            self._next_s = time.monotonic() + PLAIN_EVERY_S
+            click.echo(f"  {done}/{total} {self._noun}", err=True)
