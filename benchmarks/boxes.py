@@ -26,7 +26,7 @@ from benchmarks.measure import VALUE_BYTES, Report, Table
 from benchmarks.peers import PeerFailed
 from benchmarks.peers.etcd import ANSWER_S, KEY_FIELD, PUT, VALUE_FIELD
 from benchmarks.peers.grpc_calls import CallFailed, Connection, bytes_field
-from harness.backends.boxes.cluster import BoxedCluster
+from harness.backends.boxes.backend import BoxesBackend
 from harness.backends.boxes.machine import why_no_boxes
 from harness.ipc.seq_queue import SeqQueue
 from harness.systems.etcd import CLIENTS, Etcd
@@ -162,7 +162,7 @@ def _on_loopback(folder: Path, network: int) -> Iterator[tuple[_Asked, float]]:
 @contextmanager
 def _in_boxes(folder: Path) -> Iterator[tuple[_Asked, float]]:
     plan = Plan(cluster=PlannedCluster(deployment="system", nodes=NODES))
-    world = BoxedCluster(plan, Etcd(), folder, folder / "data", lambda *_: None)
+    world = BoxesBackend(plan, Etcd(), folder, folder / "data", lambda *_: None)
     began = time.monotonic()
     try:
         world.start()
@@ -257,7 +257,7 @@ def _round_trips(count: int, fault: bool) -> dict[str, float]:
 
     with tempfile.TemporaryDirectory() as folder:
         plan = Plan(cluster=PlannedCluster(deployment="system", nodes=1))
-        world = BoxedCluster(plan, Echo(), Path(folder), Path(folder) / "data", lambda *_: None)
+        world = BoxesBackend(plan, Echo(), Path(folder), Path(folder) / "data", lambda *_: None)
         try:
             world.start()
             if fault:

@@ -15,6 +15,11 @@ def _now_in(module: str, names: str) -> dict[str, str]:
     return {name: f"{module}:{name}" for name in names.split()}
 
 
+def _client_members(owner: str) -> dict[str, str]:
+    names = ("nodes", "offered", "clients_are_there", "last_reads", "all_is_there")
+    return {f"{owner}.{name}": f"harness._compat.backends:{name}" for name in names}
+
+
 MODULES = {
     **_into("harness", "harness.paxos", "confirm hypothesis_machine mutation simulated_run"),
     **_into("harness", "harness.paxos.mutation", "matrix override_calls pure_rules"),
@@ -111,6 +116,7 @@ MODULES = {
     "harness.verdict": "harness.checkers.verdict",
     "harness.workloads.mixed": "harness.paxos.workload",
     "harness.worlds": "harness.backends",
+    "harness.worlds.with_load": "harness.backends.client_processes",
     "harness.worlds.boxed": "harness.backends.boxes",
     "harness.worlds.simulated.hearsay": "harness.paxos.backends.simulated.seen_messages",
     "reports.compare_plot": "harness.regression.plot",
@@ -121,7 +127,7 @@ MODULES = {
     "harness.clients.foreign": "harness.clients.black_box",
     "nemesis.conductor": "nemesis.scheduler",
     "nemesis.patient_conductor": "nemesis.adaptive_scheduler",
-    "harness.worlds.boxed.world": "harness.backends.boxes.cluster",
+    "harness.worlds.boxed.world": "harness.backends.boxes.backend",
     "harness.worlds.maelstrom.world": "harness.backends.maelstrom.backend",
     "harness.worlds.process_world": "harness.backends.real_time",
     "harness.worlds.served": "harness.backends.boxes.backend",
@@ -138,14 +144,19 @@ NAMES = {
     | _now_in("harness.search.blackbox_tactics", "AFTERWARDS_NS GAP_NS WARM_UP_NS earlier")
     | _now_in("harness.search.recorded_runner", "DATA KINDS NO_DATA NO_RECOVERY")
     | _now_in("msgspec.structs", "replace"),
-    "harness.backends.boxes.backend": {"ServedWorld": "BoxesBackend"},
-    "harness.backends.boxes.cluster": {"BoxedWorld": "BoxedCluster"},
+    "harness.backends.boxes.backend": {
+        "BoxedWorld": "BoxesBackend",
+        "GONE_S": "harness._compat.backends:GONE_S",
+        "BUG_LINES": "harness.backends.endings:BUG_LINES",
+        "ServedWorld": "BoxesBackend",
+    },
     "harness.backends.boxes.node": {"SCRATCH_PLACES": "harness.backends.boxes.private_files:PRIVATE"}
     | _now_in("harness._compat.retired", "have_own_scratch")
     | _now_in("harness.systems.incarnation", "PROXIES"),
     "harness.backends.boxes.supervisor": {"SCRATCH": "harness.backends.boxes.private_files:SCRATCH_OPTIONS"}
     | _now_in("harness.backends.boxes.orders", "FDS_MAX")
     | _now_in("harness.ipc.children", "EXIT_CRASHED"),
+    "harness.backends.client_processes": {"WithLoad": "harness._compat.backends:WithLoad"},
     "harness.backends.maelstrom.backend": {"MaelstromWorld": "MaelstromBackend"},
     "harness.backends.real_time": {
         "ProcessWorld": "RealTimeBackend",
@@ -368,6 +379,8 @@ NAMES = {
 """Current module -> old name -> ``module:name``, or just ``name`` if it is in the same module."""
 
 MEMBERS = {
+    "harness.backends.boxes.backend": _client_members("BoxesBackend"),
+    "harness.backends.maelstrom.backend": _client_members("MaelstromBackend"),
     "harness.checkers.roster": {"Roster.learner_majority": "harness._compat.retired:learner_majority"},
     "harness.histories.order": {
         "OrderTracker.lines_hold": "line_order_wins",

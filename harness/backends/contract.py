@@ -145,17 +145,8 @@ class MeasuresCoverage(Protocol):
         """Lines that first run from now on have run only under faults."""
 
 
-class BlackBoxBackend(Backend, Protocol):
-    """A backend for programs that a ``System`` describes."""
-
-    @property
-    def system(self) -> System: ...
-
-    @property
-    def cluster(self) -> Cluster: ...
-
-    def ask_nodes(self) -> None:
-        """Keep ``nodes``, ``offered`` and ``leader()`` up to date from now on."""
+class ClientStatus(Protocol):
+    """What the clients of a black-box system have reported."""
 
     @property
     def nodes(self) -> Mapping[str, str]:
@@ -165,17 +156,33 @@ class BlackBoxBackend(Backend, Protocol):
     def offered(self) -> tuple[str, ...]:
         """The methods of the system's clients. Empty until one has connected."""
 
-    def start_clients(self, workload: str) -> None:
-        """Create the clients. They send nothing before the order ``start``."""
-
-    def clients_are_there(self) -> bool:
+    def has_reported(self) -> bool:
         """Whether the clients have reported since ``start_clients``."""
 
-    def last_reads(self) -> dict[str, str]:
+    def final_reads(self) -> dict[str, str]:
         """After ``read_back``: node -> "answered", "answers" (some), "refuses", "asked", or why its reader got no answer."""
 
-    def all_is_there(self) -> bool:
+    def nothing_is_missing(self) -> bool:
         """Whether the final reads found every acknowledged value on every node."""
+
+
+class BlackBoxBackend(Backend, Protocol):
+    """A backend for programs that a ``System`` describes."""
+
+    @property
+    def system(self) -> System: ...
+
+    @property
+    def cluster(self) -> Cluster: ...
+
+    @property
+    def clients(self) -> ClientStatus: ...
+
+    def ask_nodes(self) -> None:
+        """Keep ``clients.nodes``, ``clients.offered`` and ``leader()`` up to date from now on."""
+
+    def start_clients(self, workload: str) -> None:
+        """Create the clients. They send nothing before the command ``start``."""
 
     # For diagnosing a system that does not start, or does not use its disk.
 

@@ -9,7 +9,7 @@ import queue
 import time
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, ClassVar, Generic, TypeVar
@@ -28,11 +28,7 @@ from nemesis.processes import ProcessFaults, Victim
 Step = Callable[[str, Callable[[], Evidence]], None]
 """Performs one step of healing, and records its outcome."""
 NO_OPERATOR = "membership changes are supported only for the built-in Paxos"
-
-
 NO_MEMORY = "the memory of a real process cannot be changed from outside; replay the plan in the simulator"
-
-
 STEP_S = 0.05
 STOPPED_NS = 2 * SECOND
 """A gap this long between two steps means that the harness was suspended, by Ctrl-Z for instance."""
@@ -59,6 +55,10 @@ class Member:
         """Its process is alive, and has reported that it started."""
         return self.alive and self.victim is not None
 
+    def begin_incarnation(self) -> None:
+        self.incarnation += 1
+        self.alive, self.expected_to_die, self.exit_code = True, False, None
+
 
 AnyMember = TypeVar("AnyMember", bound=Member)
 
@@ -67,6 +67,7 @@ class RealTimeBackend(Generic[AnyMember]):
     """The part of ``contract.Backend`` that real-time backends share. ``directory``: where the run is recorded."""
 
     death_s: ClassVar[float] = 30.0
+    """How long a killed program and its descendants may take to exit. On a busy machine that takes seconds."""
     switch_log: ClassVar[str]
     """The name of the message proxy's log file in logs/."""
 
@@ -74,8 +75,9 @@ class RealTimeBackend(Generic[AnyMember]):
         self.directory = directory
         self.note = note
         self.events: deque[WatchedEvent] = deque()
-        self.started_ns = time.monotonic_ns()
+        self._started_ns = time.monotonic_ns()
         self._members = members
+        self._watched: frozenset[str] = frozenset()
         self._faults = ProcessFaults()
         self._links_on: set[int] = set()
         self._line: Line | None = None
@@ -86,18 +88,17 @@ class RealTimeBackend(Generic[AnyMember]):
         self._suspended_ns = 0
         self._awake_ns = self._probed_ns = time.monotonic_ns()
 
-    # -- said by each world -------------------------------------------------------------------------------------------
+    # -- backend hooks ------------------------------------------------------------------------------------------------
 
     def listen(self, timeout_s: float = 0.0) -> None:
         """Process all pending reports, waiting up to ``timeout_s`` for the first report. Raises BackendError."""
         raise NotImplementedError
 
     def watch(self, kinds: Iterable[str]) -> None:
-        """Report these kinds of event, and no others."""
-        raise NotImplementedError
+        self._watched = frozenset(kinds)
 
     def go_on(self, event: WatchedEvent) -> None:
-        raise NotImplementedError
+        """By default, no node is held at an event."""
 
     def restart(self, agents: list[int]) -> Evidence:
         raise NotImplementedError
@@ -110,8 +111,12 @@ class RealTimeBackend(Generic[AnyMember]):
         """Ask the processes that carry the system's traffic for an answer."""
         self.network()
 
-    def _let_die(self, members: list[AnyMember]) -> None:
-        """After a kill, answer any request that these processes are blocked on, so that they can exit."""
+    def _announce_start(self) -> None:
+        """Send ``started_ns`` to the processes that put times into logs."""
+
+    def _unblocked(self, members: Iterable[AnyMember]) -> AbstractContextManager[None]:
+        """Within this context, no trigger holds these nodes, so they can exit."""
+        return nullcontext()
 
     def _heal_devices(self, step: Step) -> None:
         """Undo the faults of disks and clocks."""
@@ -121,6 +126,15 @@ class RealTimeBackend(Generic[AnyMember]):
         return True
 
     # -- clock and lifecycle ------------------------------------------------------------------------------------------
+
+    @property
+    def started_ns(self) -> int:
+        return self._started_ns
+
+    @started_ns.setter
+    def started_ns(self, value: int) -> None:
+        self._started_ns = value
+        self._announce_start()
 
     def start_clock(self) -> None:
         self.started_ns = self._awake_ns = time.monotonic_ns()
@@ -160,6 +174,15 @@ class RealTimeBackend(Generic[AnyMember]):
                 with suppress(psutil.NoSuchProcess, psutil.AccessDenied):
                     process.kill()
 
+    def _close_line(self) -> None:
+        if self._line is not None:
+            self._line.queue.close()
+            self._line = None
+
+    def _on_event(self, agent: int, kind: str, number: int) -> None:
+        if kind in self._watched:
+            self.events.append(WatchedEvent(agent, kind, 0, number))
+
     def facts(self) -> Mapping[str, Any]:
         return {}
 
@@ -176,17 +199,20 @@ class RealTimeBackend(Generic[AnyMember]):
         return True
 
     def kill(self, agents: list[int]) -> Evidence:
-        mortal = [self._members[one] for one in agents if self._members[one].alive]
-        self._wait(lambda: all(member.victim or not member.alive for member in mortal), self.death_s)
-        for member in mortal:
+        running = [member for member in self._select(agents) if member.alive]
+        self._wait(lambda: all(member.victim or not member.alive for member in running), self.death_s)
+        for member in running:
             member.expected_to_die = True
-        victims = [member.victim for member in mortal if member.victim is not None]
+        victims = [member.victim for member in running if member.victim is not None]
         for victim in victims:
             victim.kill()
-        self._let_die(mortal)
-        evidence = self._faults.kill(victims)
-        if not self._wait(lambda: not any(member.alive for member in mortal), self.death_s):
-            left = [member.name for member in mortal if member.alive]
+        with self._unblocked(running):
+            evidence = self._faults.kill(victims)
+            gone = self._wait(lambda: not any(member.alive for member in running), self.death_s)
+        if not gone:
+            left = (
+                f"{one.name} ({one.victim.state() if one.victim else 'never started'})" for one in running if one.alive
+            )
             raise BackendError(
                 f"these processes were killed but did not exit within {self.death_s:g} s: {', '.join(left)}"
             )
@@ -206,6 +232,16 @@ class RealTimeBackend(Generic[AnyMember]):
 
     def damage_memory(self, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         raise NotSupported(NO_MEMORY)
+
+    def processes(self, name: str) -> list[int]:
+        victim = self._named(name).victim
+        return [] if victim is None else [process.pid for process in victim.members()]
+
+    def _named(self, name: str) -> AnyMember:
+        return next(member for member in self._members if member.name == name)
+
+    def _select(self, agents: Iterable[int]) -> list[AnyMember]:
+        return [self._members[agent] for agent in agents]
 
     def _victims(self, agents: Iterable[int]) -> list[Victim]:
         self.listen()
@@ -248,12 +284,15 @@ class RealTimeBackend(Generic[AnyMember]):
             raise BackendError(f"{error}; see {self.directory / 'logs' / self.switch_log}") from error
         return answer
 
-    # -- members ------------------------------------------------------------------------------------------------------
+    # -- members and clocks -------------------------------------------------------------------------------------------
 
     def change_members(self, fault: int, changes: list[MemberChange]) -> Evidence:
         raise NotSupported(NO_OPERATOR)
 
     def end_change(self, fault: int) -> Evidence:
+        return {}
+
+    def heal_clock(self, fault: int, kind: str, agents: list[int]) -> Evidence:
         return {}
 
     # -- healing ------------------------------------------------------------------------------------------------------

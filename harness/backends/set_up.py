@@ -51,7 +51,7 @@ class SetUp:
 
     def __init__(self, system: System, world: BlackBoxBackend, directory: Path) -> None:
         self.system = system
-        self.world = world
+        self.backend = world
         self.logs = directory / "logs"
         self.name = system.name or type(system).__name__
         self._report_s = time.monotonic() + REPORT_S
@@ -75,26 +75,26 @@ class SetUp:
     def all_listen(self) -> bool:
         """Whether every node listens on a TCP port that others can reach, or one has ended."""
         return bool(self.ended) or all(
-            any(address in (node.address, *ANYWHERE) for address, _ in self.world.listening(node.name))
-            for node in self.world.cluster.nodes
+            any(address in (node.address, *ANYWHERE) for address, _ in self.backend.listening(node.name))
+            for node in self.backend.cluster.nodes
         )
 
     def settled(self) -> bool:
         """Whether start-up is over: all nodes are up and one serves clients, or it is clear that this will not happen."""
         self._report_errors()
-        wrong = any(state.startswith(HOPELESS) for state in self.world.nodes.values())
+        wrong = any(state.startswith(HOPELESS) for state in self.backend.clients.nodes.values())
         return bool(self.ended) or wrong or self._ready()
 
     def _ready(self) -> bool:
-        states = set(self.world.nodes.values())
-        return "ready" in states and states <= {"ready", "refuses"} and bool(self.world.offered)
+        states = set(self.backend.clients.nodes.values())
+        return "ready" in states and states <= {"ready", "refuses"} and bool(self.backend.clients.offered)
 
     def _report_errors(self) -> None:
         """A program may log an error and keep running. Show that now, not only when the start has timed out."""
         if time.monotonic() < self._report_s:
             return
         self._report_s = time.monotonic() + REPORT_S
-        waiting = [name for name, state in self.world.nodes.items() if state not in ("ready", "refuses")]
+        waiting = [name for name, state in self.backend.clients.nodes.items() if state not in ("ready", "refuses")]
         for name in waiting[:1]:
             if error := self._last_error(name):
                 print(f"note: {name} is not ready yet; its last error: {error}", file=sys.stderr)
@@ -121,23 +121,23 @@ class SetUp:
     def _certificate_advice(self) -> list[str]:
         """The complaint may come from any node, or from a client."""
         logged = (line for log in self.logs.glob("*.log") for line in last_lines(log, ERROR_LINES))
-        rejected = any(map(CERTIFICATE_DATE.search, chain(self.world.nodes.values(), logged)))
-        start_date = getattr(self.world, "start_date", "")
+        rejected = any(map(CERTIFICATE_DATE.search, chain(self.backend.clients.nodes.values(), logged)))
+        start_date = getattr(self.backend, "start_date", "")
         return [certificate_advice(start_date)] if rejected and start_date else []
 
     def _why_not_ready(self) -> str:
         for node, how in self.ended.items():
             return self._how_it_ended(node, how)
         waited = f"not ready within {self.system.start_timeout_s:g} s (start_timeout_s)"
-        for node, state in self.world.nodes.items():
+        for node, state in self.backend.clients.nodes.items():
             if state.startswith(HOPELESS):
                 return state
             if state not in ("ready", "refuses"):
-                more = self._look_at(node) if self.world.nodes_listen else f"; see {self.logs}"
+                more = self._look_at(node) if self.backend.nodes_listen else f"; see {self.logs}"
                 error = self._last_error(node)
                 last = f"\n  its last error: {error}{self._advice(error)}" if error else ""
                 return f"{node} was {waited}: {state}{more}{last}"
-        if not self.world.nodes:
+        if not self.backend.clients.nodes:
             return f"{waited}, and no client could connect; see {self.logs}"
         return f"{waited}: every node refuses its clients; see {self.logs}"
 
@@ -164,13 +164,13 @@ class SetUp:
 
     def _look_at(self, name: str) -> str:
         """Describe what an unreachable node's program is doing, such as where it listens."""
-        node = next(node for node in self.world.cluster.nodes if node.name == name)
+        node = next(node for node in self.backend.cluster.nodes if node.name == name)
         if name in self.background:
             return (
                 f"\n  its program went into the background (its first process ended with code "
                 f"{self.background[name].get('code')}): start it in the foreground; see {self.logs}"
             )
-        places = self.world.listening(name)
+        places = self.backend.listening(name)
         if not places:
             return f"\n  its program runs but listens on no TCP port; it must listen on {node.address}; see {self.logs}"
         if not any(address in (node.address, *ANYWHERE) for address, _ in places):
@@ -185,16 +185,16 @@ class SetUp:
     def disks(self) -> dict[str, Any]:
         """Node -> how much its program wrote into its folder; and files that it holds open for writing elsewhere."""
         found: dict[str, Any] = {}
-        for node in self.world.cluster.nodes:
-            counts = self.world.disk_counts(node.name)
+        for node in self.backend.cluster.nodes:
+            counts = self.backend.disk_counts(node.name)
             if counts is None:
                 continue
             if counts["writes"]:
                 elsewhere = []
             elif node.role in images_of(self.system):
-                elsewhere = self.world.written_to_image(node.name) if isinstance(self.world, HasDisks) else []
+                elsewhere = self.backend.written_to_image(node.name) if isinstance(self.backend, HasDisks) else []
             else:
-                elsewhere = written_elsewhere(self.world.processes(node.name), node.folder)
+                elsewhere = written_elsewhere(self.backend.processes(node.name), node.folder)
             elsewhere = [file for file in elsewhere if Path(file).parent.name != assertions.FOLDER]
             found[node.name] = {"writes": counts["writes"], "syncs": counts["syncs"], "writes_elsewhere": elsewhere}
             if expired := counts.get("holds_expired"):
@@ -203,7 +203,7 @@ class SetUp:
 
     def floods(self) -> list[str]:
         """Nodes that printed more than is kept."""
-        logs = {node.name: self.logs.glob(f"{node.name}.*.log") for node in self.world.cluster.nodes}
+        logs = {node.name: self.logs.glob(f"{node.name}.*.log") for node in self.backend.cluster.nodes}
         return [name for name, paths in logs.items() if any(path.stat().st_size > FIRST_BYTES for path in paths)]
 
 

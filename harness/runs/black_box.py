@@ -106,7 +106,7 @@ class BlackBoxProcedure:
         self._run.until(self._set_up.settled, int(self._system.start_timeout_s * SECOND))
         self._set_up.must_be_ready()
         self._backend.start_clients(self._workload())
-        if not self._run.until(self._backend.clients_are_there, CLIENTS_START_NS):
+        if not self._run.until(self._backend.clients.has_reported, CLIENTS_START_NS):
             raise BackendError(
                 f"the process that runs the clients did not start within {CLIENTS_START_NS / 1e9:g} s; check that the system "
                 "file loads quickly, and that the machine is not overloaded"
@@ -116,7 +116,7 @@ class BlackBoxProcedure:
 
     def _workload(self) -> str:
         """The workload that the plan names, or else the first one that the system's clients support."""
-        offered = set(self._backend.offered)
+        offered = set(self._backend.clients.offered)
         system, load, asked = self._system, self._run.plan.workload, system_used(self._run.plan).workload
         mix = ",".join(f"{function}={share}" for function, share in load.mix.items() if load.mix != DEFAULT_MIX)
         asked = with_options(asked, None if load.keys == Workload().keys else load.keys, mix)
@@ -229,8 +229,8 @@ class BlackBoxProcedure:
             run.note("last_questions", run.names, {})
             backend.order_clients(order)
             answered = self._until_all_answered()
-            if late or backend.all_is_there():
-                return {"read_back": answered, "last_reads": backend.last_reads()}
+            if late or backend.clients.nothing_is_missing():
+                return {"read_back": answered, "last_reads": backend.clients.final_reads()}
             run.until(lambda: False, min(pause_ns, max(0, quiet_ends_ns - backend.now_ns())))
             pause_ns += pause_ns // 2
 
@@ -245,7 +245,7 @@ class BlackBoxProcedure:
         return False
 
     def _all_answered(self) -> bool:
-        states = set(self._backend.last_reads().values())
+        states = set(self._backend.clients.final_reads().values())
         return "answered" in states and states <= {"answered", "refuses"}
 
     def stop(self) -> None:

@@ -1,7 +1,7 @@
 """The backend that runs unmodified Linux programs. Each node runs in its own *box*, whose network and disk the harness
 controls.
 
-    harness                  cluster.py     the operations that the nemesis uses
+    harness                  backend.py     the operations that the nemesis uses
     └ supervisor             supervisor.py  owns the namespaces; it and its children die with the harness
       ├ switch               switch.py      applies link faults to packets
       ├ disk of each node    disk/          tracks writes and syncs

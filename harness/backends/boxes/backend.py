@@ -1,49 +1,100 @@
-"""The boxes backend: it combines the cluster, the load clients, and a client that polls readiness and leadership."""
+"""The ``boxes`` backend: it runs unmodified programs, and injects faults into them.
+
+* A node is *up* when its program runs. A probe in the clients' box finds out whether it is ready.
+* Kill: the program dies with all its descendants. Its machine stays, so connections are closed and new ones refused.
+* Power cut: the machine sends nothing more, and its disk loses what was not synced. The next incarnation boots a new machine
+  with the same address and disk.
+* No wait depends on a disk that is held for a trigger: a starting node touches no other node's disk, and every wait for a
+  node releases its own (``Disks.released``). As a last resort a hold expires (``disk/server.py``).
+* The evidence of a fault is observed: process states from /proc, and counters from the switch and from the disks.
+* Faults that this machine cannot inject are listed in ``unsupported``, and raise NotSupported.
+"""
 
 from __future__ import annotations
 
 import os
-import queue
+import select
+import socket
+import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import AbstractContextManager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, Self
 
-import msgspec
+import psutil
+from msgspec.structs import replace
 
-from harness.backends.boxes.cluster import BoxedCluster, unsupported
+from harness.backends.boxes.disk.plain_folder import STORE
+from harness.backends.boxes.disk.server import OPERATIONS
+from harness.backends.boxes.disks import Disks
+from harness.backends.boxes.folders import Folders
+from harness.backends.boxes.host import BoxHost
 from harness.backends.boxes.image_root import written_to_image
-from harness.backends.contract import BlackBoxBackend, Note, WatchedEvent
-from harness.backends.leaders import Leaders
+from harness.backends.boxes.machine import abilities
+from harness.backends.boxes.members import BoxedNode, NamedProcess
+from harness.backends.boxes.network import NODES_MAX, node_address
+from harness.backends.boxes.node import write_files
+from harness.backends.boxes.orders import Began, Order, Place, Renew, Setup, Survey, Watch
+from harness.backends.client_processes import ClientProcesses, Helper, reports_of
+from harness.backends.contract import BackendError, BlackBoxBackend, CannotRun, Note, WatchedEvent
+from harness.backends.endings import SAID_LINES
+from harness.backends.link_proxy import Line
+from harness.backends.real_time import NO_MEMORY, NO_OPERATOR, Member, RealTimeBackend, Step
 from harness.backends.set_up import listening
-from harness.backends.with_load import Helper, WithLoad, reports_of
 from harness.clients.context import call_in_context
 from harness.clients.processes import ask_nodes, carry_load, replace_node
+from harness.errors import UserError
+from harness.ipc.seq_queue import SeqQueue
+from harness.record import assertions
+from harness.systems.container import containers, hostnames
+from harness.systems.hooks import images_of
+from harness.systems.incarnation import make_cluster
 from harness.systems.resolve import system_of
 from harness.systems.system import Node, System, replaces_nodes
-from nemesis.plan import Plan, encode_plan
-from nemesis.port import AgentView, Evidence
+from nemesis.faults import KINDS, Parameter, beyond_disks, steps_as
+from nemesis.faults.disks import DiskSteps
+from nemesis.faults.interference import NEEDS_VIRTUAL_TIME
+from nemesis.plan import Plan, encode_plan, members
+from nemesis.port import AgentView, Evidence, LinkRule, NotSupported
+from nemesis.processes import Tree
+from nemesis.sites import LOG, Sighting
 
+NO_CLOCKS = "boxes cannot change a program's clock; leave clock faults out, or use torture simulate"
+START_S = 60.0
+STOP_S = 2.0
+"""How long programs get to shut down at the end of a run, when everything has been checked."""
 REPLACE_S = 10.0
-"""So long a system is asked again to replace a node."""
+"""How long the system's ``replace`` hook is retried."""
 END_S = 5.0
-"""After this the process that asks it must have ended."""
+"""How much longer the process that calls the hook may take to exit."""
 
 
-class BoxesBackend(WithLoad, BoxedCluster):
-    """The backend ``boxes``. Implements ``contract.BlackBoxBackend``."""
+class BoxesBackend(RealTimeBackend[BoxedNode]):
+    """Implements ``contract.BlackBoxBackend``. The nodes' disks are stored in ``data``."""
 
+    switch_log = "switch.log"
     nodes_listen = True
-    """On addresses of their own, where clients connect."""
 
     def __init__(self, plan: Plan, system: System, directory: Path, data: Path, note: Note) -> None:
-        super().__init__(plan, system, directory, data, note)
-        self.nodes: dict[str, str] = {}
-        """Node -> ready, refuses, or why it is not ready."""
-        self.offered: tuple[str, ...] = ()
-        """Functions of the system's clients; none: nobody could connect yet."""
-        self._leaders = Leaders(self.cluster)
-        self._asker: Helper | None = None
+        self.plan = plan
+        self.system = system
+        self.data = data.resolve()
+        self.unsupported = unsupported()
+        names = members(plan.cluster)
+        if len(names) > NODES_MAX:
+            raise BackendError(f"{len(names)} nodes are too many: boxes support at most {NODES_MAX}")
+        self._folders = Folders(self.data, own_disks=not abilities().disks, images=bool(images_of(system)))
+        self.cluster = make_cluster(system, [name for name, _ in names], node_address, self._folders.seen)
+        nodes = [
+            BoxedNode(role, node, system, self.cluster, directory.resolve())
+            for (_, role), node in zip(names, self.cluster.nodes, strict=True)
+        ]
+        super().__init__(directory.resolve(), nodes, note)
+        self.clients = ClientProcesses(system, self.cluster, self.directory, self._wait)
+        self.disks = Disks()
+        self._host: BoxHost | None = None
 
     @classmethod
     def open(cls, plan: Plan, directory: Path, data: Path, note: Note) -> Self:
@@ -53,90 +104,413 @@ class BoxesBackend(WithLoad, BoxedCluster):
     def unsupported_kinds() -> dict[str, str]:
         return unsupported()
 
+    # -- lifecycle ----------------------------------------------------------------------------------------------------
+
+    def start(self) -> None:
+        """Create the boxes and disks, and start every node's program. Raises BackendError."""
+        must_protect_host(self.system)
+        logs = self.directory / "logs"
+        logs.mkdir(parents=True, exist_ok=True)
+        (self.directory / assertions.FOLDER).mkdir(exist_ok=True)
+        self._folders.make([member.name for member in self._members])
+        in_images = containers(self.plan, self.system, self.cluster)
+        for member in self._members:
+            member.container = in_images.get(member.name)
+            if member.container:
+                member.container.root.fill(self._folders.backing(member.name))
+            write_files(self._folders.backing(member.name), member.describe(empty_disk=True).files)
+        near, far = SeqQueue.pair()
+        self._line = Line(near)
+        far_ends: list[SeqQueue | socket.socket] = [far]
+        if not abilities().disks:
+            far_ends += [self.disks.connect(member.id) for member in self._members]
+        self._host = host = BoxHost(self._members, logs, self.system.bug_line, self.note, self._on_event)
+        host.supervisor.tell(self._setup(), tuple(end.fileno() for end in far_ends))
+        for end in far_ends:
+            end.close()
+        if not self._wait(lambda: host.ready, START_S):
+            raise BackendError(f"the boxes were not ready within {START_S:g} s; see {logs}")
+        self.restart([member.id for member in self._members])
+
+    def _setup(self) -> Setup:
+        return Setup(
+            seed=self.plan.seed,
+            directory=str(self.directory),
+            nodes=tuple(
+                Place(
+                    member.name,
+                    member.node.address,
+                    folder=str(member.node.folder),
+                    backing=str(self._folders.backing(member.name)),
+                    scratch=str(self._folders.scratch / member.name),
+                    hostnames=hostnames(self.system, member.node),
+                )
+                for member in self._members
+            ),
+            scratch=str(self._folders.scratch),
+            network=not abilities().network,
+            disks=not abilities().disks,
+            log_events=dict(self.system.log_events),
+            started_ns=self.started_ns,
+            paths=tuple(path or os.getcwd() for path in sys.path),  # noqa: PTH109
+            shared=(str(self.directory / assertions.FOLDER),),
+            sync_calls=not abilities().sync_calls,
+        )
+
+    def stop_agents(self) -> None:
+        """Send SIGTERM to all programs, and kill those that do not exit."""
+        everyone = list(range(len(self._members)))
+        self.terminate(everyone)
+        self.await_exit(everyone, int(STOP_S * 1e9))
+
+    def close(self) -> None:
+        """Kill what is left and turn the disks into plain directories. Idempotent, and quick even if a process is stuck."""
+        host, self._host = self._host, None
+        try:
+            for member in self._members:
+                member.expected_to_die = True
+                if member.victim is not None:
+                    member.victim.kill()
+            for member in self._select(self.disks.close()):
+                self.note("disk_not_closed", (member.name,), {"files_by_number_in": f"data/{member.name}/{STORE}"})
+        finally:
+            self._close_line()
+            if host is not None:
+                host.close()
+            self._faults.heal()
+            self._folders.finish()
+
+    def listen(self, timeout_s: float = 0.0) -> None:
+        if (host := self._host) is None:
+            return
+        timeout_s = 0.0 if self.disks.has_events() or host.supervisor.heard else timeout_s
+        sources: list[Any] = [host.supervisor.control, *self.disks.controls.values()]
+        self.events += self.disks.read_events(select.select(sources, [], [], timeout_s)[0])
+        host.poll()
+        for leader in self._select(self.clients.poll_probe()):
+            if leader.up:
+                self.note("leader", (leader.name,), {"asked_ns": time.monotonic_ns()})
+                self._on_event(leader.id, "leader", 0)
+        if self.clients.poll_load():
+            self.silent_probes = 0
+
+    def _send(self, order: Order) -> None:
+        assert self._host is not None
+        self._host.supervisor.tell(order)
+
     def _root_pid(self) -> int | None:
-        supervisor = self._supervisor
-        return None if supervisor is None else supervisor.process.pid
+        host = self._host
+        return None if host is None else host.supervisor.process.pid
 
     def _probe(self) -> None:
         super()._probe()
-        for member in self._members:
-            if member.disk is not None:
-                member.disk.ping()
+        self.disks.ask_all("ping")
+
+    def _announce_start(self) -> None:
+        if self._host is not None:
+            self._send(Began(self.started_ns))
+
+    # -- clients ------------------------------------------------------------------------------------------------------
 
     def run_in_clients_box(self, function: Callable[..., object], *arguments: object) -> Helper:
-        return super().run_in_clients_box(call_in_context, self.client_context(os.environ), function, *arguments)
-
-    def restart(self, agents: list[int]) -> Evidence:
-        return self.after_restart(super().restart(agents))
-
-    def restart_process(self, agents: list[int], process: str) -> Evidence:
-        return self.after_restart(super().restart_process(agents, process))
-
-    def sync_disks(self) -> None:
-        for member in self._members:
-            if member.disk is not None:
-                member.disk.ask("sync_all")
+        """Start a process that calls ``function(queue, *arguments)``, which must be picklable. It logs to clients-N.log."""
+        assert self._host is not None
+        helper = self._host.start_helper(call_in_context, (self.clients.context(os.environ), function, *arguments))
+        if not self._wait(lambda: helper.pid is not None or not helper.alive(), START_S) or not helper.alive():
+            raise BackendError(f"no process could be started in the clients' box; see {self.directory / 'logs'}")
+        return helper
 
     def ask_nodes(self) -> None:
-        """From now on ``nodes``, ``offered`` and ``leader()`` are kept up to date."""
-        self._asker = self.run_in_clients_box(ask_nodes, encode_plan(self.plan), self.cluster)
+        self.clients.probe = self.run_in_clients_box(ask_nodes, encode_plan(self.plan), self.cluster)
 
     def start_clients(self, workload: str) -> None:
-        self._load = self.run_in_clients_box(
-            carry_load, encode_plan(self.plan), self.cluster, workload, str(self.directory)
-        )
+        arguments = (encode_plan(self.plan), self.cluster, workload, str(self.directory))
+        self.clients.load = self.run_in_clients_box(carry_load, *arguments)
 
-    def listen(self, timeout_s: float = 0.0) -> None:
-        super().listen(timeout_s)
-        for report in reports_of(self._asker):
-            self._on_report(report)
-        self.hear_load()
+    def order_clients(self, word: str) -> None:
+        self.clients.send(word)
 
-    def _on_report(self, report: dict[str, Any]) -> None:
-        self.nodes, self.offered = report["nodes"], tuple(report["offered"])
-        self.keep_state(report)
-        for leader in self._leaders.update(report["leaders"]):
-            if self._members[leader].up:
-                self.note("leader", (self.cluster.nodes[leader].name,), {"asked_ns": time.monotonic_ns()})
-                if "leader" in self._watched:
-                    self.events.append(WatchedEvent(leader, "leader", 0, 0))
+    def client_totals(self) -> dict[str, int] | None:
+        return self.clients.totals()
+
+    def client_report(self) -> dict[str, Any]:
+        return self.clients.report
 
     def leader(self) -> int | None:
-        """Of the leaders that are up, the one that has led longest."""
-        return next((number for number in self._leaders.numbers if self._members[number].up), None)
+        return next((number for number in self.clients.leaders if self._members[number].up), None)
 
     def agents(self) -> list[AgentView]:
-        return self._leaders.describe(super().agents())
+        return self.clients.describe(super().agents())
+
+    # -- triggers -----------------------------------------------------------------------------------------------------
+
+    def watch(self, kinds: Iterable[str]) -> None:
+        """A disk holds a watched file operation until ``go_on``."""
+        if self._watched == (watched := frozenset(kinds)):
+            return
+        self._watched = watched
+        if self._host is not None:
+            self._send(Watch(sorted(kind for kind in watched if kind.startswith(LOG))))
+        self.disks.watch(watched)
+
+    def go_on(self, event: WatchedEvent) -> None:
+        self.disks.release(event)
+
+    def sites_seen(self) -> list[Sighting]:
+        """See ``nemesis.sites.SiteHost``."""
+        host = self._host
+        assert host is not None
+        host.sightings = None
+        self._send(Survey())
+        self._wait(lambda: host.sightings is not None, START_S)
+        return [*(host.sightings or ()), *self.disks.sites_seen()]
+
+    # -- starting and killing nodes -----------------------------------------------------------------------------------
+
+    def _unblocked(self, members: Iterable[BoxedNode]) -> AbstractContextManager[None]:
+        return self.disks.released(member.id for member in members)
+
+    def restart(self, agents: list[int]) -> Evidence:
+        """Return when the programs run, perhaps before they are ready. On a live node, restart the named processes that have
+        exited."""
+        chosen = self._select(agents)
+        self.kill([member.id for member in chosen if member.alive and member.expected_to_die])
+        down = [member for member in chosen if not member.alive]
+        evidence = {member.name: seen for member in chosen if member.alive and (seen := self._revive(member))}
+        began = time.monotonic()
+        failures = self._replace_wiped(down)
+        with self._unblocked(member for member in down if member.wiped):  # the system's files are written again
+            for member in down:
+                self._send(member.start_order(self.plan.seed))
+            self._await_start(down)
+        for member in down:
+            self._must_run(member)
+            evidence[member.name] = member.start_evidence(began) | failures.get(member.name, {})
+            member.stop_if_empty()
+        return self.clients.after_restart(evidence)
+
+    def _down(self) -> list[int]:
+        incomplete = [one.id for one in self._members if not all(part.alive for part in one.processes.values())]
+        return sorted({*super()._down(), *incomplete})
+
+    def _replace_wiped(self, members: list[BoxedNode]) -> dict[str, Evidence]:
+        """Add the nodes whose disk is empty to the cluster as new members, unless all disks are empty."""
+        wiped = [member for member in members if member.wiped]
+        cluster_survives = not all(member.wiped for member in self._members)
+        for member in wiped:
+            member.node = replace(member.node, replaces=cluster_survives)
+        if not wiped or not cluster_survives or not replaces_nodes(self.system):
+            return {}
+        with self._unblocked(self._members):  # the other nodes must be able to write meanwhile
+            failures = {member.name: self._replace(member.node) for member in wiped}
+        return {name: {"not_replaced": failure} for name, failure in failures.items() if failure}
 
     def _replace(self, node: Node) -> str:
-        if not replaces_nodes(self.system):
-            return ""
-        arguments = (encode_plan(self.plan), self.cluster, node, REPLACE_S)
-        helper = self.run_in_clients_box(replace_node, *arguments)
+        """Call the system's ``replace`` hook. Returns an error message, or ""."""
+        helper = self.run_in_clients_box(replace_node, encode_plan(self.plan), self.cluster, node, REPLACE_S)
         if not self._wait(lambda: not helper.alive(), REPLACE_S + END_S, for_system=True):
             return f"replace() did not return within {REPLACE_S + END_S:g} s"
-        try:
-            failure: str = msgspec.msgpack.decode(helper.queue.get(block=False))
-        except (queue.Empty, EOFError):
-            return f"the process that ran replace() died; see {self.directory / 'logs'}"
-        return failure
+        return str(next(reports_of(helper), f"the process that ran replace() died; see {self.directory / 'logs'}"))
 
-    # -- looked at from outside ---------------------------------------------------------------------------------------
+    def _revive(self, member: BoxedNode) -> Evidence:
+        orders = member.revive_orders()
+        started = [member.processes[order.program.name] for order in orders]
+        with self._unblocked([member] if orders else []):
+            for order in orders:
+                self._send(order)
+            self._await_start(started)
+        self._must_run(member)
+        return {"started": [one.name for one in started]} if started else {}
 
-    def processes(self, name: str) -> list[int]:
-        victims = [member.victim for member in self._members if member.name == name and member.victim is not None]
-        return [process.pid for victim in victims for process in victim.members()]
+    def _await_start(self, parts: Sequence[Member]) -> None:
+        if not self._wait(lambda: not any(part.alive and part.victim is None for part in parts), START_S):
+            late = ", ".join(one.name for one in parts if not one.up)
+            raise BackendError(f"these processes did not start within {START_S:g} s: {late}")
+
+    def _must_run(self, member: BoxedNode) -> None:
+        """A program that cannot be executed is a mistake in the system's file, never a failure of the system to recover."""
+        if member.failure and member.incarnation == 1 and not self._clock_runs:
+            raise BackendError(f"{member.name} did not start: {member.failure}")
+        if member.failure:
+            raise CannotRun(f"{member.name} did not start again: {member.failure}")
+
+    def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:
+        self._must_support("power")
+        members = self._select(agents)
+        if not abilities().network:
+            self._call("cut_cables", [member.node.address for member in members])
+        for member in members:
+            member.expected_to_die = True
+            if member.victim is not None:
+                member.victim.signal(psutil.Process.kill)  # kill each process, so that none sees its disk fail
+                member.victim.kill()
+        for agent in agents:
+            self.disks.controls[agent].power_off()
+        killed = self.kill(agents)
+        evidence: Evidence = {}
+        for member in members:
+            lost = self.disks.controls[member.id].power_cut(unsynced, f"{seed}/{member.name}")
+            evidence[member.name] = {**killed.get(member.name, {"state": "gone"}), **lost}
+            member.boots += 1
+            self._send(Renew(member.id))
+        return evidence
+
+    # -- graceful stops, and faults of one named process ---------------------------------------------------------------
+
+    def terminate(self, agents: list[int], process: str = "", upgrade: bool = False) -> Evidence:
+        evidence: Evidence = {}
+        for member, part in self._parts(agents, process):
+            member.node = replace(member.node, upgrades=member.node.upgrades + upgrade)
+            if isinstance(part, NamedProcess):
+                part.kept_down = True
+            if part.victim is None:
+                continue
+            part.expected_to_die = True
+            self._faults.resume([part.victim])
+            for parent in (part,) if process or not member.processes else member.processes.values():
+                if isinstance(parent.victim, Tree):
+                    parent.victim.signal_children(psutil.Process.terminate)
+            evidence[member.name] = {"signal": "SIGTERM"}
+            member.stop_if_empty()
+        return evidence
+
+    def await_exit(self, agents: list[int], within_ns: int, process: str = "") -> Evidence:
+        parts = [(member, part) for member, part in self._parts(agents, process) if part.expected_to_die]
+        waiting = any(part.alive for _, part in parts)
+        with self._unblocked(self._members if waiting else []):  # a node may need its peers to shut down
+            self._wait(lambda: not any(part.alive for _, part in parts), within_ns / 1e9, for_system=True)
+        late = [member.id for member, part in parts if part.alive]
+        evidence: Evidence = {
+            member.name: {"killed_after_grace": True}
+            if part.alive
+            else {"exit_code": member.part(member.or_first(process)).exit_code}
+            for member, part in parts
+        }
+        if process:
+            self.kill_process(late, process)
+        else:
+            self.kill(late)
+        return evidence
+
+    def kill_process(self, agents: list[int], process: str) -> Evidence:
+        parts = self._parts(agents, process)
+        for member, _ in parts:
+            member.processes[process].kept_down = member.processes[process].expected_to_die = True
+        running = [(member, part, part.victim) for member, part in parts if part.victim]
+        for _, _, victim in running:
+            victim.signal(psutil.Process.kill)
+            with suppress(psutil.NoSuchProcess):
+                victim.process.resume()  # the parent must reap them, even on a paused node
+        with self._unblocked(member for member, _, _ in running):
+            if not self._wait(lambda: not any(part.alive for _, part, _ in running), self.death_s):
+                raise BackendError(f"process {process} was killed but did not exit within {self.death_s:g} s")
+        return {member.name: {"state": victim.state(), "process": process} for member, _, victim in running}
+
+    def restart_process(self, agents: list[int], process: str) -> Evidence:
+        evidence: Evidence = {}
+        for member, _ in self._parts(agents, process):
+            member.processes[process].kept_down = False
+            if member.up and not member.expected_to_die and (seen := self._revive(member)):
+                evidence[member.name] = seen
+        return self.clients.after_restart(evidence)
+
+    def pause_process(self, agents: list[int], process: str, on: bool) -> Evidence:
+        victims = [part.victim for _, part in self._parts(agents, process) if part.victim is not None]
+        return self._faults.pause(victims) if on else self._faults.resume(victims)
+
+    def _parts(self, agents: list[int], process: str) -> list[tuple[BoxedNode, Member]]:
+        """Return each node that has the named process, with that process. Without a name, the part is the whole node."""
+        self.listen()
+        return [(one, one.part(process)) for one in self._select(agents) if not process or process in one.processes]
+
+    # -- links, disks and clocks --------------------------------------------------------------------------------------
+
+    def add_links(self, rules: list[LinkRule]) -> Evidence:
+        if rules:
+            self._must_support(rules[0].kind)
+        return super().add_links(rules)
+
+    def remove_links(self, fault: int) -> Evidence:
+        return super().remove_links(fault) if fault in self._links_on else {}
+
+    def links_so_far(self, fault: int) -> Evidence:
+        return super().links_so_far(fault) if fault in self._links_on else {}
+
+    def network(self) -> Evidence:
+        return {} if abilities().network else super().network()
+
+    def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
+        self._must_support(kind)
+        steps = steps_as(kind, DiskSteps)
+        evidence: Evidence = {}
+        for member in self._select(agents):
+            evidence[member.name] = self.disks.inject(member.id, fault, kind, steps, params, f"{seed}/{member.name}")
+            if steps.operation == "wipe":
+                member.wiped = True
+                member.boots += 1
+        return evidence
+
+    def heal_disk(self, fault: int, kind: str, agents: list[int]) -> Evidence:
+        return {
+            one.name: self.disks.heal(one.id, fault) for one in self._select(agents) if one.id in self.disks.controls
+        }
+
+    def sync_disks(self) -> None:
+        self.disks.ask_all("sync_all")
+
+    def clock_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
+        raise NotSupported(NO_CLOCKS)
+
+    def _must_support(self, kind: str) -> None:
+        if why := self.unsupported.get(kind):
+            raise NotSupported(why)
+
+    def _heal_devices(self, step: Step) -> None:
+        for node, fault in self.disks.active_faults():
+            step(f"disk of {self._members[node].name}", partial(self.heal_disk, fault, "", [node]))
+
+    # -- diagnosis ----------------------------------------------------------------------------------------------------
+
+    def last_lines(self, name: str, count: int = SAID_LINES, process: str = "") -> list[str]:
+        return self._named(name).last_lines(count, process)
 
     def written_to_image(self, name: str) -> list[str]:
         return written_to_image(self._root_pid(), self._folders.scratch / name)
 
     def listening(self, name: str) -> list[tuple[str, int]]:
-        return next((places for pid in self.processes(name) if (places := listening(pid))), [])
+        return next((addresses for pid in self.processes(name) if (addresses := listening(pid))), [])
 
     def disk_counts(self, name: str) -> dict[str, int] | None:
-        """What its program did to its folder; None where the disk is not ours."""
-        disk = next(member.disk for member in self._members if member.name == name)
+        disk = self.disks.controls.get(self._named(name).id)
         return None if disk is None else disk.counts()
+
+
+def must_protect_host(system: System) -> None:
+    """Raises UserError if this machine cannot keep the system's nodes away from its own files."""
+    found = abilities()
+    if found.boxes:
+        raise BackendError(f"this machine cannot run boxes: {found.boxes}")
+    if found.private:
+        raise UserError(
+            f"nothing was started, because nodes could overwrite this machine's files. The cause: {found.private}"
+        )
+    if system.isolated is True and found.isolation:
+        raise UserError(f"nothing was started, because this machine cannot give full isolation: {found.isolation}")
+
+
+def unsupported() -> dict[str, str]:
+    """Kind of fault -> why it cannot be injected into boxed programs on this machine, and what to do."""
+    found = abilities()
+    missing = {
+        "link": found.network,
+        "disk": found.disks,
+        "clock": NO_CLOCKS,
+        "simulation": NEEDS_VIRTUAL_TIME,
+        "memory": NO_MEMORY,
+        "members": NO_OPERATOR,
+    }
+    kinds = {kind.name: missing.get(kind.device, "") for kind in KINDS.values()} | {"power": found.disks}
+    return beyond_disks(OPERATIONS) | {kind: why for kind, why in kinds.items() if why}
 
 
 _: type[BlackBoxBackend] = BoxesBackend  # mypy checks the contract

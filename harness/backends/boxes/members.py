@@ -3,22 +3,24 @@
 from __future__ import annotations
 
 import os
+import time
 from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.backends.boxes.disk.control import DiskControl
 from harness.backends.boxes.image_root import ASSERTIONS
 from harness.backends.boxes.orders import Program, Revive, Start
 from harness.backends.boxes.private_files import boot_id
 from harness.backends.contract import CannotRun
+from harness.backends.endings import SAID_LINES
 from harness.backends.real_time import Member
 from harness.errors import UserError
 from harness.record import assertions
+from harness.record.log_lines import last_lines
 from harness.systems.container import Container
 from harness.systems.incarnation import Incarnation, Process, incarnation, source_name
 from harness.systems.system import Cluster, Node, System
-from nemesis.faults.disks import Conditions
+from nemesis.port import Evidence
 
 
 class NamedProcess(Member):
@@ -41,8 +43,6 @@ class BoxedNode(Member):
         self.container: Container | None = None
         self.failure = ""
         """Why its program could not be started."""
-        self.disk: DiskControl | None = None
-        self.conditions = Conditions()
         self.wiped = False
         """Its disk is empty: the system's files are written again before the next start."""
         self.boots = 0
@@ -59,10 +59,22 @@ class BoxedNode(Member):
     def log(self, process: str) -> Path:
         return self._directory / "logs" / f"{source_name(self.name, process)}.{self.part(process).incarnation}.log"
 
-    def is_empty(self) -> bool:
-        """Whether all its named processes have ended, and no fault is going to start one of them again."""
-        awaited = (one.alive or (one.kept_down and not self.expected_to_die) for one in self.processes.values())
-        return bool(self.processes) and not any(awaited)
+    def stop_if_empty(self) -> None:
+        """A node whose named processes have all exited is down, unless a fault is going to restart one."""
+        expected = (one.alive or (one.kept_down and not self.expected_to_die) for one in self.processes.values())
+        if self.victim is not None and self.processes and not any(expected):
+            self.expected_to_die = True
+            self.victim.kill()
+
+    def last_lines(self, count: int = SAID_LINES, process: str = "") -> list[str]:
+        """Return the last output of the named process, or else of the first one."""
+        return last_lines(self.log(self.or_first(process)), count)
+
+    def start_evidence(self, began_s: float) -> Evidence:
+        seen: Evidence = {"incarnation": self.incarnation, "ms": round((time.monotonic() - began_s) * 1000, 1)}
+        if self.victim is None:
+            return {**seen, "exit_code": self.exit_code, "said": "\n".join(self.last_lines())}
+        return {**seen, "pid": self.victim.process.pid}
 
     def describe(self, empty_disk: bool) -> Incarnation:
         """Raises CannotRun, which ends the run as the user's mistake also in the middle of a fault."""
@@ -81,7 +93,7 @@ class BoxedNode(Member):
 
     def start_order(self, seed: int) -> Start:
         """Begins the next incarnation. The files of the first are on the disk already, and are no writes of the program."""
-        _begin(self)
+        self.begin_incarnation()
         self.node = replace(self.node, incarnation=self.incarnation)
         described = self.describe(empty_disk=self.wiped or self.incarnation == 1)
         files = described.files if self.wiped else {}
@@ -103,15 +115,10 @@ class BoxedNode(Member):
 
     def _program(self, process: Process) -> Program:
         if process.name:
-            _begin(self.processes[process.name])
+            self.processes[process.name].begin_incarnation()
             self.processes[process.name].kept_down = False
         source, start = source_name(self.name, process.name), self.part(process.name).incarnation
         environment = process.environment | assertions.environment(self._directory, source, start)
         if self.container:
             environment[assertions.VARIABLE] = str(ASSERTIONS / Path(environment[assertions.VARIABLE]).name)
         return Program(process.name, process.command, environment, self.log(process.name).name, process.terminal)
-
-
-def _begin(part: Member) -> None:
-    part.incarnation += 1
-    part.alive, part.expected_to_die, part.exit_code = True, False, None

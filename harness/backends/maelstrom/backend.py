@@ -12,21 +12,21 @@ import shutil
 import subprocess
 import tempfile
 import time
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Self
 
 import psutil
 
-from harness.backends.contract import BackendError, BlackBoxBackend, Note, WatchedEvent
+from harness.backends.client_processes import ClientProcesses, Helper
+from harness.backends.contract import BackendError, BlackBoxBackend, Note
 from harness.backends.link_proxy import Line
 from harness.backends.maelstrom.host import Setup, init_body
 from harness.backends.maelstrom.program import said_last
 from harness.backends.maelstrom.silence import Stillness, why_silent
 from harness.backends.real_time import Member, RealTimeBackend
 from harness.backends.same_code import python
-from harness.backends.with_load import Helper, WithLoad
 from harness.ipc.children import wait_or_kill
 from harness.ipc.seq_queue import SeqQueue
 from harness.maelstrom.messages import BAD_LINES, HOST, line_of
@@ -67,7 +67,7 @@ class Family(Tree):
         self.signal(psutil.Process.kill)
 
 
-class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
+class MaelstromBackend(RealTimeBackend[Member]):
     switch_log = "host.log"
     nodes_listen = False
 
@@ -81,10 +81,9 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
         super().__init__(directory.resolve(), [Member(place, *who) for place, who in enumerate(names)], note)
         setting = read_setting(system.arguments)
         self._one_mistake = setting.one_mistake
-        self.offered = functions_of(CLIENTS[setting.workload])
-        self.nodes = {name: SILENT for name, _ in names}
-        """Node -> ready, or why it is not."""
-        self._watched: frozenset[str] = frozenset()
+        self.clients = ClientProcesses(system, self.cluster, self.directory, self._wait)
+        self.clients.offered = functions_of(CLIENTS[setting.workload])
+        self.clients.nodes = {name: SILENT for name, _ in names}
         self._host: subprocess.Popen[bytes] | None = None
 
     @classmethod
@@ -99,7 +98,7 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
         host = self._host
         return None if host is None else host.pid
 
-    # -- life of the run ----------------------------------------------------------------------------------------------
+    # -- lifecycle ----------------------------------------------------------------------------------------------------
 
     def start(self) -> None:
         """Start the host and all nodes. Raises BackendError."""
@@ -115,7 +114,7 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
             )
         far.close()
         far_load.close()
-        self._line, self._load = Line(near), Helper(0, load)
+        self._line, self.clients.load = Line(near), Helper(0, load)
         clients = self.cluster.nodes[0].address
         setup = Setup(encode_plan(self.plan), str(self.directory), clients, self.cluster, self.started_ns)
         near.put(pickle.dumps(setup), timeout=ANSWER_S)
@@ -129,10 +128,12 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
         began_s = time.monotonic()
         stillness, tried = Stillness(), False
         while not self._wait(self._answered_or_ended, LOOK_S, for_system=True):
-            if wrong := next((name for name, state in self.nodes.items() if state not in ("ready", SILENT)), None):
-                raise BackendError(f"{wrong}: {self.nodes[wrong]}")
+            if wrong := next(
+                (name for name, state in self.clients.nodes.items() if state not in ("ready", SILENT)), None
+            ):
+                raise BackendError(f"{wrong}: {self.clients.nodes[wrong]}")
             waited_s = time.monotonic() - began_s
-            silent = next(one for one in self._members if self.nodes[one.name] != "ready")
+            silent = next(one for one in self._members if self.clients.nodes[one.name] != "ready")
             still = isinstance(silent.victim, Family) and stillness.look(silent.name, silent.victim.members())
             if still and not tried:
                 tried = True
@@ -156,7 +157,7 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
         return evidence
 
     def _answered_or_ended(self) -> bool:
-        return set(self.nodes.values()) == {"ready"} or not all(member.alive for member in self._members)
+        return set(self.clients.nodes.values()) == {"ready"} or not all(member.alive for member in self._members)
 
     def close(self) -> None:
         """Kill what is left and wait until everything is gone. Idempotent."""
@@ -164,12 +165,10 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
         for member in self._members:
             if member.victim is not None:
                 member.victim.kill()
-        if self._line is not None:
-            self._line.queue.close()  # this ends the host and its children
-            self._line = None
-        if self._load is not None:
-            self._load.queue.close()
-            self._load = None
+        self._close_line()  # this ends the host and its children
+        if self.clients.load is not None:
+            self.clients.load.queue.close()
+            self.clients.load = None
         if self._host is not None:
             wait_or_kill(self._host, DEATH_S)
             self._host = None
@@ -179,22 +178,25 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
         """Nothing to do: the host reports ready nodes itself."""
 
     def start_clients(self, workload: str) -> None:
-        assert self._load is not None
-        self._load.queue.put(workload.encode())
+        assert self.clients.load is not None
+        self.clients.load.queue.put(workload.encode())
+
+    def order_clients(self, word: str) -> None:
+        self.clients.send(word)
+
+    def client_totals(self) -> dict[str, int] | None:
+        return self.clients.totals()
+
+    def client_report(self) -> dict[str, Any]:
+        return self.clients.report
 
     def stop_agents(self) -> None:
         """Maelstrom programs exit at the end of their input, or are killed."""
         self.kill([member.id for member in self._members])
 
-    @property
-    def started_ns(self) -> int:
-        return self._started_ns
-
-    @started_ns.setter
-    def started_ns(self, value: int) -> None:
-        self._started_ns = value
-        if getattr(self, "_line", None) is not None:
-            self._call("began", value)
+    def _announce_start(self) -> None:
+        if self._line is not None:
+            self._call("began", self.started_ns)
 
     # -- the host -----------------------------------------------------------------------------------------------------
 
@@ -202,7 +204,9 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
         if self._line is None:
             return
         if not self._line.heard:
-            select.select([self._line.queue, *([self._load.queue] if self._load else [])], [], [], timeout_s)
+            select.select(
+                [self._line.queue, *([self.clients.load.queue] if self.clients.load else [])], [], [], timeout_s
+            )
         try:
             self._line.listen()
         except EOFError:
@@ -210,12 +214,13 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
             raise BackendError(f"the process that delivers the nodes' messages died; see {log}") from None
         while self._line.heard:
             self._on_notice(*self._line.heard.popleft()[2])
-        self.hear_load()
+        if self.clients.poll_load():
+            self.silent_probes = 0
 
     def _on_notice(self, word: str, number: int, incarnation: int, *rest: Any) -> None:
         if word == "load_ended":
-            assert self._load is not None
-            self._load.exit_code = number
+            assert self.clients.load is not None
+            self.clients.load.exit_code = number
             return
         member = self._members[number]
         if incarnation != member.incarnation:
@@ -225,47 +230,42 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
                 member.victim = Family(member.name, rest[0])
             except psutil.NoSuchProcess:
                 return  # it exited at once, and its exit notice follows
-            if "started" in self._watched:
-                self.events.append(WatchedEvent(number, "started", 0, incarnation))
+            self._on_event(number, "started", incarnation)
         elif word == "failed":
-            member.alive, self.nodes[member.name] = False, rest[0]
+            member.alive, self.clients.nodes[member.name] = False, rest[0]
         elif word == "ready":
-            self.nodes[member.name] = "ready"
+            self.clients.nodes[member.name] = "ready"
         elif word == "mistake":
             self.note("mistake", (member.name,), {"kind": rest[0], "text": rest[1]})
-            unheard = self._one_mistake and rest[0] in BAD_LINES and self.nodes[member.name] != "ready"
+            unheard = self._one_mistake and rest[0] in BAD_LINES and self.clients.nodes[member.name] != "ready"
             if rest[0] == "init" or unheard:
-                self.nodes[member.name] = rest[1]
+                self.clients.nodes[member.name] = rest[1]
         elif word == "exited":
             member.alive, member.victim, member.exit_code = False, None, rest[0]
-            self.nodes[member.name] = SILENT
+            self.clients.nodes[member.name] = SILENT
             if not member.expected_to_die:
                 said = said_last(self.directory / "logs" / f"{member.name}.{incarnation}.log")
                 self.note("exit", (member.name,), {"code": member.exit_code, "said": "\n".join(said)})
 
-    # -- the port -----------------------------------------------------------------------------------------------------
-
-    def watch(self, kinds: Iterable[str]) -> None:
-        """``started`` is the only event on this backend."""
-        self._watched = frozenset(kinds)
-
-    def go_on(self, event: WatchedEvent) -> None:
-        """Nothing to do: nodes are never held."""
+    # -- faults -------------------------------------------------------------------------------------------------------
 
     def leader(self) -> int | None:
         return None
 
     def restart(self, agents: list[int]) -> Evidence:
         """Each new incarnation starts without state, and gets ``init`` again."""
-        down = [self._members[one] for one in agents if not self._members[one].alive]
+        down = [member for member in self._select(agents) if not member.alive]
         for member in down:
-            member.incarnation += 1
-            member.alive, member.expected_to_die, member.exit_code = True, False, None
+            member.begin_incarnation()
             self._call("start", member.id, member.incarnation, self.started_ns)
         self._wait(lambda: not any(member.alive and member.victim is None for member in down), STARTED_S)
         return {
             member.name: {"incarnation": member.incarnation}
-            | ({"pid": member.victim.process.pid} if member.victim is not None else {"error": self.nodes[member.name]})
+            | (
+                {"pid": member.victim.process.pid}
+                if member.victim is not None
+                else {"error": self.clients.nodes[member.name]}
+            )
             for member in down
         }
 
@@ -281,15 +281,7 @@ class MaelstromBackend(WithLoad, RealTimeBackend[Member]):
     def clock_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
         raise NotSupported(NOT_HERE)
 
-    def heal_clock(self, fault: int, kind: str, agents: list[int]) -> Evidence:
-        return {}
-
-    # -- looked at from outside ---------------------------------------------------------------------------------------
-
-    def processes(self, name: str) -> list[int]:
-        return [
-            process.pid for one in self._members if one.name == name and one.victim for process in one.victim.members()
-        ]
+    # -- diagnosis ----------------------------------------------------------------------------------------------------
 
     def listening(self, name: str) -> list[tuple[str, int]]:
         return []

@@ -20,8 +20,8 @@ import msgspec
 
 from harness.backends.boxes.image_root import written_to_image
 from harness.backends.boxes.network import node_address
+from harness.backends.client_processes import ClientProcesses, Helper
 from harness.backends.contract import BackendError, BlackBoxBackend, Note, WatchedEvent
-from harness.backends.leaders import Leaders
 from harness.backends.virtual.client_starter import RUN_DIRECTORY
 from harness.backends.virtual.code_sites import CodeSites
 from harness.backends.virtual.fingerprint import hashes
@@ -30,7 +30,6 @@ from harness.backends.virtual.launcher import Tracer
 from harness.backends.virtual.messages import BOOT_NS, FOLDERS, SCRATCH, Setup
 from harness.backends.virtual.nodes import FOR_CLIENTS, VirtualNode, inherited_environment, padded
 from harness.backends.virtual.support import must_be_supported
-from harness.backends.with_load import Helper, WithLoad, reports_of
 from harness.clients.context import call_in_context
 from harness.clients.processes import ask_nodes, carry_load, replace_node
 from harness.errors import UserError
@@ -54,7 +53,7 @@ REPLACE_S = 10.0
 NO_SUCH_FAULT = "only the built-in Paxos has this fault"
 
 
-class VirtualBackend(WithLoad):
+class VirtualBackend:
     nodes_listen = True
     moments = ("sent",)
 
@@ -68,16 +67,13 @@ class VirtualBackend(WithLoad):
             VirtualNode(node, self.system, self.cluster, self.directory, self._call) for node in self.cluster.nodes
         ]
         self.events: deque[WatchedEvent] = deque()
-        self.nodes: dict[str, str] = {}
-        self.offered: tuple[str, ...] = ()
+        self.clients = ClientProcesses(self.system, self.cluster, self.directory, self._wait)
         self.started_ns = self._now_ns = BOOT_NS
         self._clock_runs = self._frozen = False
         self._tracer: Tracer | None = None
         self._steps = 0
         self._watched: frozenset[str] = frozenset()
-        self._leaders = Leaders(self.cluster)
         self._helpers: list[Helper] = []
-        self._asker: Helper | None = None
         self._links_on: set[int] = set()
         self._injected: set[int] = set()
         self._facts: dict[str, Any] = {}
@@ -254,7 +250,7 @@ class VirtualBackend(WithLoad):
         helper = Helper(len(self._helpers), near)
         self._helpers.append(helper)
         try:
-            context = self.client_context(inherited_environment() | FOR_CLIENTS)
+            context = self.clients.context(inherited_environment() | FOR_CLIENTS)
             if "PATH" in context.environment:
                 context.environment["PATH"] = padded(context.environment["PATH"])
             call = pickle.dumps((call_in_context, (context, function, *arguments)))
@@ -270,39 +266,45 @@ class VirtualBackend(WithLoad):
         )
 
     def ask_nodes(self) -> None:
-        self._asker = self.run_in_clients_box(ask_nodes, self._plan_for_clients(), self.cluster)
+        self.clients.probe = self.run_in_clients_box(ask_nodes, self._plan_for_clients(), self.cluster)
 
     def poll_leader(self, lazily: bool) -> None:
-        if self._asker is not None and asks_leader(self.system):
+        if self.clients.probe is not None and asks_leader(self.system):
             with suppress(queue.Full, EOFError):  # leader() may hang; the death of its process is noticed elsewhere
-                self._asker.queue.put(msgspec.msgpack.encode(lazily), block=False)
+                self.clients.probe.queue.put(msgspec.msgpack.encode(lazily), block=False)
 
     def start_clients(self, workload: str) -> None:
-        self._load = self.run_in_clients_box(
+        self.clients.load = self.run_in_clients_box(
             carry_load, self._plan_for_clients(), self.cluster, workload, RUN_DIRECTORY
         )
 
+    def order_clients(self, word: str) -> None:
+        self.clients.send(word)
+
+    def client_totals(self) -> dict[str, int] | None:
+        return self.clients.totals()
+
+    def client_report(self) -> dict[str, Any]:
+        return self.clients.report
+
     def _hear_clients(self) -> None:
-        for report in reports_of(self._asker):
-            self.nodes, self.offered = report["nodes"], tuple(report["offered"])
-            self.keep_state(report)
-            for leader in self._leaders.update(report["leaders"]):
-                if self._nodes[leader].up:
-                    self.note("leader", (self._nodes[leader].name,), {"asked_ns": self._now_ns})
-                    self._report(leader, "leader")
-        if self._asker is not None and not self._asker.alive():
+        for leader in self.clients.poll_probe():
+            if self._nodes[leader].up:
+                self.note("leader", (self._nodes[leader].name,), {"asked_ns": self._now_ns})
+                self._report(leader, "leader")
+        if self.clients.probe is not None and not self.clients.probe.alive():
             raise BackendError(f"the process that calls ready() and leader() has died; see {self.directory / 'logs'}")
-        self.hear_load()
+        self.clients.poll_load()
 
     # -- nodes --------------------------------------------------------------------------------------------------------
 
     def agents(self) -> list[AgentView]:
-        return self._leaders.describe(
+        return self.clients.describe(
             [AgentView(node.number, node.name, self._roles[node.name], node.up) for node in self._nodes]
         )
 
     def leader(self) -> int | None:
-        return next((number for number in self._leaders.numbers if self._nodes[number].up), None)
+        return next((number for number in self.clients.leaders if self._nodes[number].up), None)
 
     def processes(self, name: str) -> list[int]:
         return []
@@ -343,7 +345,7 @@ class VirtualBackend(WithLoad):
         for node in down:
             evidence[node.name] = node.start() | failures.get(node.name, {})
             self._report(node.number, "started")
-        return self.after_restart(evidence)
+        return self.clients.after_restart(evidence)
 
     def _replace(self, lost: VirtualNode) -> Evidence:
         """A node with an empty disk becomes a new member of the cluster, if there still is one."""
@@ -362,7 +364,7 @@ class VirtualBackend(WithLoad):
         for node in self._having(agents, process):
             up, node.parts[process].kept_down = node.up and not node.stopping, False
             evidence |= {node.name: seen} if up and (seen := node.revive()) else {}
-        return self.after_restart(evidence)
+        return self.clients.after_restart(evidence)
 
     def pause(self, agents: list[int]) -> Evidence:
         return self.pause_process(agents, "", True)

@@ -79,7 +79,7 @@ def test_a_fault_is_over_when_the_node_is_ready_again(tmp_path: Path) -> None:
         world.start()
         world.kill([0])
         world.heal_everything()
-        assert set(world.nodes.values()) == {"ready"}
+        assert set(world.clients.nodes.values()) == {"ready"}
     finally:
         world.close()
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from harness.backends.boxes import cluster as world
+from harness.backends.boxes import backend as world
 from harness.backends.boxes.machine import Abilities, why_no_boxes
 from harness.backends.virtual.support import why_not
 from harness.errors import UserError

@@ -29,6 +29,7 @@ class Toy:
         self.system = system_of(plan)
         self.cluster = Cluster(tuple(Node(name, at, "", data) for at, (name, _) in enumerate(members(plan.cluster))))
         self.nodes = {node.name: "ready" for node in self.cluster.nodes}
+        self.clients = self
         self.events: deque[Any] = deque()
         self.started_ns = self._clock_ns = EPOCH_NS
         self._down: set[int] = set()
@@ -93,12 +94,12 @@ class Toy:
     def client_totals(self) -> dict[str, int]:
         return {"ok": self._operations, "in_flight": 0, "clients": 1, "progressed": 1}
 
-    def clients_are_there(self) -> bool:
+    def has_reported(self) -> bool:
         return True
 
-    all_is_there = clients_are_there
+    nothing_is_missing = has_reported
 
-    def last_reads(self) -> dict[str, str]:
+    def final_reads(self) -> dict[str, str]:
         return dict.fromkeys(self.nodes, "answered")
 
     def disk_counts(self, name: str) -> None:

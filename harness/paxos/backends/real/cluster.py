@@ -83,7 +83,6 @@ class RealWorld(RealTimeBackend[_Member]):
         self._operator_said: dict[int, Evidence] = {}
         """Fault -> the operator's last report."""
         self._founders = agents_playing(plan, "acceptor")
-        self._watched = 0
         self._clocks: dict[int, dict[int, tuple[int, float]]] = {}
         self._damaged: set[int] = set()
         """Agents whose disk was corrupted."""
@@ -287,10 +286,7 @@ class RealWorld(RealTimeBackend[_Member]):
         down = [self._members[one] for one in agents if not self._members[one].alive]
         began = time.monotonic()
         for member in down:
-            member.incarnation += 1
-            member.alive = True
-            member.expected_to_die = False
-            member.exit_code = None
+            member.begin_incarnation()
             words = self._panels[member.id].words
             words[Word.GO] = words[Word.REPORTS]
             self._launcher.spawn("agent", member.id, member.incarnation)

@@ -10,14 +10,14 @@ from typing import Any
 import msgspec
 import pytest
 
-from harness.backends.boxes.cluster import BoxedCluster, Helper
+from harness.backends.boxes.backend import BoxesBackend, Helper
 from harness.backends.boxes.machine import why_no_boxes
 from harness.systems.system import Cluster, Node, System
 from nemesis.plan import Cluster as PlannedCluster
 from nemesis.plan import Plan
 from tests.harness.backends.boxes import echo
 
-Start = Callable[..., BoxedCluster]
+Start = Callable[..., BoxesBackend]
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -39,7 +39,7 @@ class Echo(System):
 class Running:
     """A started world. ``ask(name, text)``: what the program of that node answers, or the error that the asker met."""
 
-    def __init__(self, world: BoxedCluster) -> None:
+    def __init__(self, world: BoxesBackend) -> None:
         self.world = world
         self._helper: Helper | None = None
 
@@ -58,12 +58,12 @@ def notes() -> list[Any]:
 @pytest.fixture
 def start(tmp_path: Path, notes: list[Any]) -> Iterator[Callable[..., Running]]:
     """Start a world of so many nodes that run the system, and see to its end."""
-    worlds: list[BoxedCluster] = []
+    worlds: list[BoxesBackend] = []
 
     def run(nodes: int = 1, system: System | None = None, data: Path | None = None, **plan: Any) -> Running:
         plan_ = Plan(cluster=PlannedCluster(deployment="system", nodes=nodes), **plan)
         worlds.append(
-            BoxedCluster(plan_, system or Echo(), tmp_path, data or tmp_path / "data", lambda *note: notes.append(note))
+            BoxesBackend(plan_, system or Echo(), tmp_path, data or tmp_path / "data", lambda *note: notes.append(note))
         )
         worlds[-1].start()
         return Running(worlds[-1])

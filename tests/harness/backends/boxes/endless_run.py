@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from harness.backends.boxes.cluster import BoxedCluster
+from harness.backends.boxes.backend import BoxesBackend
 from harness.systems.system import Cluster, Node, System
 from nemesis.faults import Fault, fault_params
 from nemesis.plan import Cluster as PlannedCluster
@@ -24,7 +24,7 @@ class Echo(System):
 
 def torture(folder: Path) -> None:
     plan = Plan(cluster=PlannedCluster(deployment="system", nodes=2))
-    world = BoxedCluster(plan, Echo(), folder, folder / "data", lambda *_: None)
+    world = BoxesBackend(plan, Echo(), folder, folder / "data", lambda *_: None)
     world.start()
     helper = world.run_in_clients_box(echo.answer_questions)
     print("started", flush=True)

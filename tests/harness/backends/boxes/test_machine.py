@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from harness.backends.boxes import cluster as world
+from harness.backends.boxes import backend as world
 from harness.backends.boxes import machine
 from harness.backends.boxes.machine import Abilities
 from nemesis.port import LinkRule, NotSupported

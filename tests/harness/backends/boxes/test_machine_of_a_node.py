@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from harness.backends.boxes import cluster as world
+from harness.backends.boxes import backend as world
 from harness.backends.boxes.machine import Abilities
 from harness.errors import UserError
 from tests.harness.backends.boxes.conftest import Echo, Running

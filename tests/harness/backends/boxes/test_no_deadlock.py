@@ -21,7 +21,7 @@ def hold_a_write(run: Running, name: str) -> None:
 
 
 def processes_of(run: Running) -> list[psutil.Process]:
-    supervisor = psutil.Process(run.world._supervisor.process.pid)
+    supervisor = psutil.Process(run.world._root_pid())
     return [supervisor, *supervisor.children(recursive=True)]
 
 
@@ -41,7 +41,7 @@ def test_a_node_restarts_while_the_disk_of_another_does_not_answer(start: Start)
 def test_an_event_that_arrives_before_an_answer_is_delivered(start: Start) -> None:
     run = start(nodes=2)
     hold_a_write(run, "n1")
-    disk = run.world._members[0].disk
+    disk = run.world.disks.controls[0]
     assert disk.wait(30)
     disk.counts()  # takes the event off the socket
     run.world.listen()
@@ -56,7 +56,7 @@ def test_a_stale_event_does_not_release_a_later_hold(start: Start) -> None:
     assert run.ask("n1", "keep more", timeout_s=0.05) == "TimeoutError"
     next_event(run)
     run.world.go_on(stale)
-    counts = run.world._members[0].disk.counts()
+    counts = run.world.disks.controls[0].counts()
     assert counts["syncs"] == 0 or counts["holds_expired"]
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import psutil
 import pytest
 
-from harness.backends.boxes.cluster import NO_CLOCKS
+from harness.backends.boxes.backend import NO_CLOCKS
 from nemesis.port import NotSupported
 from tests.harness.backends.boxes import echo
 from tests.harness.backends.boxes.conftest import Echo, Running

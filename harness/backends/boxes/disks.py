@@ -1,0 +1,102 @@
+"""The disks of all nodes, as the harness controls them. Without FUSE there are none, and nodes use plain directories."""
+
+from __future__ import annotations
+
+import socket
+import time
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+
+from harness.backends.boxes.disk.control import CLOSE_S, MOMENTS, DiskControl
+from harness.backends.contract import WatchedEvent
+from nemesis.faults import DISK_COUNTERS, Parameter
+from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
+from nemesis.port import Evidence
+from nemesis.sites import FILE, Sighting
+
+
+class Disks:
+    """All methods take node numbers."""
+
+    def __init__(self) -> None:
+        self.controls: dict[int, DiskControl] = {}
+        self._conditions: dict[int, Conditions] = {}
+        self._watched: frozenset[str] = frozenset()
+
+    def connect(self, node: int) -> socket.socket:
+        """Add a disk, and return the socket for its server."""
+        near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        self.controls[node], self._conditions[node] = DiskControl(near), Conditions()
+        return far
+
+    def close(self) -> list[int]:
+        """Fail all pending requests, so that killed programs can exit. Returns the nodes whose disk did not close in time."""
+        controls, self.controls = self.controls, {}
+        until = time.monotonic() + CLOSE_S
+        return [node for node, disk in controls.items() if not disk.close(max(CLOSE_S / 10, until - time.monotonic()))]
+
+    def ask_all(self, operation: str) -> None:
+        for disk in self.controls.values():
+            disk.ask(operation)
+
+    # -- triggers -----------------------------------------------------------------------------------------------------
+
+    def watch(self, kinds: frozenset[str]) -> None:
+        self._watched = kinds
+        for disk in self.controls.values():
+            disk.watch(kinds)
+
+    def has_events(self) -> bool:
+        return any(disk.has_events() for disk in self.controls.values())
+
+    def read_events(self, readable: list[object]) -> Iterator[WatchedEvent]:
+        """``readable`` is the result of a ``select`` on the controls."""
+        for node, disk in self.controls.items():
+            if disk in readable or disk.has_events():
+                yield from (WatchedEvent(node, event.kind, 0, event.number) for event in disk.read_events())
+
+    def release(self, event: WatchedEvent) -> None:
+        """Complete the file operation that is held at this event, if there is one."""
+        if (event.kind in MOMENTS or event.kind.startswith(FILE)) and event.agent in self.controls:
+            self.controls[event.agent].go_on(event.kind, event.number)
+
+    @contextmanager
+    def released(self, nodes: Iterable[int]) -> Iterator[None]:
+        """Hold no operation on these disks during a wait. Even a killed process exits only after its disk has answered."""
+        disks = [self.controls[node] for node in nodes if node in self.controls]
+        for disk in disks:
+            disk.watch(())
+            disk.let_go()
+        yield
+        for disk in disks:
+            disk.watch(self._watched)
+
+    def sites_seen(self) -> list[Sighting]:
+        return [Sighting(node, *seen) for node, disk in self.controls.items() for seen in disk.sites_seen()]
+
+    # -- faults -------------------------------------------------------------------------------------------------------
+
+    def inject(
+        self, node: int, fault: int, kind: str, steps: DiskSteps, params: dict[str, Parameter], seed: str
+    ) -> Evidence:
+        disk, conditions = self.controls[node], self._conditions[node]
+        if isinstance(steps, DiskCondition):
+            evidence: Evidence = {"armed": kind, "so_far": disk.counts()[steps.counter]}
+            conditions.add(fault, steps, params)
+            disk.ask(steps.operation, conditions.total(steps.operation))
+        elif steps.operation == "wipe":
+            evidence = disk.wipe()
+        else:
+            evidence = disk.ask(steps.operation, seed, params.get("record") == "newest")
+        return evidence
+
+    def heal(self, node: int, fault: int) -> Evidence:
+        disk, conditions = self.controls[node], self._conditions[node]
+        if operation := conditions.remove(fault):
+            disk.ask(operation, conditions.total(operation))
+        counts = disk.counts()
+        return {name: counts[name] for name in DISK_COUNTERS if name in counts}
+
+    def active_faults(self) -> list[tuple[int, int]]:
+        """Return (node, fault) pairs."""
+        return [(node, fault) for node, conditions in self._conditions.items() for fault in conditions.faults]

@@ -1,0 +1,117 @@
+"""The harness's view of the processes in the boxes. It sends requests to the supervisor, and applies the supervisor's
+notices to the state of the nodes and helpers."""
+
+from __future__ import annotations
+
+import pickle
+from collections.abc import Callable
+from pathlib import Path
+
+import psutil
+
+from harness.backends.boxes import orders as messages
+from harness.backends.boxes.members import BoxedNode
+from harness.backends.boxes.supervisor import Supervisor
+from harness.backends.client_processes import Helper
+from harness.backends.contract import BackendError, Note
+from harness.backends.endings import BUG_LINES, exit_evidence
+from harness.ipc.seq_queue import SeqQueue
+from harness.systems.incarnation import source_name
+from nemesis.port import Evidence
+from nemesis.processes import Tree
+from nemesis.sites import Sighting
+
+
+class BoxHost:
+    def __init__(
+        self, nodes: list[BoxedNode], logs: Path, bug_line: str, note: Note, on_event: Callable[[int, str, int], None]
+    ) -> None:
+        """Start the supervisor. ``on_event(node, kind, number)`` gets the events that a trigger may wait for."""
+        self._nodes, self._logs, self._bug_line, self._note, self._on_event = nodes, logs, bug_line, note, on_event
+        self.supervisor = Supervisor(logs / "supervisor.log")
+        self.ready = False
+        """The network and the disks are set up."""
+        self.sightings: list[Sighting] | None = None
+        """The answer to the last ``Survey``."""
+        self._helpers: list[Helper] = []
+
+    def start_helper(self, function: Callable[..., object], arguments: tuple[object, ...]) -> Helper:
+        near, far = SeqQueue.pair()
+        helper = Helper(len(self._helpers), near)
+        self._helpers.append(helper)
+        self.supervisor.tell(messages.Help(helper.number, pickle.dumps((function, arguments))), (far.fileno(),))
+        far.close()
+        return helper
+
+    def close(self) -> None:
+        for helper in self._helpers:
+            helper.queue.close()
+        self.supervisor.close()
+
+    def poll(self) -> None:
+        """Apply all pending notices. Raises BackendError."""
+        self.supervisor.listen()
+        while self.supervisor.heard:
+            pid, notice = self.supervisor.heard.popleft()
+            match notice:
+                case messages.Started(role="helper"):
+                    self._helpers[notice.number].pid = pid
+                case messages.Exited(role="helper"):
+                    self._helpers[notice.number].exit_code = notice.code
+                case messages.Exited(role="switch" | "disk"):
+                    raise BackendError(f"the {notice.role} died with code {notice.code}; see {self._logs}")
+                case messages.Started() | messages.Ended() | messages.Exited() if (
+                    notice.incarnation != self._nodes[notice.number].incarnation
+                ):
+                    pass
+                case messages.Started():
+                    self._on_started(self._nodes[notice.number], notice.process, pid)
+                case messages.Ended():
+                    self._on_ended(self._nodes[notice.number], notice)
+                case messages.Exited():
+                    self._on_exited(self._nodes[notice.number], notice)
+                case messages.Said():
+                    self._on_event(notice.number, f"said:{notice.event}", 0)
+                case messages.Reached():
+                    self._on_event(notice.number, notice.site, 0)
+                case messages.Surveyed():
+                    self.sightings = notice.sightings
+                case messages.Failed() if notice.number < 0:
+                    raise BackendError(notice.text)
+                case messages.Failed():
+                    self._nodes[notice.number].failure = notice.text
+                case messages.Ready():
+                    self.ready = True
+
+    def _on_started(self, node: BoxedNode, process: str, pid: int) -> None:
+        try:
+            node.part(process).victim = Tree(node.name, pid)
+        except psutil.NoSuchProcess:
+            return  # it died at once, and its exit notice follows
+        if not process:
+            self._on_event(node.id, "started", node.incarnation)
+
+    def _on_ended(self, node: BoxedNode, notice: messages.Ended) -> None:
+        """The program's first process has exited. Others may live on (see ``endings.py``)."""
+        part = node.part(notice.process)
+        part.exit_code = notice.code
+        unexpected = not part.expected_to_die and not node.expected_to_die
+        if notice.left and unexpected and not notice.code:
+            seen = {"code": notice.code, "processes_left": notice.left}
+            self._note("background", (node.name,), self._exit_evidence(node, notice.process) | seen)
+        elif notice.left and part.victim is not None:
+            part.victim.signal(psutil.Process.kill if unexpected else psutil.Process.terminate)
+
+    def _on_exited(self, node: BoxedNode, notice: messages.Exited) -> None:
+        if not node.alive:
+            return
+        part = node.part(notice.process)
+        for gone in (part,) if notice.process else (node, *node.processes.values()):
+            gone.alive, gone.victim = False, None
+        part.exit_code = notice.code if part.exit_code is None else part.exit_code
+        if not part.expected_to_die and not node.expected_to_die and not node.failure:
+            self._note("exit", (source_name(node.name, notice.process),), self._exit_evidence(node, notice.process))
+        node.stop_if_empty()
+
+    def _exit_evidence(self, node: BoxedNode, process: str) -> Evidence:
+        return exit_evidence(node.part(process).exit_code, node.last_lines(BUG_LINES, process), self._bug_line, process)

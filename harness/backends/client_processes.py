@@ -1,0 +1,147 @@
+"""The harness's side of the processes that run a black-box system's client code (``harness/clients/processes.py``).
+
+The *load* process runs the workload. The *probe* calls ``setup``, and then keeps polling for readiness and leadership.
+"""
+
+from __future__ import annotations
+
+import queue
+from collections.abc import Callable, Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from harness.backends.contract import BackendError
+from harness.clients.context import Context
+from harness.ipc.seq_queue import SeqQueue
+from harness.systems.find import folder_of
+from harness.systems.hooks import has_hook
+from harness.systems.incarnation import PROXIES
+from harness.systems.programs import search_path
+from harness.systems.state import restore
+from harness.systems.system import Cluster, System
+from nemesis.port import AgentView, Evidence
+
+FINISH_S = 5.0
+"""How long the load process may take to write its history and exit."""
+
+
+class Helper:
+    """A Python process that runs next to the nodes, and the queue that connects the harness to it."""
+
+    def __init__(self, number: int, queue: SeqQueue) -> None:
+        self.number = number
+        self.queue = queue
+        self.pid: int | None = None
+        self.exit_code: int | None = None
+
+    def alive(self) -> bool:
+        return self.exit_code is None
+
+
+def reports_of(helper: Helper | None) -> Iterator[Any]:
+    """Yield the messages that the helper has sent, without waiting."""
+    try:
+        while helper is not None:
+            yield msgspec.msgpack.decode(helper.queue.get(block=False))
+    except (queue.Empty, EOFError):
+        return
+
+
+class ClientProcesses:
+    """Implements ``contract.ClientStatus``. The backend starts the processes, and sets ``load`` and ``probe``."""
+
+    def __init__(
+        self, system: System, cluster: Cluster, directory: Path, wait: Callable[[Callable[[], bool], float], bool]
+    ) -> None:
+        """``wait(done, timeout_s)`` lets the backend's time pass."""
+        self._system, self._cluster, self._logs, self._wait = system, cluster, directory / "logs", wait
+        self.load: Helper | None = None
+        self.probe: Helper | None = None
+        self.nodes: dict[str, str] = {}
+        self.offered: tuple[str, ...] = ()
+        self.leaders: list[int] = []
+        """The current leaders, the oldest first. A sharded system has several."""
+        self.report: dict[str, Any] = {}
+        """The latest report of the load, even if it predates the last command."""
+        self._commands = 0
+        self._state = b""
+        """The attributes that the system's ``setup`` has stored."""
+
+    def context(self, inherited: Mapping[str, str]) -> Context:
+        """Return what a new client process needs. ``inherited`` is the environment for client programs."""
+        if not has_hook(self._system, "client_command"):
+            return Context(state=self._state)
+        environment = {name: value for name, value in inherited.items() if name.lower() not in PROXIES}
+        return Context(str(folder_of(self._system)), environment | {"PATH": search_path()}, self._state)
+
+    # -- the probe ----------------------------------------------------------------------------------------------------
+
+    def poll_probe(self) -> Iterator[int]:
+        """Read the probe's reports, and yield each node that has become a leader."""
+        for report in reports_of(self.probe):
+            self.nodes, self.offered = report["nodes"], tuple(report["offered"])
+            if not self._state and (state := report.get("state")):
+                restore(self._system, state, classes=False)
+                self._state = state
+            current = [node.number for node in self._cluster.nodes if node.name in report["leaders"]]
+            new = [number for number in current if number not in self.leaders]
+            self.leaders = [number for number in self.leaders if number in current] + new
+            yield from new
+
+    def describe(self, views: list[AgentView]) -> list[AgentView]:
+        """Add what only the system knows: each node's role, and whether it leads."""
+        return [
+            replace(view, system_role=self._cluster.nodes[view.id].role, leads=view.up and view.id in self.leaders)
+            for view in views
+        ]
+
+    # -- the load -----------------------------------------------------------------------------------------------------
+
+    def poll_load(self) -> bool:
+        """Read the load's reports, and return whether there were any. Raises BackendError if its process has died."""
+        before = self.report
+        for report in reports_of(self.load):
+            self.report = report
+        if self.load is not None and (code := self.load.exit_code):
+            self.load = None
+            raise BackendError(f"the client process died with exit code {code}; see {self._logs}")
+        return self.report is not before
+
+    def send(self, command: str) -> None:
+        """See ``Backend.order_clients``."""
+        if (load := self.load) is None:
+            return
+        self._commands += 1
+        try:
+            load.queue.put(msgspec.msgpack.encode([command, self._commands]), timeout=1.0)
+        except (queue.Full, EOFError):
+            raise BackendError(f"the client process has exited or is stuck; see {self._logs}") from None
+        if command == "finish":
+            self._wait(lambda: not load.alive(), FINISH_S)
+
+    def after_restart(self, started: Evidence) -> Evidence:
+        """Call the system's ``after_restart`` hook for the nodes in ``started``, and return ``started``."""
+        for node in self._cluster.nodes if started and has_hook(self._system, "after_restart") else ():
+            if node.name in started:
+                self.send(f"restarted {node.number}")
+        return started
+
+    def has_reported(self) -> bool:
+        return bool(self.report)
+
+    def totals(self) -> dict[str, int] | None:
+        return {name: count for name, count in self._current().items() if isinstance(count, int)} or None
+
+    def final_reads(self) -> dict[str, str]:
+        states: dict[str, str] = self._current().get("read_back", {})
+        return states
+
+    def nothing_is_missing(self) -> bool:
+        return self._current().get("whole") is True
+
+    def _current(self) -> dict[str, Any]:
+        """The latest report; empty if it predates the last command."""
+        return self.report if self.report.get("order") == self._commands else {}
