@@ -31,6 +31,8 @@ from nemesis.verification import Verification
 GRID_NS = 50 * MILLISECOND
 REPORTED_NS = 150 * MILLISECOND
 """Clients report late: what they report this soon after a fault began may have succeeded before it."""
+LOOK_AHEAD_NS = 400 * MILLISECOND
+"""The leader is polled often from this long before a fault."""
 BIND, ARM, EXPIRE = 0, 1, 2
 
 
@@ -83,6 +85,8 @@ class ChainedScheduler(Scheduler):
 
     def next_time_ns(self) -> int | None:
         times = [heap[0][0] for heap in (self._due, self._windows) if heap]
+        if self._polls_lazily and not self.plan.virtual.lazy_leader:
+            times += [time_ns - LOOK_AHEAD_NS for time_ns in self._starts_ns()]
         return min([*times, self._sample_ns] if self._samples() else times, default=None)
 
     def advance(self, now_ns: int) -> None:
@@ -103,14 +107,20 @@ class ChainedScheduler(Scheduler):
 
     def _poll_leader(self, *, now: bool) -> None:
         awaited = self._triggers.watched_kinds | self._endings.watched_kinds
-        lazily = awaited.isdisjoint((FAILOVER, "leader"))
-        if (
-            self.plan.virtual.lazy_leader
-            and (now or lazily != self._polls_lazily)
-            and isinstance(self.world, LeaderHost)
-        ):
+        lazily = awaited.isdisjoint((FAILOVER, "leader")) and (
+            self.plan.virtual.lazy_leader or not self._fault_is_near()
+        )
+        if (now or lazily != self._polls_lazily) and isinstance(self.world, LeaderHost):
             self._polls_lazily = lazily
             self.world.poll_leader(lazily)
+
+    def _fault_is_near(self) -> bool:
+        """Whether a fault may soon choose its targets, for which the leader must be known."""
+        soon_ns = self.world.now_ns() + LOOK_AHEAD_NS
+        return bool(self._triggers.waiting()) or any(time_ns <= soon_ns for time_ns in self._starts_ns())
+
+    def _starts_ns(self) -> list[int]:
+        return [time_ns for time_ns, edge, _ in self._due if edge == BEGIN] + [window[0] for window in self._windows]
 
     def observe(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
         kinds = [kind]

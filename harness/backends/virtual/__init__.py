@@ -14,10 +14,11 @@ talks to the tracer through ``backend.py``.
     calls/          the classification of all system calls, and one module for each family that is modelled
     machine.py      one node: its processes, clock, disk and ports
     clock.py        clocks, read without a system call
+    shortcuts.py    socket calls that need no round trip to the tracer; injected_code.py is their machine code
     descriptors.py  what a file descriptor refers to
     network.py      links and ports; tcp.py and udp.py are the sockets
     disk.py         connects a node's folder to the disk model that boxes use
     sandbox.py      namespaces and mounts; host_facts.py replaces /proc, /sys and /etc/hosts
     call_log.py     the record of calls from which the digest is computed
-    x86_64.py       all that depends on the architecture
+    x86_64.py       system call numbers and registers
 """

@@ -20,12 +20,10 @@ from weakref import WeakKeyDictionary
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.messages import Binary, Points
 from harness.backends.virtual.tracee import ALL_CHILDREN, SINGLESTEP, Process, Thread, Waiting, ptrace
-from harness.backends.virtual.x86_64 import BREAKPOINT, INSTRUCTION
+from harness.backends.virtual.x86_64 import BREAKPOINT, INSTRUCTION, PAGE
 
 TRAPPED = signal.SIGTRAP << 8 | 0x7F
 """The status of the ptrace stop after a breakpoint or a single step."""
-CHUNK_BYTES = 1 << 14
-"""Breakpoints are written in chunks of this size, which is far faster than byte by byte."""
 
 
 class Image:
@@ -86,9 +84,12 @@ class Breakpoints:
     def take_covered(self, wanted: dict[str, list[int]]) -> list[tuple[str, int]]:
         """Binary and offset of each hit since the last call. From now on, only the ``wanted`` offsets need coverage."""
         for key, offsets in wanted.items():
-            self._images[key].uncovered.intersection_update(offsets)
-        if wanted:
-            self._renew()
+            image = self._images[key]
+            dropped = image.uncovered.difference(offsets)
+            image.uncovered -= dropped
+            for process, mapping in self._everywhere() if dropped else ():
+                if mapping.image is image:
+                    _write(process, mapping, (), dropped - image.wanted(process.machine.number))
         hits, self._covered = self._covered, []
         return hits
 
@@ -107,7 +108,7 @@ class Breakpoints:
         self._mappings[process] = []
         self._plant_new(process)
 
-    def pass_trap(self, thread: Thread) -> Waiting:
+    def pass_trap(self, thread: Thread, before_waiting: Callable[[Thread], object]) -> Waiting:
         """After a SIGTRAP. Returns 0 if it was a breakpoint and the thread can go on, or else the status of its stop."""
         thread.load_registers()
         process, node, scheduler = thread.process, thread.machine.number, thread.machine.scheduler
@@ -132,6 +133,7 @@ class Breakpoints:
         for kind in image.watched.get(offset, ()):
             scheduler.report(node, kind)
         if scheduler.events:
+            before_waiting(thread)
             scheduler.suspended = thread
             yield
         thread.write(address, bytes([image.original[offset]]))
@@ -187,17 +189,17 @@ class Breakpoints:
 
 
 def _write(process: Process, mapping: Mapping, planted: Iterable[int], removed: Iterable[int] = ()) -> None:
+    """Page by page: single bytes would be slow, and each page that is written becomes a private copy."""
     start, end, bias, image = mapping
-    values = {offset: image.original[offset] for offset in removed} | dict.fromkeys(planted, BREAKPOINT)
-    ordered = sorted(values)
-    index, last = bisect_left(ordered, start - bias), bisect_left(ordered, end - bias)
-    with suppress(OSError):  # the process is dying
-        while index < last:
-            first = ordered[index]
-            offsets = ordered[index : bisect_left(ordered, first + CHUNK_BYTES, index, last)]
-            index += len(offsets)
-            code = bytearray(before := os.pread(process.memory, offsets[-1] + 1 - first, first + bias))
-            for offset in offsets if code else ():
-                code[offset - first] = values[offset]
-            if code != before:
-                os.pwrite(process.memory, code, first + bias)
+    for ordered, original in ((sorted(removed), image.original), (sorted(planted), None)):
+        index, last = bisect_left(ordered, start - bias), bisect_left(ordered, end - bias)
+        with suppress(OSError):  # the process is dying
+            while index < last:
+                first = ordered[index]
+                offsets = ordered[index : bisect_left(ordered, (first + bias | PAGE - 1) + 1 - bias, index, last)]
+                index += len(offsets)
+                code = bytearray(before := os.pread(process.memory, offsets[-1] + 1 - first, first + bias))
+                for offset in offsets if code else ():
+                    code[offset - first] = BREAKPOINT if original is None else original[offset]
+                if code != before:
+                    os.pwrite(process.memory, code, first + bias)

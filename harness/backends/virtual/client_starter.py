@@ -17,6 +17,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NoReturn
 
+from harness.backends.virtual import shortcuts
 from harness.backends.virtual.clock import ClockPages
 from harness.backends.virtual.instructions import Instructions
 from harness.backends.virtual.supervisor import become_tracee
@@ -88,6 +89,7 @@ def _become_client(orders: int, line: int, directory: int, working_directory: in
         os.dup2(moved, 4, inheritable=False)
         os.closerange(5, 2**31 - 1)
         pages.adopt(shared=True)
+        shortcuts.use_in_this_process()
         Instructions().forbid()
         os.environ.update(environment, PYTHONDONTWRITEBYTECODE="1")
         sys.dont_write_bytecode = True  # the next run would import differently

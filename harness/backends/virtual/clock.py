@@ -15,10 +15,11 @@ from itertools import pairwise
 from pathlib import Path
 
 from harness.backends.virtual import x86_64
+from harness.backends.virtual.injected_code import ADDRESSES, CODE, DATA, MACHINE_CODE, SLICE_END, VDSO_FUNCTIONS
 from harness.backends.virtual.messages import BOOT_NS
 from harness.backends.virtual.seccomp import libc
 from harness.backends.virtual.tracee import FIRST_RESULT, Thread
-from harness.backends.virtual.x86_64 import CLOCK_CODE, PAGE
+from harness.backends.virtual.x86_64 import PAGE
 
 WALL_CLOCKS = (0, 5, 8, 11)
 """CLOCK_REALTIME, and its coarse, alarm and TAI variants."""
@@ -68,38 +69,35 @@ class ClockPages:
 
     def __init__(self, path: Path) -> None:
         self._path = os.fsencode(path)
-        code, addresses = bytearray(x86_64.GO_CODE), {}
-        for name, function in x86_64.clock_functions().items():
-            addresses[name] = CLOCK_CODE + len(code)
-            code += function
         self._vdso, image = _own_vdso()
         patched, entries = bytearray(image), _entry_points(image)
         for offset, name in entries.items():
-            jump = x86_64.jump(addresses.get(name, addresses[""]))
+            jump = x86_64.jump(ADDRESSES[name if name in VDSO_FUNCTIONS else "not_implemented"])
             patched[offset : offset + len(jump)] = jump
         if any(second - first < len(jump) for first, second in pairwise(sorted(entries))):
             raise OSError("the functions of this kernel's vDSO are too short to be replaced")
         self._patch_offset = min(entries)
         self._patch = bytes(patched[min(entries) : max(entries) + len(jump)])
-        path.write_bytes(code.ljust(2 * PAGE, b"\0"))
+        path.write_bytes(MACHINE_CODE.ljust(2 * PAGE, b"\0"))
         path.chmod(0o666)  # a program may drop its privileges before it calls exec
         self.created_ns = path.stat().st_ctime_ns
         with path.open("r+b") as file:
-            self.words = memoryview(mmap.mmap(file.fileno(), 2 * PAGE))[PAGE:].cast("q")
-        self.words[x86_64.SLICE_END] = 2**63 - 1
+            self.shared = mmap.mmap(file.fileno(), PAGE, offset=PAGE)
+        self.words = memoryview(self.shared).cast("q")
+        self.words[SLICE_END] = 2**63 - 1
 
     def __getstate__(self) -> dict[str, object]:
         """Enough for ``adopt`` in another process."""
-        return {name: value for name, value in vars(self).items() if name not in ("words", "created_ns")}
+        return {name: value for name, value in vars(self).items() if name not in ("shared", "words", "created_ns")}
 
     def adopt(self, shared: bool) -> None:
         """Make this process read the virtual clock, or with ``shared`` false a private copy of it that stands still."""
         fd = os.open(self._path, os.O_RDWR)
         flags = FIXED_ADDRESS | (mmap.MAP_SHARED if shared else mmap.MAP_PRIVATE)
-        libc.mmap(ctypes.c_void_p(CLOCK_CODE), 2 * PAGE, _EVERYTHING, flags, fd, ctypes.c_long(0))
+        libc.mmap(ctypes.c_void_p(CODE), 2 * PAGE, _EVERYTHING, flags, fd, ctypes.c_long(0))
         os.close(fd)
         if not shared:
-            ctypes.c_int64.from_address(x86_64.CLOCK_DATA).value = BOOT_NS  # the write makes the page a copy
+            ctypes.c_int64.from_address(DATA).value = BOOT_NS  # the write makes the page a copy
         with Path("/proc/self/mem").open("r+b", buffering=0) as memory:
             os.pwrite(memory.fileno(), self._patch, self._vdso + self._patch_offset)
 
@@ -113,11 +111,11 @@ class ClockPages:
         thread.write(scratch, self._path + b"\0")
         calls = [
             ("open", scratch, os.O_RDWR),
-            ("mmap", CLOCK_CODE, 2 * PAGE, _EVERYTHING, FIXED_ADDRESS | mmap.MAP_SHARED, FIRST_RESULT, 0),
+            ("mmap", CODE, 2 * PAGE, _EVERYTHING, FIXED_ADDRESS | mmap.MAP_SHARED, FIRST_RESULT, 0),
             ("close", FIRST_RESULT),
             *([("arch_prctl", x86_64.ARCH_SET_CPUID, 0)] if trap_cpuid else []),
         ]
-        if thread.inject(wait, calls)[1] != CLOCK_CODE:
+        if thread.inject(wait, calls)[1] != CODE:
             raise OSError(
                 "the virtual clock cannot be mapped into the process, perhaps because it has changed its root"
             )

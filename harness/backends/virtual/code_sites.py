@@ -10,6 +10,8 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from functools import lru_cache
+from itertools import compress
+from operator import not_
 from pathlib import Path
 from typing import Any
 
@@ -164,7 +166,7 @@ def _packed(table: LineTable) -> bytes:
 
 
 def _offsets_except(table: LineTable, skipped: set[int]) -> list[int]:
-    return [offset for offset, lines in table.lines_at.items() if not skipped.issuperset(lines)]
+    return list(compress(table.lines_at, map(not_, map(skipped.issuperset, table.lines_at.values()))))
 
 
 def _bits(table: LineTable, hits: list[tuple[str, int]]) -> bytes:

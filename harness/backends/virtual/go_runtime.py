@@ -8,8 +8,7 @@ takes a runtime lock. So ``runtime.lock2`` is patched to cost as much as reading
 The monitor (``sysmon``) polls with short sleeps, and causes nearly half of a server's system calls. It only has work when a
 thread blocks outside the runtime or keeps running. So its sleeps last until that happens, as they may on a busy machine.
 
-Half of the remaining calls are reads of non-blocking sockets, which the tracer would only pass to the kernel. The function
-that makes them is patched to skip the tracer for the descriptors that ``_read`` has marked.
+The functions that make system calls and futex calls are patched to take the shortcuts of ``shortcuts.py``.
 """
 
 from __future__ import annotations
@@ -24,16 +23,17 @@ from itertools import islice
 
 from harness.backends.virtual import x86_64
 from harness.backends.virtual.calls import HANDLERS
-from harness.backends.virtual.clock import FIXED_ADDRESS
 from harness.backends.virtual.descriptors import Result
-from harness.backends.virtual.tcp import TcpSocket
+from harness.backends.virtual.injected_code import ADDRESSES
+from harness.backends.virtual.shortcuts import MAP_TABLE, SHORTCUT_HANDLERS
 from harness.backends.virtual.tracee import Thread, Waiting
 from harness.backends.virtual.waiting import takes_signal
 
 SHORT_REST_NS, REST_NS = 25_000_000, 100_000_000
 _MONITORS_FIRST_SLEEP_NS, _MILLISECOND, _RUNTIME_EVENTS = 20_000, 1_000_000, 128
-_READ, _NANOSLEEP, _EPOLL_PWAIT = (x86_64.NUMBERS[name] for name in ("read", "nanosleep", "epoll_pwait"))
+_NANOSLEEP, _EPOLL_PWAIT = x86_64.NUMBERS["nanosleep"], x86_64.NUMBERS["epoll_pwait"]
 _SYSCALL_FUNCTION = re.compile(rb"(syscall\.Syscall|(runtime/internal|internal/runtime)/syscall(/linux)?\.Syscall6)\0")
+_FUTEX_FUNCTION = re.compile(rb"runtime\.futex\0")
 _TABLE = re.compile(rb"[\xfb\xfa\xf0\xf1]\xff\xff\xff\0\0\x01\x08")
 _STACK_CHECK = re.compile(rb"\x3b[\x61\x66]\x10(\x0f\x86)(....)", re.DOTALL)
 """cmp rsp, [g + 16]; jbe morestack"""
@@ -47,9 +47,7 @@ def prepare(thread: Thread, wait: Callable[[Thread], int]) -> None:
     """Call it right after exec. Only Go programs are changed."""
     thread.process.handlers, thread.process.monitor = HANDLERS, None
     if patches := _patches_for(f"/proc/{thread.tid}/exe"):
-        flags = mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS | FIXED_ADDRESS
-        access = mmap.PROT_READ | mmap.PROT_WRITE
-        thread.inject(wait, [("mmap", x86_64.DIRECT_READS, x86_64.PAGE, access, flags, -1, 0)])
+        thread.inject(wait, [("mmap", *MAP_TABLE)])
         entry = dict(struct.iter_unpack("QQ", thread.proc_file("auxv")))[_AT_ENTRY]
         for offset, code in patches:
             thread.write(entry + offset, code)
@@ -57,17 +55,6 @@ def prepare(thread: Thread, wait: Callable[[Thread], int]) -> None:
 
 
 # -- system calls
-
-
-def _read(thread: Thread, fd: int, *others: int) -> Result:
-    process = thread.process
-    process.trace_reads(fd)  # a direct read has met an error
-    result = HANDLERS[_READ](thread, fd, *others)
-    found = process.files.get(fd)
-    if result is None and fd < x86_64.PAGE and isinstance(found, TcpSocket) and found.kernel_can_answer_reads():
-        process.direct_reads.add(fd)
-        thread.write(x86_64.DIRECT_READS + fd, b"\1")
-    return result
 
 
 def _sleep(thread: Thread, duration: int, *others: int) -> Result:
@@ -102,7 +89,7 @@ def _poll(thread: Thread, fd: int, events: int, most: int, timeout_ms: int, mask
     return HANDLERS[_EPOLL_PWAIT](thread, fd, events, most, timeout_ms, mask, size)
 
 
-_GO_HANDLERS = HANDLERS | {_READ: _read, _NANOSLEEP: _sleep, _EPOLL_PWAIT: _poll}
+_GO_HANDLERS = SHORTCUT_HANDLERS | {_NANOSLEEP: _sleep, _EPOLL_PWAIT: _poll}
 
 
 # -- patches
@@ -129,23 +116,27 @@ def _find_patches(image: mmap.mmap) -> list[tuple[int, bytes]]:
         return []
     text, to_offset = sections[b".text"][0], sections[b".text"][1] - sections[b".text"][0]
     lock = b"runtime.lock2\0" if image.find(b"runtime.lock2\0", table.start()) > 0 else b"runtime.lock\0"
-    check, call = None, -1
+    check, call, futex = None, -1, -1
     for name, start, end in _functions(image, table.start(), text):
         if check is None and image[name : name + len(lock)] == lock:
             check = _STACK_CHECK.search(image, start + to_offset, start + to_offset + _PROLOGUE_BYTES)
         elif call < 0 and _SYSCALL_FUNCTION.match(image, name):
-            call = image.find(x86_64.CHECKED_SYSCALL, start + to_offset, end + to_offset)
-        if check and call >= 0:
+            call = image.find(x86_64.GO_SYSCALL, start + to_offset, end + to_offset)
+        elif futex < 0 and _FUTEX_FUNCTION.match(image, name):
+            futex = image.find(x86_64.GO_FUTEX, start + to_offset, end + to_offset)
+        if check and min(call, futex) >= 0:
             break
     if check is None:
         return []
-    stub, to_tick, to_syscall = (one.start() for one in islice(_PADDING.finditer(image, check.end()), 3))
+    stub, to_tick, to_syscall, to_futex = (one.start() for one in islice(_PADDING.finditer(image, check.end()), 4))
     patches = {
         check.start(1): x86_64.near_call(check.start(1), stub, 6),
         stub: x86_64.branch_stub(stub, to_tick, check.end() + struct.unpack("i", check[2])[0]),
-        to_tick: x86_64.far_jump(x86_64.TICK_AT),
-        to_syscall: x86_64.far_jump(x86_64.SYSCALL_AT),
-        call: x86_64.near_call(call, to_syscall, len(x86_64.CHECKED_SYSCALL)),
+        to_tick: x86_64.far_jump(ADDRESSES["tick"]),
+        to_syscall: x86_64.far_jump(ADDRESSES["go_syscall"]),
+        to_futex: x86_64.far_jump(ADDRESSES["go_futex"]),
+        call: x86_64.near_call(call, to_syscall, len(x86_64.GO_SYSCALL)),
+        futex: x86_64.near_call(futex, to_futex, len(x86_64.GO_FUTEX)),
     }
     entry = struct.unpack_from("Q", image, 24)[0] + to_offset
     return [(offset - entry, code) for offset, code in patches.items() if offset >= 0]

@@ -103,8 +103,8 @@ class Machine:
         """The flags of an open file change, which any of the node's processes may share."""
         self.flags_changed += 1
         for process in self.processes if may_block else ():
-            for fd in list(process.direct_reads):
-                process.trace_reads(fd)
+            for fd in list(process.shortcuts):
+                process.set_shortcuts(fd, 0)
 
     def log_data(self, thread: Thread, data: bytes) -> None:
         """Make bytes that a program has produced part of the digest."""

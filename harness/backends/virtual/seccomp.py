@@ -12,6 +12,7 @@ from collections.abc import Callable, Collection, Mapping
 from typing import NamedTuple
 
 from harness.backends.virtual import x86_64
+from harness.backends.virtual.injected_code import ADDRESSES
 
 libc = ctypes.CDLL(None, use_errno=True)
 
@@ -43,7 +44,7 @@ def build_filter(passed: Collection[str], absent: Collection[str], conditions: M
     """A BPF program. Every call that it does not name is intercepted, including those of future kernels."""
     program = [(_LOAD, 0, 0, 4), (_IF_EQUAL, 1, 0, x86_64.AUDIT_ARCH), (_RETURN, 0, 0, _ERRNO | errno.ENOSYS)]
     program += [(_LOAD, 0, 0, 0), (_IF_EQUAL, 0, 6, x86_64.NUMBERS["read"])]
-    high, low = divmod(x86_64.AFTER_DIRECT_READ, 2**32)  # a read from there is passed
+    high, low = divmod(ADDRESSES["after_direct_read"], 2**32)  # a read from there is passed
     program += [(_LOAD, 0, 0, 8), (_IF_EQUAL, 0, 3, low), (_LOAD, 0, 0, 12), (_IF_EQUAL, 0, 1, high)]
     program += [(_RETURN, 0, 0, _ALLOW), (_LOAD, 0, 0, 0)]
     blocks = {name: _conditional(when) for name, when in conditions.items()}

@@ -17,7 +17,7 @@ from harness.backends.virtual.x86_64 import CALL_NUMBER, INSTRUCTION
 
 SPINS = -1
 """In place of the status of a ptrace stop."""
-_HARMLESS_STOP = (INTERRUPTED << 8 | signal.SIGTRAP) << 8 | 0x7F
+HARMLESS_STOP = (INTERRUPTED << 8 | signal.SIGTRAP) << 8 | 0x7F
 _GETFPREGS = 14
 
 
@@ -33,7 +33,7 @@ def examine(thread: Thread, longest: int) -> int:
     status = os.waitpid(thread.tid, ALL_CHILDREN)[1]
     thread.load_registers()
     if (
-        status != _HARMLESS_STOP
+        status != HARMLESS_STOP
         or thread.registers[CALL_NUMBER] >= 0
         or thread.signal_state().pending & bit(signal.SIGTRAP)
     ):
@@ -47,19 +47,19 @@ def examine(thread: Thread, longest: int) -> int:
                 place = min(states)  # always leave it at the same place in the loop
                 while _step(thread) != place:
                     if (half := half - 1) < 0:
-                        return _HARMLESS_STOP
+                        return HARMLESS_STOP
                 thread.loop = len(states) // 2
                 return SPINS
     except _Stopped as stop:
         return int(stop.args[0])
-    return _HARMLESS_STOP
+    return HARMLESS_STOP
 
 
 def _step(thread: Thread) -> tuple[int, ...]:
     """Execute one instruction, and return the registers."""
     code = thread.read(thread.registers[INSTRUCTION], len(x86_64.SYSCALL))
     if code == x86_64.SYSCALL or code[0] == x86_64.BREAKPOINT:
-        raise _Stopped(_HARMLESS_STOP)
+        raise _Stopped(HARMLESS_STOP)
     ptrace(SINGLESTEP, thread.tid, None, None)
     if (status := os.waitpid(thread.tid, ALL_CHILDREN)[1]) >> 8 != signal.SIGTRAP:
         raise _Stopped(status)

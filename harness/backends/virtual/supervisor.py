@@ -23,14 +23,23 @@ from harness.backends.virtual.calls.processes import notify_family
 from harness.backends.virtual.calls.signals import report_state
 from harness.backends.virtual.clock import ClockPages
 from harness.backends.virtual.descriptors import UNSEEN, Description, describe
+from harness.backends.virtual.injected_code import (
+    DEFERRABLE_CALLS,
+    DEFERRED_BYTES,
+    MONOTONIC_OFFSET,
+    NOW,
+    READ_NS,
+    SLICE_END,
+    WALL_OFFSET,
+)
 from harness.backends.virtual.instructions import Instructions, native_function
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.scheduler import CALL_NS, Scheduler
 from harness.backends.virtual.seccomp import CONTINUE, EMPTY, NOTIFICATION, RECEIVE, RESPONSE, SEND, interruptible_ioctl
+from harness.backends.virtual.shortcuts import SHORTCUT_HANDLERS, complete_deferred
 from harness.backends.virtual.tracee import ALL_CHILDREN, CONT, Process, Thread, Waiting, bit, ptrace
 from harness.backends.virtual.waiting import IGNORED_BY_DEFAULT
 from harness.backends.virtual.watchdog import Watchdog
-from harness.backends.virtual.x86_64 import MONOTONIC_OFFSET, NOW, READ_NS, SLICE_END, WALL_OFFSET
 
 SLICE_NS = 100_000
 """A thread that only reads the clock for so long is made to yield."""
@@ -131,7 +140,7 @@ class Supervisor:
                 return None
             ptrace(CONT, pid, None, 0 if status >> 16 or os.WSTOPSIG(status) == signal.SIGCHLD else os.WSTOPSIG(status))
         process = Process(pid, machine, -1, None, program)
-        process.handlers = HANDLERS
+        process.handlers = HANDLERS if machine.number >= 0 else SHORTCUT_HANDLERS
         machine.processes.append(process)
         thread = self._adopt(pid, process)
         thread.load_registers()
@@ -160,7 +169,7 @@ class Supervisor:
                 ptrace(CONT, tid, None, None)
         for thread in threads:
             self._forget(thread)
-        process.direct_reads.clear()  # its memory is gone
+        process.shortcuts.clear()  # its memory is gone
         process.forget_descriptors(list(process.files))
         process.timers.clear()
         for fd in (*process.last_files, process.handle, process.memory):
@@ -224,7 +233,7 @@ class Supervisor:
         for other in [one for one in process.threads if one is not thread]:
             self._forget(other)
         thread.tid, process.threads = process.pid, [thread]
-        process.direct_reads.clear()  # its memory is gone
+        process.shortcuts.clear()  # its memory is gone
         process.forget_descriptors(list(process.files))
         process.signal_files.clear()
         process.timers = {key: timer for key, timer in process.timers.items() if key < 0}  # alarms survive
@@ -273,6 +282,7 @@ class Supervisor:
             if not same_slice:
                 words[NOW] = now = scheduler.now
                 words[SLICE_END] = now + (SLICE_NS if thread.streak < LONG_SPIN else _varied_slice_ns(thread))
+                words[DEFERRABLE_CALLS] = 0 if "sent" in scheduler.watched else preempt_at - seen
                 if self._clock_of is not machine:
                     self._show_clock(machine)
             same_slice = False
@@ -297,15 +307,23 @@ class Supervisor:
             if stop:
                 thread.notification = None
                 before = (scheduler.now, self._clock_of)
-                if stop == TRAPPED and not (stop := (yield from self.breakpoints.pass_trap(thread))):
-                    same_slice = before == (scheduler.now, self._clock_of)  # a breakpoint must not change the run
+                if stop == TRAPPED:
+                    stop = yield from self.breakpoints.pass_trap(thread, complete_deferred)
+                if stop in (
+                    0,
+                    spinning.HARMLESS_STOP,
+                ):  # neither a breakpoint nor a look at the thread may change the run
+                    same_slice = before == (scheduler.now, self._clock_of)
                     continue
+                seen += complete_deferred(thread)
                 yield from self._on_stop(thread, stop)
                 if not thread.alive:
                     return
                 continue
 
             thread.notification, number, a, b, c, d, e, f = unpack(received)
+            if words[DEFERRED_BYTES]:
+                seen += complete_deferred(thread)
             thread.number, thread.spins = number, 0
             thread.calls += 1
             if seen >= preempt_at or unseen >= UNSEEN_BEFORE_YIELD:

@@ -22,6 +22,7 @@ from collections import deque
 from contextlib import suppress
 
 from harness.backends.virtual.descriptors import DONT_WAIT, PEEK, Result, Stream, kernel_option, queued_bytes
+from harness.backends.virtual.injected_code import DEFERRED_WRITE, DIRECT_READ
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.network import (
     CLOSE,
@@ -81,7 +82,7 @@ class TcpSocket(InetSocket):
         self._window_bytes, self._capacity_bytes, self._low_water_bytes = WINDOW_BYTES, RECEIVE_BUFFER_BYTES, 0
         self._last_arrival_ns = 0
         """When the latest of its segments reaches the other machine."""
-        self._stalled = self._plugged = self._congested = False
+        self._stalled = self._plugged = self._congested = self._defers_writes = False
         self._sent_fin = self._received_fin = self._connect_returned = self._connect_failed = False
         self._retry_ns = FIRST_RETRY_NS
         self._keepalive_due_ns = self._probe_answered_ns = 0
@@ -209,9 +210,20 @@ class TcpSocket(InetSocket):
                 return self.answer_read(thread, ours, spans, flags)
         return Stream.read(self, thread, fd, spans, flags)
 
-    def kernel_can_answer_reads(self) -> bool:
-        """Whether the socket pair will give reads their right result until it reports an error."""
-        return self.state == OPEN and not self._unread and self._low_water_bytes <= 1
+    def offer_shortcuts(self, thread: Thread, fd: int) -> int:
+        """The shortcuts that are correct now. A direct read stays so, because it leaves errors to the tracer."""
+        if self.state != OPEN:
+            return 0
+        reads = not self._unread and self._low_water_bytes <= 1 and not self.blocks(thread, fd, 0)
+        self._defers_writes = not (self._plugged or self._sent_fin)
+        return DIRECT_READ * reads | DEFERRED_WRITE * self._defers_writes
+
+    def _withdraw_shortcuts(self) -> None:
+        if self._defers_writes:
+            self._defers_writes = False
+            for process in self.machine.processes:
+                for fd in [fd for fd in process.shortcuts if process.files.get(fd) is self]:
+                    process.set_shortcuts(fd, 0)
 
     def answer_read(self, thread: Thread, ours: int, spans: Spans, flags: int) -> int | None:
         """After the bytes in the socket pair come those that SHUT_RD or SO_RCVLOWAT has kept out of it, and then the error."""
@@ -255,21 +267,27 @@ class TcpSocket(InetSocket):
 
     def _send_what_fits(self, thread: Thread, fd: int, data: bytes, start: int, flags: int) -> int:
         if part := data[start : start + self.room_bytes()]:
-            machine = self.machine
-            machine.log_data(thread, part)
-            self._in_flight_bytes += len(part)
-            self.last_sent_ns = machine.scheduler.now
-            for segment in filter(None, (part[:-1], Urgent(part[-1:]))) if flags & _URGENT else (part,):
-                self._send(segment)
-            machine.scheduler.report(machine.number, "sent")
-            if self._in_flight_bytes >= self._window_bytes and self.state == OPEN:
-                self._plug(thread, fd)
-                self._grow_buffers()
-                if limit_ms := self.option(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT):
-                    machine.scheduler.at(
-                        self.last_sent_ns + limit_ms * 10**6, self._check_progress, self._delivered_bytes
-                    )
+            self.queue(thread, fd, part, flags)
         return len(part)
+
+    def queue(self, thread: Thread, fd: int, data: bytes, flags: int = 0) -> None:
+        """Send bytes that a call has accepted. Deferred writes may exceed the window by a page."""
+        if self.state == CLOSED:
+            return
+        machine = self.machine
+        scheduler = machine.scheduler
+        machine.log_data(thread, data)
+        self._in_flight_bytes += len(data)
+        self.last_sent_ns = scheduler.now
+        for segment in filter(None, (data[:-1], Urgent(data[-1:]))) if flags & _URGENT else (data,):
+            self._send(segment)
+        if "sent" in scheduler.watched:
+            scheduler.report(machine.number, "sent")
+        if self._in_flight_bytes >= self._window_bytes and self.state == OPEN and not self._plugged:
+            self._plug(thread, fd)
+            self._grow_buffers()
+            if limit_ms := self.option(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT):
+                scheduler.at(self.last_sent_ns + limit_ms * 10**6, self._check_progress, self._delivered_bytes)
 
     def _grow_buffers(self) -> None:
         """Like Linux's autotuning. Buffers that stayed small would cap the bandwidth, and a follower might never catch up."""
@@ -308,6 +326,7 @@ class TcpSocket(InetSocket):
             self.fail(errno.ECONNRESET)
         elif how != socket.SHUT_RD and self.state == OPEN and not self._sent_fin:
             self._sent_fin = True
+            self._withdraw_shortcuts()
             self._unplug()
             self._send(FIN)
         return None
@@ -350,6 +369,7 @@ class TcpSocket(InetSocket):
     def fail(self, error: int) -> None:
         self.error = errno.EPIPE if error == errno.ECONNRESET and self._received_fin else error
         self.state, self._lost = CLOSED, True
+        self._withdraw_shortcuts()
         self._unsent.clear()
         self.close_end()
         self.unbind()
@@ -572,6 +592,7 @@ class TcpSocket(InetSocket):
             os.write(ours, bytes(PLUG_BYTES // 2))
             os.write(ours, b"!")
         self._plugged = True
+        self._withdraw_shortcuts()
 
     def _unplug(self) -> None:
         if self._plugged and self.end is not None:

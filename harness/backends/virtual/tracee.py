@@ -19,6 +19,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from harness.backends.virtual import seccomp, x86_64
+from harness.backends.virtual.injected_code import SHORTCUTS
 from harness.backends.virtual.seccomp import CONTINUE, RESPONSE, SEND, libc
 from harness.backends.virtual.x86_64 import ARGUMENTS, CALL_NUMBER, INSTRUCTION, RESULT
 
@@ -99,8 +100,8 @@ class Process:
         self.handlers: dict[int, Callable[..., Any]] = {} if parent is None else parent.handlers
         self.monitor: Thread | None = None
         """The Go runtime's monitor thread."""
-        self.direct_reads: set[int] = set()
-        """Descriptors that it reads without the tracer; see ``go_runtime.py``."""
+        self.shortcuts: dict[int, int] = {}
+        """Our copy of its table of shortcuts, without the zeros; see ``shortcuts.py``."""
 
     def borrow(self, fd: int) -> int:
         """The same open file as a descriptor of ours; negative if there is none."""
@@ -121,12 +122,13 @@ class Process:
         for fd in fds:
             if found := self.files.pop(fd, None):
                 found.release()
-                self.trace_reads(fd)
+                self.set_shortcuts(fd, 0)
 
-    def trace_reads(self, fd: int) -> None:
-        if fd in self.direct_reads:
-            self.direct_reads.remove(fd)
-            os.pwrite(self.memory, b"\0", x86_64.DIRECT_READS + fd)
+    def set_shortcuts(self, fd: int, allowed: int) -> None:
+        if self.shortcuts.pop(fd, 0) != allowed:
+            os.pwrite(self.memory, bytes([allowed]), SHORTCUTS + fd)
+        if allowed:
+            self.shortcuts[fd] = allowed
 
 
 class Thread:

@@ -1,4 +1,4 @@
-"""Everything that depends on the processor architecture: system call numbers, registers and machine code."""
+"""What depends on the processor architecture, apart from ``injected_code.py``: system call numbers, registers and patches."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from typing import Any
 
 MACHINE = "x86_64"
 AUDIT_ARCH = 0xC000003E
+PAGE = 4096
 
 _FROM_0 = """
 read write open close stat fstat lstat poll lseek mmap mprotect munmap brk rt_sigaction rt_sigprocmask rt_sigreturn
@@ -70,93 +71,15 @@ def general_registers(registers: Any) -> list[int]:
     return [int(value) for value in (registers[RIP], registers[RSP], *registers[:ORIG_RAX])]
 
 
-# -- the clock ------------------------------------------------------------------------------------------------------------
+# -- patches ----------------------------------------------------------------------------------------------------------------
 
-CLOCK_CODE = 0x7FFF_F810_0000
-"""Where every process maps the clock: one page of code, then one of data. It lies between the libraries and the stack, which
-the sanitizers accept as program memory."""
-PAGE = 4096
-CLOCK_DATA = CLOCK_CODE + PAGE
-NOW, MONOTONIC_OFFSET, WALL_OFFSET, SLICE_END = range(4)
-"""Indexes of the 64-bit words in the data page."""
-READ_NS = 100
-"""What reading the clock costs. A frozen clock would hang every loop that waits for time to pass."""
-_READ_CLOCK = (
-    b"\x48\xb9" + struct.pack("Q", CLOCK_DATA)  # mov rcx, CLOCK_DATA
-    + b"\x48\x83\x01" + bytes([READ_NS])  # add qword [rcx], READ_NS
-    + b"\x48\x8b\x01"  # mov rax, [rcx]
-    + b"\x48\x3b\x41\x18\x7c\x0c"  # cmp rax, [rcx + SLICE_END]; jl over the next 12 bytes
-    + b"\x51\xb8" + struct.pack("I", NUMBERS["sched_yield"]) + SYSCALL  # push rcx; sched_yield()
-    + b"\x59\x48\x8b\x01"  # pop rcx; mov rax, [rcx]
-    + b"\x48\x03\x41\x08"  # add rax, [rcx + MONOTONIC_OFFSET]
-)  # fmt: skip
-
-
-def clock_functions() -> dict[str, bytes]:
-    """Replacements for the functions of the vDSO, by name. The one named "" answers ENOSYS for all others."""
-    wall = b"\x48\x03\x41\x10"  # add rax, [rcx + WALL_OFFSET]
-    # Skips the next 4 bytes unless edi is CLOCK_REALTIME, CLOCK_REALTIME_COARSE or CLOCK_TAI.
-    if_wall_clock = b"\x85\xff\x74\x0a\x83\xff\x05\x74\x05\x83\xff\x0b\x75\x04"
-    # Makes the system call if edi is a clock of processor time (2, 3 or negative) or invalid (above 11).
-    if_other_clock = b"\x83\xff\x0b\x77\x08\x8d\x47\xfe\x83\xf8\x01\x77\x08"
-    if_other_clock += b"\xb8" + struct.pack("I", NUMBERS["clock_gettime"]) + SYSCALL + b"\xc3"
-    return_zero = b"\x31\xc0\xc3"
-
-    def divide(by: int) -> bytes:  # rax, rdx = divmod(rax, by)
-        return b"\x31\xd2\xb9" + struct.pack("I", by) + b"\x48\xf7\xf1"
-
-    def if_rdi(code: bytes) -> bytes:  # test rdi, rdi; jz over the code
-        return b"\x48\x85\xff\x74" + bytes([len(code)]) + code
-
-    def if_rsi(code: bytes) -> bytes:
-        return b"\x48\x85\xf6\x74" + bytes([len(code)]) + code
-
-    store_at_rsi, store_at_rdi = b"\x48\x89\x06\x48\x89\x56\x08", b"\x48\x89\x07\x48\x89\x57\x08"  # rax, then rdx
-    return {
-        "clock_gettime": if_other_clock
-        + _READ_CLOCK
-        + if_wall_clock
-        + wall
-        + divide(10**9)
-        + store_at_rsi
-        + return_zero,
-        "gettimeofday": _READ_CLOCK + wall + divide(1000) + divide(10**6) + if_rdi(store_at_rdi) + return_zero,
-        "time": _READ_CLOCK + wall + divide(10**9) + if_rdi(b"\x48\x89\x07") + b"\xc3",
-        "getcpu": if_rdi(b"\xc7\x07\0\0\0\0") + if_rsi(b"\xc7\x06\0\0\0\0") + return_zero,
-        "clock_getres": b"\x31\xc0\xba\x01\0\0\0" + if_rsi(store_at_rsi) + return_zero,  # 0 s and 1 ns
-        "": b"\x48\xc7\xc0\xda\xff\xff\xff\xc3",  # return -ENOSYS
-    }
+GO_SYSCALL = SYSCALL + b"\x48\x3d\x01\xf0\xff\xff"  # cmp rax, -4095
+GO_FUTEX = SYSCALL + b"\x89\x44\x24\x30"  # mov [rsp + 0x30], eax
+STUB_BYTES = 15
 
 
 def jump(address: int) -> bytes:
     return b"\x48\xb8" + struct.pack("Q", address) + b"\xff\xe0"  # mov rax, address; jmp rax
-
-
-# -- code that patched Go programs call ---------------------------------------------------------------------------------------
-
-DIRECT_READS = CLOCK_DATA + PAGE
-"""A private page with a byte for each descriptor. If it is set, the kernel answers reads without the tracer."""
-CHECKED_SYSCALL = SYSCALL + b"\x48\x3d\x01\xf0\xff\xff"  # cmp rax, -4095
-_TICK = b"\x50\x51\x41\x53" + _READ_CLOCK + b"\x41\x5b\x59\x58"  # keeps rax, rcx and r11
-_UNTIL_READ = (
-    _TICK  # so that a loop of reads yields
-    + b"\x48\x81\xff" + struct.pack("I", PAGE) + b"\x73\x1e"  # cmp rdi, PAGE; jae traced
-    + b"\x48\xb9" + struct.pack("Q", DIRECT_READS)  # mov rcx, DIRECT_READS
-    + b"\x80\x3c\x39\x00\x74\x0e"  # cmp byte [rcx + rdi], 0; je traced
-    + SYSCALL
-)  # fmt: skip
-_READ = (
-    _UNTIL_READ
-    + b"\x85\xc0\x79\x0a"  # test eax, eax; jns done
-    + b"\x83\xf8\xf5\x74\x05"  # cmp eax, -EAGAIN; je done
-    + b"\x31\xc0\x90"  # xor eax, eax; nop: the tracer knows the real error
-)  # fmt: skip
-_IF_READ = b"\x48\x85\xc0\x75" + bytes([len(_READ)])  # test rax, rax; jnz traced
-GO_CODE = _TICK + b"\xc3" + _IF_READ + _READ + CHECKED_SYSCALL + b"\xc3"
-"""It starts the clock's page. Two functions: one lets time pass, and one stands in for ``CHECKED_SYSCALL``."""
-TICK_AT, SYSCALL_AT = CLOCK_CODE, CLOCK_CODE + len(_TICK) + 1
-AFTER_DIRECT_READ = SYSCALL_AT + len(_IF_READ + _UNTIL_READ)
-STUB_BYTES = 15
 
 
 def far_jump(address: int) -> bytes:

@@ -19,9 +19,9 @@ from harness.backends.boxes.disk.unsynced import END_OF_FILE
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import PlainFile, describe
 from harness.backends.virtual.disk import DiskFile, check_alignment, sync_flags
+from harness.backends.virtual.injected_code import CODE
 from harness.backends.virtual.tracee import Thread, Waiting, signed
 from harness.backends.virtual.waiting import takes_signal
-from harness.backends.virtual.x86_64 import CLOCK_CODE
 
 READ, WRITE, SYNC, SYNC_DATA, READ_VECTOR, WRITE_VECTOR = 0, 1, 2, 3, 7, 8
 REQUESTS_MAX = 65_536
@@ -73,7 +73,7 @@ def set_up(thread: Thread, capacity: int, address: int, *_: int) -> int:
     if signed(capacity) > REQUESTS_MAX:
         return -errno.EAGAIN
     contexts = thread.process.aio_contexts
-    number = next(one for one in range(CLOCK_CODE, CLOCK_CODE + len(contexts) + 1) if one not in contexts)
+    number = next(one for one in range(CODE, CODE + len(contexts) + 1) if one not in contexts)
     thread.write(address, struct.pack("Q", number))
     contexts[number] = Context(max(128, 2 * signed(capacity)))
     return 0

@@ -35,7 +35,7 @@ _CHANGES: list[Callable[[int, int], int]] = [
 def futex(thread: Thread, address: int, operation: int, value: int, timeout: int, second: int, third: int) -> Result:
     kind, private = operation & 127, operation & PRIVATE
     if kind == WAKE:
-        return _wake(thread, address, private, signed(value))
+        return wake_waiters(thread, address, private, signed(value))
     if kind in (WAIT, WAIT_BITSET):
         if thread.read_int(address) != signed(value):
             return -errno.EAGAIN
@@ -44,13 +44,13 @@ def futex(thread: Thread, address: int, operation: int, value: int, timeout: int
         deadline = thread.read_ns(timeout) + (0 if kind else thread.machine.monotonic()) if timeout else None
         return _wait(thread, address, private, deadline, bool(kind and operation & REALTIME))
     if kind == WAKE_BITSET:
-        return _wake(thread, address, private, signed(value) if third & ANY_BIT == ANY_BIT else ALL)
+        return wake_waiters(thread, address, private, signed(value) if third & ANY_BIT == ANY_BIT else ALL)
     if kind in (REQUEUE, CMP_REQUEUE):
         if kind == CMP_REQUEUE and thread.read_int(address) != signed(third):
             return -errno.EAGAIN
         if not private:
-            return _wake(thread, address, private, signed(value) + signed(timeout))
-        woken = _wake(thread, address, private, signed(value)) if signed(value) else 0
+            return wake_waiters(thread, address, private, signed(value) + signed(timeout))
+        woken = wake_waiters(thread, address, private, signed(value)) if signed(value) else 0
         moved = thread.process.futexes.get(address, [])[: signed(timeout)]
         for one in moved:
             _dequeue(one)
@@ -60,7 +60,7 @@ def futex(thread: Thread, address: int, operation: int, value: int, timeout: int
         operand = ((third >> 12 & 0xFFF) ^ 0x800) - 0x800
         operand = 1 << (operand & 31) if third >> 28 & 8 else operand
         thread.write_int(second, _CHANGES[min(4, third >> 28 & 7)](thread.read_int(second), operand))
-        return _wake(thread, address, private, signed(value)) + _wake(thread, second, private, ALL)
+        return wake_waiters(thread, address, private, signed(value)) + wake_waiters(thread, second, private, ALL)
     if kind in (LOCK_PI, LOCK_PI2, TRYLOCK_PI):
         deadline = 0 if kind == TRYLOCK_PI else thread.read_ns(timeout) if timeout else None
         return _lock(thread, address, private, deadline, bool(kind == LOCK_PI or operation & REALTIME))
@@ -68,12 +68,12 @@ def futex(thread: Thread, address: int, operation: int, value: int, timeout: int
         if thread.read_int(address) & OWNER != thread.tid:
             return -errno.EPERM
         thread.write_int(address, 0)
-        _wake(thread, address, private, ALL)
+        wake_waiters(thread, address, private, ALL)
         return 0
     return refuse(thread, detail=f"operation {kind}")
 
 
-def _wake(thread: Thread, address: int, private: int, most: int) -> int:
+def wake_waiters(thread: Thread, address: int, private: int, most: int) -> int:
     queue = thread.process.futexes.get(address) if private else thread.machine.shared_futexes.get(address & 0xFFF)
     if not queue:
         return 0

@@ -78,7 +78,7 @@ def write_vector_with_flags(
 def close(thread: Thread, fd: int, *_: int) -> Result:
     if found := thread.process.files.pop(signed(fd), None):
         found.release()
-        thread.process.trace_reads(signed(fd))
+        thread.process.set_shortcuts(signed(fd), 0)
         if isinstance(found, InetSocket) and found.is_local() and thread.number == NUMBERS["close"]:
             thread.perform()
             found.notice_close()

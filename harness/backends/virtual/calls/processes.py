@@ -11,12 +11,13 @@ from harness.backends.virtual.calls.refusal import refuse
 from harness.backends.virtual.calls.signals import send_signal, signal_sent, wake_waiting_parents
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import UNSEEN, Result
+from harness.backends.virtual.injected_code import NOW, SLICE_END
 from harness.backends.virtual.limits import check_limits
 from harness.backends.virtual.scheduler import YIELD_NS
 from harness.backends.virtual.seccomp import When
 from harness.backends.virtual.tracee import WOULD_BLOCK, Process, Thread, Waiting, signed
 from harness.backends.virtual.waiting import retry_in_kernel, takes_signal
-from harness.backends.virtual.x86_64 import NOW, NUMBERS, SLICE_END
+from harness.backends.virtual.x86_64 import NUMBERS
 
 RUSAGE_BYTES = 144
 FIRST_YIELDS, BOUNDED_YIELDS = 11, 12_000

@@ -68,6 +68,43 @@ func main() {
     read(fd)
 }
 """
+# Its writes are deferred. They must arrive in order, fill the window, and fail after a shutdown or a reset.
+GO_WRITER = """package main
+
+import ("bytes"; "fmt"; "io"; "net"; "syscall"; "time")
+
+func connect(listener net.Listener) (int, *net.TCPConn) {
+    fd, _ := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+    syscall.Connect(fd, &syscall.SockaddrInet4{Port: 7000, Addr: [4]byte{127, 0, 0, 1}})
+    peer, _ := listener.Accept()
+    syscall.SetNonblock(fd, true)
+    syscall.Write(fd, []byte{0})
+    return fd, peer.(*net.TCPConn)
+}
+
+func main() {
+    listener, _ := net.Listen("tcp4", ":7000")
+    fd, peer := connect(listener)
+    sent := []byte{0}
+    for round := 0; len(sent) < 1<<24; round++ {
+        data := bytes.Repeat([]byte{byte(round)}, 1+round*round%5000)
+        count, err := syscall.Write(fd, data)
+        if err != nil { fmt.Println(err); break }
+        sent = append(sent, data[:count]...)
+    }
+    syscall.Shutdown(fd, syscall.SHUT_WR)
+    received, _ := io.ReadAll(peer)
+    fmt.Println(bytes.Equal(sent, received))
+    fd, _ = connect(listener)
+    syscall.Shutdown(fd, syscall.SHUT_WR)
+    fmt.Println(syscall.Write(fd, []byte{1}))
+    fd, peer = connect(listener)
+    peer.SetLinger(0)
+    peer.Close()
+    time.Sleep(time.Second)
+    fmt.Println(syscall.Write(fd, []byte{1}))
+}
+"""
 # The loop reads the clock twice a round, and ends only when the other thread has had the lock.
 LOCKING_LOOP = """#include <pthread.h>
 #include <time.h>
@@ -159,6 +196,13 @@ def test_go_reads_sockets_without_the_tracer_until_the_descriptor_changes(new_cl
     lines, calls = run_twice(new_cluster, tmp_path, GO_READER, processors=1)
     assert lines[0].startswith("2 <nil> 6162") and lines[1].startswith("-1 connection reset")
     assert lines[2].startswith("8 <nil>") and calls < 5000
+
+
+@pytest.mark.slow
+@needs_go
+def test_deferred_writes_of_a_go_program_behave_like_traced_ones(new_cluster, tmp_path):
+    lines, _ = run_twice(new_cluster, tmp_path, GO_WRITER, processors=1)
+    assert lines == ["resource temporarily unavailable", "true", "-1 broken pipe", "-1 connection reset by peer"]
 
 
 @pytest.mark.skipif(not shutil.which("gcc"), reason="needs gcc")

@@ -1,0 +1,112 @@
+"""Socket calls that a process completes without a round trip to the tracer.
+
+* A *direct read* of a nonblocking TCP socket goes straight to the kernel, which holds the bytes that have arrived.
+* A *deferred write* is copied to the shared page and succeeds. The tracer sends it when the thread next stops, before any
+  other thread runs. Go's futex wake-ups are deferred in the same way.
+
+The tracer allows each shortcut for one descriptor after a traced call, and withdraws it when the socket's state changes.
+Go programs take them through patches (``go_runtime.py``), and the clients through Python's socket module.
+"""
+
+from __future__ import annotations
+
+import _socket
+import ctypes
+import mmap
+import os
+import struct
+from pathlib import Path
+
+from harness.backends.virtual.calls import HANDLERS
+from harness.backends.virtual.calls.futexes import PRIVATE, WAKE, wake_waiters
+from harness.backends.virtual.calls.table import Handler
+from harness.backends.virtual.clock import FIXED_ADDRESS
+from harness.backends.virtual.descriptors import Result
+from harness.backends.virtual.injected_code import (
+    ADDRESSES,
+    DATA,
+    DEFERRED,
+    DEFERRED_BYTES,
+    DEFERRED_CALL,
+    DESCRIPTORS,
+    LIBC_FUNCTIONS,
+    SHORTCUTS,
+)
+from harness.backends.virtual.scheduler import CALL_NS
+from harness.backends.virtual.seccomp import libc
+from harness.backends.virtual.tcp import TcpSocket
+from harness.backends.virtual.tracee import Thread
+from harness.backends.virtual.x86_64 import NUMBERS, PAGE
+
+MAP_TABLE = (
+    SHORTCUTS,
+    PAGE,
+    mmap.PROT_READ | mmap.PROT_WRITE,
+    mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS | FIXED_ADDRESS,
+    -1,
+    0,
+)
+"""The arguments of the mmap call that gives a process its table of shortcuts."""
+_FUTEX, _WRITE = NUMBERS["futex"], NUMBERS["write"]
+
+
+def _offering_shortcuts(handler: Handler) -> Handler:
+    def handle(thread: Thread, fd: int, *others: int) -> Result:
+        result = handler(thread, fd, *others)
+        if type(found := thread.process.files.get(fd)) is TcpSocket and fd < DESCRIPTORS:
+            thread.process.set_shortcuts(fd, found.offer_shortcuts(thread, fd))
+        return result
+
+    return handle
+
+
+SHORTCUT_HANDLERS = HANDLERS | {
+    NUMBERS[name]: _offering_shortcuts(HANDLERS[NUMBERS[name]]) for name in ("read", "write", "recvfrom", "sendto")
+}
+"""For processes that have a table of shortcuts."""
+
+
+def complete_deferred(thread: Thread) -> int:
+    """Carry out the calls that the thread has deferred since it was resumed. Returns their number."""
+    machine, files = thread.machine, thread.process.files
+    supervisor, scheduler, pages = machine.supervisor, machine.scheduler, machine.supervisor.pages
+    place, count = DEFERRED - DATA, 0
+    end, pages.words[DEFERRED_BYTES] = place + pages.words[DEFERRED_BYTES], 0
+    while place < end:
+        target, result = DEFERRED_CALL.unpack_from(pages.shared, place)
+        place += DEFERRED_CALL.size
+        if result < 0:
+            thread.number, arguments = _FUTEX, (target, WAKE | PRIVATE, 1)
+            result = wake_waiters(thread, target, PRIVATE, 1)
+        else:
+            thread.number, arguments = _WRITE, (target, DATA + place, result)
+            data = pages.shared[place : (place := place + result)]
+            if type(found := files.get(target)) is TcpSocket:
+                found.queue(thread, target, data)
+            else:  # a child between vfork and exec has used its parent's table
+                with thread.process.borrowed(target) as ours:
+                    os.write(ours, data)
+        if supervisor.tracer is not None:
+            supervisor.tracer(thread, arguments, result)
+        scheduler.now += CALL_NS
+        supervisor.log.rows.append((scheduler.now, machine.number, thread.tid, thread.number, result))
+        count += 1
+    machine.calls += count
+    return count
+
+
+def use_in_this_process() -> None:
+    """Redirect the calls of Python's socket module, by changing the addresses that the dynamic linker has stored for it."""
+    libc.mmap(*map(ctypes.c_long, MAP_TABLE))
+    os.register_at_fork(after_in_child=lambda: ctypes.memset(SHORTCUTS, 0, DESCRIPTORS))
+    module = os.path.realpath(getattr(_socket, "__file__", "/proc/self/exe"))
+    regions = (line.split(maxsplit=5) for line in Path("/proc/self/maps").read_text().splitlines())
+    spans = [region[0].split("-") for region in regions if region[-1] == module and region[1] in ("r--p", "rw-p")]
+    data = {int(start, 16): ctypes.string_at(int(start, 16), int(end, 16) - int(start, 16)) for start, end in spans}
+    with Path("/proc/self/mem").open("r+b", buffering=0) as memory:
+        for name in LIBC_FUNCTIONS:
+            original = struct.pack("Q", ctypes.cast(getattr(libc, name), ctypes.c_void_p).value)
+            os.pwrite(memory.fileno(), original, ADDRESSES[f"libc_{name}"])
+            for start, content in data.items():
+                if original in content:
+                    os.pwrite(memory.fileno(), struct.pack("Q", ADDRESSES[name]), start + content.index(original))
