@@ -1,7 +1,7 @@
 """Names for nodes by their role at one moment: ``@leader``, ``@follower1``, ``@follower2``, … and ``@followers``.
 
-A fault with ``from_ns`` may use them wherever a node's name is allowed. They keep their meaning when the leader changes later,
-so several faults can hit the same node although nobody knew its name when the plan was written.
+A fault with ``from_ns`` may use them wherever a node's name is allowed. They keep their meaning when the leader changes
+later, so several faults can hit the same node without naming it in the plan.
 """
 
 from __future__ import annotations

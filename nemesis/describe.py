@@ -21,7 +21,7 @@ _TARGETS = {
 
 
 def human_ns(time_ns: int) -> str:
-    """120_000_000 -> ``120 ms``; four digits are kept."""
+    """Format a time with four significant digits, such as ``120 ms``."""
     for size, unit in _UNITS:
         if abs(time_ns) >= size:
             return f"{float(f'{time_ns / size:.4g}'):g} {unit}"
@@ -31,8 +31,8 @@ def human_ns(time_ns: int) -> str:
 def describe(fault: Fault, index: int, targets: Sequence[str] = ()) -> str:
     """One sentence: ``#3 at 120 ms: pause r1 for 250 ms``.
 
-    ``targets``: the names of those it hit, once they are known; else the target is put in words. Parameters that differ
-    from their defaults and have no place in the kind's sentence follow in brackets.
+    ``targets``: the names of the nodes that it hit, if they are known; otherwise the target is described. Parameters that
+    differ from their defaults and have no place in the kind's sentence follow in brackets.
     """
     kind = KINDS[fault.kind]
     when = f"at {human_ns(fault.at_ns)}" if fault.at_ns is not None else f"when {fault.trigger}"
@@ -40,12 +40,12 @@ def describe(fault: Fault, index: int, targets: Sequence[str] = ()) -> str:
         when = f"{human_ns(fault.after_ns)} after {fault.trigger}"
     if fault.trigger is not None and fault.from_ns:
         when += f" (counted from {human_ns(fault.from_ns + fault.wait_ns)})"
-    whom = "" if ignores_target(fault) else ", ".join(targets) or _in_words(fault.target)
-    whom = f"process {fault.process} of {whom}" if fault.process else whom
+    nodes = "" if ignores_target(fault) else ", ".join(targets) or _in_words(fault.target)
+    nodes = f"process {fault.process} of {nodes}" if fault.process else nodes
     shown = {
         name: human_ns(int(value)) if name.endswith("_ns") else value for name, value in fault_params(fault).items()
     }
-    parts = [kind.sentence.format(targets=whom, **shown).strip()]
+    parts = [kind.sentence.format(targets=nodes, **shown).strip()]
     if fault.kind == VERIFY:
         parts += [f"within {human_ns(fault.duration_ns)}"] if fault.duration_ns > 0 else []
     elif fault.until is not None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from decimal import Decimal
 
-from nemesis.checks import LONGEST_NS
+from nemesis.validation import LONGEST_NS
 
 UNITS_NS = {"ns": 1, "us": 10**3, "ms": 10**6, "s": 10**9, "m": 60 * 10**9, "h": 3600 * 10**9}
 PATTERN = rf"(\d{{1,20}}(?:\.\d{{1,20}})?) *({'|'.join(UNITS_NS)})"
@@ -13,7 +13,7 @@ EXAMPLES = "write 500ms, 60s, 2m or 1h"
 
 
 def parse_duration(text: str, bare_unit: str = "") -> int:
-    """Nanoseconds. ``bare_unit`` is the unit of a number without one; by default that is an error. Raises ValueError."""
+    """Parse a duration to nanoseconds. A number without a unit has ``bare_unit``, or is an error. Raises ValueError."""
     match = re.fullmatch(PATTERN, text.strip()) or re.fullmatch(PATTERN, text.strip() + bare_unit)
     if match is None:
         raise ValueError(f"{text[:40]!r} is not a duration; {EXAMPLES}")
@@ -24,7 +24,7 @@ def parse_duration(text: str, bare_unit: str = "") -> int:
 
 
 def positive_duration(value: str | float) -> int:
-    """Nanoseconds of an option's value, in which a bare number means seconds. Raises ValueError."""
+    """Parse an option's value to nanoseconds. A bare number means seconds. Raises ValueError."""
     length_ns = parse_duration(value if isinstance(value, str) else f"{value:f}", "s")
     if not length_ns:
         raise ValueError(f"{value!r} is not a positive duration; {EXAMPLES}")

@@ -9,12 +9,13 @@ from nemesis.faults import KINDS
 from nemesis.faults.steps import Steps
 
 NOT_LANDED = ("unsupported", "error", "nobody", "not_begun")
-"""What evidence says of a fault that did not come about."""
+"""Keys in the evidence of a fault that was not injected."""
 BEGUN_AGAIN = "begun_again"
-"""In the note behind a try that did nothing: why the fault begins once more."""
+"""The key, in the event after an attempt without effect, of the reason why the fault is retried."""
 
 
 def landed(kind: str, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
-    """Whether the joint evidence of a fault shows that it took effect. A stored run may have kinds that are not known here."""
+    """Whether the combined evidence of a fault shows that it took effect. A stored run may have kinds that are not known
+    here."""
     steps = KINDS[kind].steps if kind in KINDS else Steps()
     return not any(key in evidence for key in NOT_LANDED) and steps.took_effect(targets, evidence)

@@ -1,5 +1,5 @@
-"""Plans for Hypothesis: ``@given(plans())``. Every plan drawn is valid; they shrink towards few, short, early, simple
-faults.
+"""Plans for Hypothesis: ``@given(plans())``. Every generated plan is valid, and plans shrink towards few, short, early,
+simple faults.
 
 This is a separate module, so that other code need not import Hypothesis. Example::
 
@@ -31,8 +31,8 @@ def plans(
     longest_ns: int = 3 * SECOND,
     triggers: bool = True,
 ) -> Plan:
-    """Valid plans. ``base`` gives what is not drawn (all but seed, cluster, length and faults); with ``base`` given, its
-    cluster is kept too. ``triggers=False``: all faults begin at a time."""
+    """Generate the seed, cluster, duration and faults of a plan. If ``base`` is given, it supplies the cluster and all
+    other settings. With ``triggers=False``, every fault starts at a fixed time."""
     origin = base or Plan()
     drawn = draw(st.sampled_from([cluster_of("collapsed", 3), cluster_of("collapsed", 5), cluster_of("classic", 3)]))
     plan = msgspec.structs.replace(
@@ -66,7 +66,7 @@ def faults(
 
 
 def targets(cluster: Cluster, *, it: bool = False) -> st.SearchStrategy[str]:
-    """Targets that exist in the cluster; ``it`` only where a trigger makes sense of it."""
+    """Targets that exist in the cluster. Pass ``it=True`` only for a fault with a trigger."""
     names = [name for name, _ in members(cluster)]
     roles = sorted({role for _, role in members(cluster)})
     simple = [target for target in TARGETS if ":" not in target and target != "leaders" and (it or target != "it")]
@@ -74,12 +74,12 @@ def targets(cluster: Cluster, *, it: bool = False) -> st.SearchStrategy[str]:
 
 
 def trigger_texts(cluster: Cluster, most: int = 100) -> st.SearchStrategy[str]:
-    """Triggers in words: nth occurrence, by anybody, one agent or a role."""
+    """Triggers such as "3rd agent r0 accepted": the nth event of any node, one node or a role."""
     names = [name for name, _ in members(cluster)]
     roles = sorted({role for _, role in members(cluster)})
     who = st.sampled_from(["any", *(f"agent {name}" for name in names), *roles])
     return st.builds(
-        lambda number, whom, what: f"{ordinal(number)} {whom} {what}",
+        lambda number, source, what: f"{ordinal(number)} {source} {what}",
         st.integers(1, most),
         who,
         st.sampled_from([kind for kind in WATCHABLE if kind not in BLACK_BOX_ONLY]),

@@ -1,16 +1,16 @@
 """Active link faults: what happens to a message on each directed link. Each kind is defined in its file in ``faults/``.
 
-The simulated network and the switchboard of real processes use the same ``Links`` for this.
+The simulated network and the link proxy of real processes use the same ``Links`` for this.
 
 Rules
 -----
-* A link is directed: (source id, target id). All clients together count as one endpoint, ``CLIENTS``; the link from an agent
-  to itself is never faulted.
+* A link is directed: (source id, target id). All clients together count as one endpoint, ``CLIENTS``; the link from an
+  agent to itself is never faulted.
 * What happens to a message is decided when it is sent. A message that is on its way when a partition begins arrives; one
   that was delayed when a fault ends still arrives late, so a heal is complete only when the longest delay has passed.
 * Several faults on one link act in the order of their stages: partition, drop, duplicate, delay, reorder, throttle.
-* Each fault draws from a random stream of its own on each link, so that removing a fault from a plan leaves the draws of all
-  others as they were. Partitions and throttles use no random numbers.
+* Each fault draws from a random stream of its own on each link, so that removing one fault from a plan does not affect the
+  others. Partitions and throttles use no random numbers.
 * A message that one fault has dropped never reaches the faults after it. Their evidence says which fault dropped it.
 * A link without faults costs one dictionary look-up: ``links.by_link.get((source, target))`` is None. The dictionary stays
   the same object, so a caller may keep its ``get``.
@@ -31,11 +31,11 @@ UNTOUCHED = (0,)
 LOST: tuple[int, ...] = ()
 _ON_MESSAGES = {kind.name: kind.on_messages for kind in KINDS.values() if kind.on_messages is not None}
 EFFECTS = tuple(dict.fromkeys(one.shows for one in _ON_MESSAGES.values()))
-"""Counts in the evidence of a link fault that show an effect. If all are zero, the fault touched no message."""
+"""Counts in the evidence of a link fault that show an effect. If all are zero, the fault affected no message."""
 
 
 def evidence_of(kind: str, tally: Tally) -> Evidence:
-    """Counts that are not zero, and always the one that shows an effect of ``kind``. If it touched no message: the reason."""
+    """The evidence of a link fault: its non-zero counts, the count of its intended effect, and the reason if it had none."""
     shown: Evidence = {"links": tally.links, "messages": tally.met}
     shown |= {name: tally.effects[name] for name in EFFECTS if tally.effects[name] or name == _ON_MESSAGES[kind].shows}
     if tally.taken:
@@ -47,15 +47,13 @@ def evidence_of(kind: str, tally: Tally) -> Evidence:
 
 def _why_untouched(kind: str, tally: Tally) -> str:
     by = sorted(tally.taken)
-    takers = f"fault{'s' if len(by) > 1 else ''} {' and '.join(map(str, by))}"
+    earlier = f"fault{'s' if len(by) > 1 else ''} {' and '.join(map(str, by))}"
     if tally.met:
         spared = _ON_MESSAGES[kind].spares.format(count=tally.met)
-        return f"{spared}; {takers} had already dropped {sum(tally.taken.values())} more" if by else spared
-    return (
-        f"0 messages reached this fault: {takers} had already dropped them"
-        if by
-        else "no message was sent on its links"
-    )
+        return f"{spared}; {earlier} had already dropped {sum(tally.taken.values())} more" if by else spared
+    if by:
+        return f"0 messages reached this fault: {earlier} had already dropped them"
+    return "no message was sent on its links"
 
 
 class Links:
@@ -64,7 +62,7 @@ class Links:
     def __init__(self, seed: int) -> None:
         self.seed = seed
         self.by_link: dict[Link, tuple[OnMessages, ...]] = {}
-        """The rules on each faulted link, in the order they act; empty when no link fault is on."""
+        """The rules on each faulted link, in the order they act; empty when no link fault is active."""
         self._tallies: dict[int, tuple[str, Tally, set[Link]]] = {}
 
     def add(self, rules: Sequence[LinkRule]) -> Evidence:
@@ -73,16 +71,16 @@ class Links:
             _, tally, links = self._tallies.setdefault(rule.fault, (rule.kind, Tally(), set()))
             link = (rule.source, rule.target)
             key = f"{self.seed}/link/{rule.source}>{rule.target}/{rule.stream}"
-            made = _ON_MESSAGES[rule.kind](rule, tally, key)
+            active = _ON_MESSAGES[rule.kind](rule, tally, key)
             links.add(link)
             tally.links = len(links)
-            self.by_link[link] = tuple(sorted((*self.by_link.get(link, ()), made), key=lambda one: one.stage))
+            self.by_link[link] = tuple(sorted((*self.by_link.get(link, ()), active), key=lambda one: one.stage))
         if not rules:
             return {"links": 0, "untouched": "it matched no link"}
         return {"links": len({(rule.source, rule.target) for rule in rules})}
 
     def remove(self, fault: int) -> Evidence:
-        """Take away the rules of that fault and say what they did; {} if it has none (any more)."""
+        """Remove a fault's rules and return its evidence; {} if it is not active."""
         if fault not in self._tallies:
             return {}
         kind, tally, links = self._tallies.pop(fault)
@@ -95,7 +93,7 @@ class Links:
         return evidence_of(kind, tally)
 
     def so_far(self, fault: int) -> Evidence:
-        """What the rules of that fault have done until now; {} if it has none (any more)."""
+        """The evidence of a fault so far; {} if it is not active."""
         if fault not in self._tallies:
             return {}
         kind, tally, _ = self._tallies[fault]
@@ -107,14 +105,14 @@ class Links:
         if rules is None:
             return UNTOUCHED
         copies = [0]
-        taker = -1
+        dropped_by = -1
         for rule in rules:
             if copies:
                 rule.tally.met += 1
                 copies = rule.apply(copies, now_ns)
-                taker = rule.fault
+                dropped_by = rule.fault
             else:
-                rule.tally.taken[taker] = rule.tally.taken.get(taker, 0) + 1
+                rule.tally.taken[dropped_by] = rule.tally.taken.get(dropped_by, 0) + 1
         return tuple(copies)
 
 
@@ -132,7 +130,7 @@ def link_rules(
 ) -> tuple[list[LinkRule], list[list[int]]]:
     """The rules of one link fault that begins now, and the groups a partition makes ([] for other kinds).
 
-    ``clients``: links between agents and clients are touched too. ``draw`` is the fault's own stream.
+    ``clients``: links between agents and clients are affected too. ``draw`` is the fault's own stream.
     """
     links, groups = _ON_MESSAGES[kind].links(params, agents, targets, leader=leader, draw=draw, clients=clients)
     return [LinkRule(fault, kind, source, target, params, stream_key) for source, target in links], groups

@@ -1,4 +1,4 @@
-"""Tell what a few faults did in one sentence: "n2 stalled at `txn.go:55`, then was killed"."""
+"""Summarize a few faults in one sentence: "n2 stalled at `txn.go:55`, then was killed"."""
 
 from __future__ import annotations
 
@@ -28,7 +28,8 @@ _PAST = {
 
 
 def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
-    """``faults``: each with the nodes that it hit, in the order in which they began. Load is left out."""
+    """``faults`` pairs each fault with the nodes that it hit, in the order in which they began. Surges and verifications
+    are left out."""
     clauses, previous = [], ""
     for fault, nodes in faults:
         if fault.kind in (VERIFY, "surge"):
@@ -42,15 +43,6 @@ def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
 
 
 def _site(event: str) -> str:
-    place = event.partition(":")[2]
-    if event.startswith(CODE):
-        return f" at `{place}`"
-    if event.startswith(FILE):
-        return f" after `{place}`"
-    return (
-        f" at the log line `{place}`"
-        if event.startswith(LOG)
-        else f" at the event {place}"
-        if event.startswith(SAID)
-        else ""
-    )
+    phrases = {CODE: " at `{}`", FILE: " after `{}`", LOG: " at the log line `{}`", SAID: " at the event {}"}
+    phrase = next((phrase for prefix, phrase in phrases.items() if event.startswith(prefix)), "")
+    return phrase.format(event.partition(":")[2])

@@ -11,7 +11,7 @@ _TOKEN = re.compile(rb'[\[\]{}()"\n;]|\\.?', re.DOTALL)
 
 
 class Nesting:
-    """Takes a text piece by piece. Brackets in strings and in EDN comments do not count."""
+    """Tracks the depth of a text that arrives in pieces. Brackets in strings and in EDN comments do not count."""
 
     def __init__(self) -> None:
         self.depth = 0
@@ -41,7 +41,8 @@ class Nesting:
         return None
 
     def _shallow(self, piece: bytes) -> bool:
-        """The fast path: remove strings, then matching pairs of brackets, level by level. False: look at every token."""
+        """The fast path: remove strings, then matching pairs of brackets, level by level. Returns False if every token must
+        be examined."""
         if b"\\" in piece:
             piece = piece.replace(b"\\\\", b"").replace(b'\\"', b"")
             if piece.endswith(b"\\"):

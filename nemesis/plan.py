@@ -11,74 +11,48 @@ from typing import Any, TypeVar, get_args, get_type_hints
 
 import msgspec
 
-from nemesis.checks import problems
 from nemesis.faults import KINDS, Fault, Parameter
 from nemesis.nesting import MOST_DEPTH, Nesting
-from nemesis.plan_data import (
-    CLOCK_DRIFT,
-    DEFAULT_MIX,
-    FUNCTIONS,
-    MILLISECOND,
-    PLAN_VERSION,
-    SECOND,
-    Cluster,
-    Costs,
-    Deployment,
-    Disk,
-    Heal,
-    Limits,
-    Network,
-    Plan,
-    Plant,
-    Reads,
-    Storm,
-    SystemUsed,
-    Timing,
-    Virtual,
-    Workload,
-    changes_members,
-    fault_key,
-    members,
-    playing,
-)
+from nemesis.plan_data import CLOCK_DRIFT as CLOCK_DRIFT
+from nemesis.plan_data import DEFAULT_MIX as DEFAULT_MIX
+from nemesis.plan_data import FUNCTIONS as FUNCTIONS
+from nemesis.plan_data import MILLISECOND as MILLISECOND
+from nemesis.plan_data import PLAN_VERSION as PLAN_VERSION
+from nemesis.plan_data import SECOND as SECOND
+from nemesis.plan_data import Cluster as Cluster
+from nemesis.plan_data import Costs as Costs
+from nemesis.plan_data import Deployment as Deployment
+from nemesis.plan_data import Disk as Disk
+from nemesis.plan_data import Heal as Heal
+from nemesis.plan_data import Limits as Limits
+from nemesis.plan_data import Network as Network
+from nemesis.plan_data import Plan as Plan
+from nemesis.plan_data import Plant as Plant
+from nemesis.plan_data import Reads as Reads
+from nemesis.plan_data import Storm as Storm
+from nemesis.plan_data import SystemUsed as SystemUsed
+from nemesis.plan_data import Timing as Timing
+from nemesis.plan_data import Virtual as Virtual
+from nemesis.plan_data import Workload as Workload
+from nemesis.plan_data import changes_members as changes_members
+from nemesis.plan_data import fault_key as fault_key
+from nemesis.plan_data import members as members
+from nemesis.plan_data import playing as playing
 from nemesis.shorthand import ShorthandError, expand
 from nemesis.suggest import did_you_mean
-
-__all__ = [
-    "CLOCK_DRIFT",
-    "DEFAULT_MIX",
-    "FUNCTIONS",
-    "MILLISECOND",
-    "PLAN_VERSION",
-    "SECOND",
-    "Cluster",
-    "Costs",
-    "Deployment",
-    "Disk",
-    "Heal",
-    "Limits",
-    "Network",
-    "Plan",
-    "Plant",
-    "Reads",
-    "Storm",
-    "SystemUsed",
-    "Timing",
-    "Virtual",
-    "Workload",
-    "changes_members",
-    "fault_key",
-    "members",
-    "playing",
-]  # fmt: skip
+from nemesis.validation import problems
 
 MOST_FAULTS = 100_000
 MOST_PLAN_BYTES = 64 << 20
 MOST_PROBLEMS = 20
+_OMITTED_IF_UNUSED = (
+    *("system", "costs", "storm", "virtual", "cluster.reads", "cluster.spares", "cluster.names"),
+    *("limits.checksum_every", "workload.bound", "workload.malformed", "workload.pinned"),
+)
 
 
 class PlanError(ValueError):
-    """A plan that cannot be run because of a mistake in it. ``problems``: one line each, where and what."""
+    """An invalid plan. Each of ``problems`` is one line that names a field and its mistake."""
 
     def __init__(self, where: str, problems: list[str]) -> None:
         shown = [
@@ -92,7 +66,7 @@ class PlanError(ValueError):
 
 
 def validate(plan: Plan, where: str = "the plan") -> None:
-    """Check everything that a type does not say; raises PlanError with all problems found."""
+    """Check what the types cannot express. Raises PlanError with all problems found."""
     if plan.version != PLAN_VERSION:
         raise PlanError(where, [_version_problem(plan.version)])
     found = list(islice(problems(plan, members(plan.cluster), FUNCTIONS), MOST_PROBLEMS + 1))
@@ -101,7 +75,7 @@ def validate(plan: Plan, where: str = "the plan") -> None:
 
 
 def load_plan(path: Path) -> Plan:
-    """The plan in that file, checked. Raises PlanError, or OSError if the file cannot be read."""
+    """Read and validate a plan. Raises PlanError, or OSError if the file cannot be read."""
     return decode_plan(read_plan_bytes(path), str(path))
 
 
@@ -121,7 +95,7 @@ def decode_plan(
     encoding = json.detect_encoding(data)
     if encoding != "utf-8":  # a byte-order mark, or UTF-16, as Windows saves text
         data = data.decode(encoding, "replace").encode("utf-8", "replace")
-    _expect_limits(data, where)
+    _check_size_limits(data, where)
     try:
         written = expand(msgspec.json.Decoder(float_hook=float).decode(data), Plan())
         plan = msgspec.convert(complete(written) if complete and isinstance(written, dict) else written, Plan)
@@ -139,7 +113,7 @@ class _RawFaults(msgspec.Struct):
     faults: list[msgspec.Raw] = []
 
 
-def _expect_limits(data: bytes, where: str) -> None:
+def _check_size_limits(data: bytes, where: str) -> None:
     if Nesting().too_deep_at(data) is not None:
         raise PlanError(where, [f"values are nested more deeply than the limit of {MOST_DEPTH} levels"])
     try:
@@ -186,15 +160,14 @@ def _type_problem(text: str) -> str:
 
 def _fields_at(path: str) -> tuple[str, ...]:
     record: Any = Plan
+    optional = {"faults": Fault, "mutant": Plant, "system": SystemUsed, "costs": Costs, "storm": Storm}
     for name in re.findall(r"[a-z_]+", path):
-        record = {"faults": Fault, "mutant": Plant, "system": SystemUsed, "costs": Costs, "storm": Storm}.get(
-            name
-        ) or type(getattr(Plan(), name))
+        record = optional.get(name) or type(getattr(Plan(), name))
     return tuple(record.__struct_fields__)
 
 
 def _choices_at(path: str) -> tuple[str, ...]:
-    """The texts that the field at ``path`` may hold."""
+    """The strings that the field at ``path`` may hold."""
     parent, _, name = path.rpartition(".")
     record: Any = type(getattr(Plan(), parent)) if parent else Plan
     return get_args(get_type_hints(record)[name])
@@ -213,7 +186,7 @@ def _json_problem(text: str, data: bytes) -> str:
 
 
 def scaled(plan: Plan, factor: float) -> Plan:
-    """The same plan in a time that runs ``factor`` times slower: times, lengths and timeouts × factor, rates ÷ factor.
+    """Slow a plan down by ``factor``: times, lengths and timeouts × factor, rates ÷ factor.
 
     ``timing.scale`` is divided by the factor, so ``scaled(plan, plan.timing.scale)`` is the plan for real processes and
     needs no further scaling. Parameters stay within the bounds of their kind. Raises ValueError unless factor > 0.
@@ -224,24 +197,24 @@ def scaled(plan: Plan, factor: float) -> Plan:
         plan,
         duration_ns=round(plan.duration_ns * factor),
         settle_ns=round(plan.settle_ns * factor),
-        timing=msgspec.structs.replace(_stretched(plan.timing, factor), scale=plan.timing.scale / factor),
+        timing=msgspec.structs.replace(_scaled_times(plan.timing, factor), scale=plan.timing.scale / factor),
         workload=msgspec.structs.replace(plan.workload, rate=plan.workload.rate / factor),
-        network=_stretched(plan.network, factor),
-        costs=None if plan.costs is None else _dearer(plan.costs, factor),
-        disk=_stretched(plan.disk, factor),
-        faults=tuple(_slower(fault, factor) for fault in plan.faults),
+        network=_scaled_times(plan.network, factor),
+        costs=None if plan.costs is None else _scaled_costs(plan.costs, factor),
+        disk=_scaled_times(plan.disk, factor),
+        faults=tuple(_scaled_fault(fault, factor) for fault in plan.faults),
     )
 
 
 Timed = TypeVar("Timed", Timing, Network, Disk)
 
 
-def _stretched(record: Timed, factor: float) -> Timed:
+def _scaled_times(record: Timed, factor: float) -> Timed:
     times = {name: getattr(record, name) for name in record.__struct_fields__ if name.endswith("_ns")}
     return msgspec.structs.replace(record, **{name: round(value * factor) for name, value in times.items()})
 
 
-def _dearer(costs: Costs, factor: float) -> Costs:
+def _scaled_costs(costs: Costs, factor: float) -> Costs:
     times = {name: getattr(costs, name) for name in costs.__struct_fields__ if "_ns" in name}
     return msgspec.structs.replace(
         costs,
@@ -250,7 +223,7 @@ def _dearer(costs: Costs, factor: float) -> Costs:
     )
 
 
-def _slower(fault: Fault, factor: float) -> Fault:
+def _scaled_fault(fault: Fault, factor: float) -> Fault:
     params: dict[str, Parameter] = dict(fault.params)
     for name, spec in KINDS[fault.kind].params.items():
         value = params.get(name, spec.default)
@@ -274,23 +247,12 @@ def _slower(fault: Fault, factor: float) -> Fault:
 
 
 def encode_plan(plan: Plan) -> bytes:
-    """The plan as JSON text for ``decode_plan``, complete with defaults, so that it means the same when they change. A plan
-    for our Paxos names no system, one without costs no costs, and so on: releases that do not know of these can read it."""
-    told = msgspec.to_builtins(plan)
-    for name in ("system", "costs", "storm"):
-        if told[name] is None:
-            del told[name]
-    if not told["virtual"]:
-        del told["virtual"]
-    if plan.cluster.reads == "log":
-        del told["cluster"]["reads"]
-    for name in ("spares", "names"):
-        if not told["cluster"][name]:
-            del told["cluster"][name]
-    for part, name in (
-        ("limits", "checksum_every"),
-        *(("workload", name) for name in ("bound", "malformed", "pinned")),
-    ):
-        if not told[part][name]:
-            del told[part][name]
-    return msgspec.json.format(msgspec.json.encode(told), indent=2) + b"\n"
+    """Encode a plan for ``decode_plan``. Defaults are written out, so that the plan keeps its meaning if they change. Newer
+    fields are omitted while they are unused, so that older releases can read the plan."""
+    fields = msgspec.to_builtins(plan)
+    for path in _OMITTED_IF_UNUSED:
+        part, _, name = path.rpartition(".")
+        record = fields[part] if part else fields
+        if not record[name] or (path, record[name]) == ("cluster.reads", "log"):
+            del record[name]
+    return msgspec.json.format(msgspec.json.encode(fields), indent=2) + b"\n"

@@ -1,7 +1,7 @@
 """A plan: everything a run does, as data. Running the plan again repeats the run; a seed only helps to make a plan.
 
 All times are nanoseconds of the run's own time (virtual in the simulator). A plan made for the simulator runs in real time
-after its times are multiplied by ``timing.scale``, since real pauses are up to 10 ms longer or shorter than asked for.
+after its times are multiplied by ``timing.scale``, since real timers may be off by 10 ms.
 
 A field's docstring is its description in docs/reference/plan-format.md.
 """
@@ -51,9 +51,9 @@ class SystemUsed(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     workload: str = ""
     """A name from ``torture list workloads``. Empty: the first workload whose methods the clients have."""
     settings: dict[str, str] = {}
-    """The settings from ``--set NAME=VALUE``, and the values drawn for those that vary. The others have their defaults."""
+    """The settings from ``--set NAME=VALUE``, and the values chosen for those that vary. The others have their defaults."""
     pickled: str = ""
-    """The system object itself, if it was passed to the Python API and has no file that could stand for it."""
+    """The system object itself, if it was passed to the Python API and has no source file."""
     images: dict[str, str] = {}
     """The name of each container image -> its digest. The plan runs only these images."""
     directory: str = ""
@@ -61,7 +61,7 @@ class SystemUsed(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
 
 
 class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The agents that take part."""
+    """The nodes of the cluster."""
 
     deployment: Deployment = "collapsed"
     """``collapsed``: replicas r0, r1, …, which play all roles; ``classic``: proposers p0, …, acceptors a0, …, learners l0, …;
@@ -300,15 +300,8 @@ def members(cluster: Cluster) -> list[tuple[str, str]]:
         return [(f"n{number + 1}", "replica") for number in range(cluster.nodes)]
     if cluster.deployment == "maelstrom":
         return [(name, "replica") for name in cluster.names or [f"n{number}" for number in range(cluster.nodes)]]
-    return [
-        (f"{role[0]}{number}", role)
-        for role, count in (
-            ("proposer", cluster.proposers),
-            ("acceptor", cluster.acceptors),
-            ("learner", cluster.learners),
-        )
-        for number in range(count)
-    ]
+    counts = {"proposer": cluster.proposers, "acceptor": cluster.acceptors, "learner": cluster.learners}
+    return [(f"{role[0]}{number}", role) for role, count in counts.items() for number in range(count)]
 
 
 def playing(cluster: Cluster, role: str) -> list[str]:
@@ -325,11 +318,11 @@ def changes_members(plan: Plan) -> bool:
 
 
 def fault_key(plan: Plan, index: int) -> str:
-    """The name under which a fault draws its random numbers. It stays the same when other faults are removed from the plan, or
-    when the fault's own target, length or parameters are simplified."""
+    """The key of a fault's random stream. It stays the same when other faults are removed from the plan, or when the
+    fault's own target, duration or parameters are simplified."""
     keys = [_key(fault) for fault in plan.faults[: index + 1]]
-    twins = keys[:-1].count(keys[-1])
-    return f"{keys[-1]}#{twins}" if twins else keys[-1]
+    duplicates = keys[:-1].count(keys[-1])
+    return f"{keys[-1]}#{duplicates}" if duplicates else keys[-1]
 
 
 def _key(fault: Fault) -> str:

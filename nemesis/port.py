@@ -20,7 +20,7 @@ class NotSupported(Exception):
 
 
 class EndsTheRun(Exception):
-    """Raised by a backend, it passes through the scheduler instead of counting as one failed fault."""
+    """A backend raises this to end the whole run. Other exceptions fail only the one fault."""
 
 
 class AgentView(msgspec.Struct, frozen=True):
@@ -29,27 +29,27 @@ class AgentView(msgspec.Struct, frozen=True):
     role: str
     """replica, proposer, acceptor or learner"""
     up: bool
-    """Its process runs (perhaps stopped) and has reported in."""
+    """Whether its process is running or paused, and has finished starting."""
     votes: bool = True
-    """False for a replica that is no member of the cluster now."""
+    """False for a replica that is not currently a member."""
     system_role: str = ""
     """One of the ``roles`` of a black-box system."""
     leads: bool = False
-    """A black-box system names it as its leader, or as one of several."""
+    """Whether a black-box system reports this node as a leader."""
 
 
 class LinkRule(msgspec.Struct, frozen=True):
     """One link fault in force, on the directed link source -> target. Parameters as in ``faults.KINDS``."""
 
     fault: int
-    """Index in the plan: evidence is counted by it."""
+    """The fault's index in the plan."""
     kind: str
     source: int
     target: int
     params: dict[str, Parameter]
-    """Complete: defaults are filled in."""
+    """The parameters, with defaults filled in."""
     stream: str = ""
-    """Names the fault in the keys of random streams; stays the same when other faults leave the plan."""
+    """The fault's part of the keys of random streams. It stays the same when other faults are removed from the plan."""
 
 
 class MemberChange(msgspec.Struct, frozen=True):
@@ -63,7 +63,7 @@ class World(Protocol):
     """The primitives that a backend offers to the nemesis. Node ids are those of ``agents()``."""
 
     def now_ns(self) -> int:
-        """Time of the run."""
+        """The time since the run began."""
 
     def agents(self) -> list[AgentView]: ...
 
@@ -77,13 +77,13 @@ class World(Protocol):
         """Restart the nodes that are down, each as a new incarnation. Nodes that are up are unaffected."""
 
     def pause(self, agents: list[int]) -> Evidence:
-        """SIGSTOP; a stutter on the same agent must not wake it."""
+        """Send SIGSTOP. A ``stutter`` fault on the same node must not resume it."""
 
     def resume(self, agents: list[int]) -> Evidence:
         """Send SIGCONT. Nodes that are gone or already running are unaffected."""
 
     def slow(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
-        """kind: stutter or hog."""
+        """Take processor time away. ``kind`` is ``stutter`` or ``hog``."""
 
     def unslow(self, fault: int, kind: str, agents: list[int]) -> Evidence: ...
 
@@ -93,20 +93,20 @@ class World(Protocol):
     def add_links(self, rules: list[LinkRule]) -> Evidence: ...
 
     def remove_links(self, fault: int) -> Evidence:
-        """Take away all rules of that fault; the evidence counts what they did: {"dropped": …, "delayed": …, …}."""
+        """Remove a fault's rules. The evidence counts what they did: {"dropped": …, "delayed": …, …}."""
 
     def links_so_far(self, fault: int) -> Evidence:
         """The effect of that fault's rules so far, as ``remove_links`` would report it."""
 
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
-        """``corrupt`` and ``wipe``: the agents were killed before."""
+        """For ``corrupt`` and ``wipe``, the nodes have already been killed."""
 
     def heal_disk(self, fault: int, kind: str, agents: list[int]) -> Evidence: ...
 
     def clock_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence: ...
 
     def damage_memory(self, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
-        """Change one entry of the state that each of them has in memory. That cannot be undone."""
+        """Change one entry of the state that each node has in memory. That cannot be undone."""
 
     def heal_clock(self, fault: int, kind: str, agents: list[int]) -> Evidence: ...
 

@@ -1,8 +1,8 @@
-"""Faults of real processes, using psutil: kill, pause, stutter and hog. Each one is confirmed from the process's state, and
+"""Faults on real processes, using psutil: kill, pause, stutter and hog. Each one is confirmed from the process's state, and
 can be undone.
 
-Injected: SIGKILL; SIGSTOP and SIGCONT; repeated short stops; one CPU shared with busy loops. Not injected: anything
-inside the process, memory pressure, priorities.
+Injected: SIGKILL; SIGSTOP and SIGCONT; repeated short stops; one CPU shared with busy loops. Not injected: anything inside
+the process, memory pressure, priorities.
 
 Rules
 -----
@@ -11,8 +11,8 @@ Rules
 * Signals go to all processes first. Then each is watched until it shows the effect, at most ``CONFIRM_S``: a stop takes
   effect when the process is next scheduled, some milliseconds later on a busy machine.
 * Undoing a fault twice is the same as once, and does nothing to a process that is gone.
-* Stutterers and hogs are separate processes that end when the harness dies (``stutterer.py`` says why), so that no
-  process stays stopped and no core stays busy.
+* The helpers for ``stutter`` and ``hog`` are separate processes that end when the harness dies (``stutterer.py`` says why),
+  so that no process stays stopped and no core stays busy.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ Identity = tuple[int, float]
 
 
 class Victim:
-    """A process that can be faulted, created when it reports in and its pid is certain. ``name`` is the agent's."""
+    """A process that can be faulted, created once its pid is known. ``name`` is the node's."""
 
     def __init__(self, name: str, pid: int) -> None:
         """Raises psutil.NoSuchProcess if it is gone already."""
@@ -54,19 +54,19 @@ class Victim:
         self.identity: Identity = (pid, self.process.create_time())
 
     def state(self) -> str:
-        """As psutil names it (running, sleeping, stopped, …); ``gone`` for a dead one, whether reaped or not."""
+        """The psutil status (running, sleeping, stopped, …), or ``gone`` for a dead process, whether reaped or not."""
         return _state(self.process)
 
     def members(self) -> list[psutil.Process]:
-        """The processes that faults touch."""
+        """The processes that faults affect."""
         return [self.process]
 
     def kill(self) -> None:
-        """SIGKILL unless it is gone; raises NotSupported if the system forbids it."""
+        """Send SIGKILL, unless the process is gone. Raises NotSupported if that is not permitted."""
         self._send(self.process, psutil.Process.kill)
 
     def signal(self, send: Callable[[psutil.Process], None]) -> None:
-        """Send unless it is gone; raises NotSupported if the system forbids it."""
+        """Send a signal, unless the process is gone. Raises NotSupported if that is not permitted."""
         for process in self.members():
             self._send(process, send)
 
@@ -80,9 +80,9 @@ class Victim:
 
 
 class Tree(Victim):
-    """A program and all that it ever started: whatever lives below ``pid``, the first process of its process namespace.
+    """A program and its descendants: everything below ``pid``, the init process of its PID namespace.
 
-    That one is never stopped, since it reaps the others; when it is killed, the kernel kills all.
+    The init process is never stopped, since it reaps the others. When it is killed, the kernel kills them all.
     """
 
     def members(self) -> list[psutil.Process]:
@@ -92,7 +92,7 @@ class Tree(Victim):
         return found
 
     def state(self) -> str:
-        """``gone`` if all are; stopped if all are; otherwise the state of one that is not stopped."""
+        """``gone`` or stopped if all processes are; otherwise the status of one that is not stopped."""
         if _state(self.process) == GONE:
             return GONE
         alive = [state for process in self.members() if (state := _state(process)) != GONE]
@@ -107,13 +107,13 @@ class Tree(Victim):
             reached.update(fresh)
 
     def signal_children(self, send: Callable[[psutil.Process], None]) -> None:
-        """Only to the processes directly below ``pid``: the program itself, and what it has sent into the background."""
+        """Signal only the direct children of ``pid``: the program itself, and its daemonized processes."""
         for process in _children(self.process):
             self._send(process, send)
 
 
 def _children(process: psutil.Process) -> list[psutil.Process]:
-    """psutil reads all processes of the machine for this. On a busy one that held up the scheduler for seconds."""
+    """Read the children from /proc. psutil would scan every process, which takes seconds on a busy machine."""
     found = []
     with suppress(psutil.NoSuchProcess, FileNotFoundError, ProcessLookupError):
         if not _LISTS_CHILDREN:
@@ -135,7 +135,7 @@ def _state(process: psutil.Process) -> str:
 
 
 class ProcessFaults:
-    """The faults that are on. One object for each run, used by one thread."""
+    """The active process faults of one run. Not thread-safe. Evidence is keyed by node name."""
 
     def __init__(self) -> None:
         self._paused: dict[Identity, Victim] = {}
@@ -143,37 +143,33 @@ class ProcessFaults:
         self._hogs: dict[int, _Hogs] = {}
         self._pins: dict[Identity, _Pin] = {}
 
-    # Kill, stop, continue.
-
     def kill(self, victims: Sequence[Victim]) -> Evidence:
-        """SIGKILL. Evidence by name: {state: gone, ms: …} once seen dead."""
+        """Send SIGKILL. The evidence has each state, and the milliseconds until it was seen."""
         for victim in victims:
             victim.kill()
             self._paused.pop(victim.identity, None)
-        return _watch(victims, lambda state: state == GONE)
+        return _confirm(victims, lambda state: state == GONE)
 
     def pause(self, victims: Sequence[Victim]) -> Evidence:
-        """SIGSTOP. Evidence by name: {state: stopped (or tracing-stop), ms: until it was seen}."""
+        """Send SIGSTOP. The evidence is as for ``kill``."""
         for victim in victims:
             for stutter in self._stutters_of(victim):
                 stutter.hold()
             if victim.state() != GONE:
                 self._paused[victim.identity] = victim
             victim.signal(psutil.Process.suspend)
-        return _watch(victims, lambda state: state in (*_STOPPED, GONE))
+        return _confirm(victims, lambda state: state in (*_STOPPED, GONE))
 
     def resume(self, victims: Sequence[Victim]) -> Evidence:
-        """SIGCONT. Evidence by name: {state: what it was seen doing, ms: …}."""
+        """Send SIGCONT. The evidence is as for ``kill``."""
         for victim in victims:
             victim.signal(psutil.Process.resume)
-        evidence = _watch(victims, lambda state: state not in _STOPPED)
+        evidence = _confirm(victims, lambda state: state not in _STOPPED)
         for victim in victims:
             self._paused.pop(victim.identity, None)
             for stutter in self._stutters_of(victim):
-                stutter.go_on()
+                stutter.release()
         return evidence
-
-    # Stutter.
 
     def stutter(self, fault: int, victims: Sequence[Victim], running: float, period_ns: int) -> Evidence:
         """Stop each victim for a share of every period, until ``end_stutter``. Does not wait for the first stop."""
@@ -191,7 +187,7 @@ class ProcessFaults:
         return evidence
 
     def end_stutter(self, fault: int) -> Evidence:
-        """Evidence by name: stops made, how many were seen, ms stopped of ms in all."""
+        """The evidence has the stops made and seen, and the time spent stopped and in total."""
         return {
             stutter.victim.name: stutter.end(held=stutter.victim.identity in self._paused)
             for stutter in self._stutters.pop(fault, [])
@@ -199,8 +195,6 @@ class ProcessFaults:
 
     def _stutters_of(self, victim: Victim) -> list[_Stutter]:
         return [one for group in self._stutters.values() for one in group if one.victim.identity == victim.identity]
-
-    # Hog.
 
     def hog(self, fault: int, victims: Sequence[Victim], hogs: int) -> Evidence:
         """Pin all victims to one CPU, together with ``hogs`` busy loops, until ``end_hog``."""
@@ -216,7 +210,7 @@ class ProcessFaults:
         return {"cpu": cpu, "hogs": hogs, "pinned": [victim.name for victim in alive], **gone}
 
     def end_hog(self, fault: int) -> Evidence:
-        """Evidence: CPU seconds of the busy loops; by name: CPU seconds and how often it was preempted meanwhile."""
+        """The evidence has the CPU time of the busy loops, and each victim's CPU time and preemptions."""
         group = self._hogs.pop(fault, None)
         if group is None:
             return {}
@@ -228,7 +222,7 @@ class ProcessFaults:
         return evidence
 
     def heal(self, but: Iterable[Victim] = ()) -> Evidence:
-        """Undo everything that is on; the victims ``but`` stay stopped if they are."""
+        """Undo all active faults, but do not resume the victims in ``but``."""
         evidence: Evidence = {}
         for fault in list(self._stutters):
             evidence |= self.end_stutter(fault)
@@ -238,7 +232,7 @@ class ProcessFaults:
         return evidence | self.resume([victim for key, victim in self._paused.items() if key not in left])
 
 
-def _watch(victims: Iterable[Victim], shows: Callable[[str], bool]) -> Evidence:
+def _confirm(victims: Iterable[Victim], shows: Callable[[str], bool]) -> Evidence:
     """Wait until every process shows the effect. One that does not in time is reported with ``confirmed: false``."""
     began = time.monotonic()
     waiting = list(victims)
@@ -264,45 +258,30 @@ class _Stutter:
             start = Path(f"/proc/{pid}/stat").read_text("utf-8", "replace").rpartition(")")[2].split()[19]
         except FileNotFoundError:
             raise NotSupported("the fault stutter needs /proc; use Linux") from None
+        command = [sys.executable, "-I", "-S", _STUTTERER, *map(str, (pid, start, running, period_ns, os.getpid()))]
+        command += ["tree"] if isinstance(victim, Tree) else []
         self._child = subprocess.Popen(
-            [
-                *(
-                    sys.executable,
-                    "-I",
-                    "-S",
-                    _STUTTERER,
-                    str(pid),
-                    start,
-                    str(running),
-                    str(period_ns),
-                    str(os.getpid()),
-                ),
-                *(["tree"] if isinstance(victim, Tree) else []),
-            ],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            bufsize=0,
-            process_group=0,
+            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, process_group=0
         )
         self.pid = self._child.pid
         self._output = b""
-        """Its output: a byte for each command it obeyed, and its report when it ended."""
+        """The helper's output: a byte for each command that it obeyed, then its final report."""
 
     def hold(self) -> None:
-        """Returns when the stutterer will not continue its victim any more."""
-        if not self._ask(b"h"):
+        """Wait until the helper has stopped resuming its victim."""
+        if not self._request(b"h"):
             self._child.kill()
 
-    def go_on(self) -> None:
-        self._ask(b"g")
+    def release(self) -> None:
+        self._request(b"g")
 
-    def _ask(self, command: bytes) -> bool:
-        """Whether the stutterer has obeyed, or has ended."""
-        heard = len(self._output)
-        return not self._tell(command) or self._listen(lambda: len(self._output) > heard)
+    def _request(self, command: bytes) -> bool:
+        """Send a command. Returns whether the helper has obeyed it, or has exited."""
+        received = len(self._output)
+        return not self._write(command) or self._read_until(lambda: len(self._output) > received)
 
-    def _tell(self, command: bytes) -> bool:
-        """Whether it was still there to read the command."""
+    def _write(self, command: bytes) -> bool:
+        """Returns whether the helper was still there to read the command."""
         assert self._child.stdin is not None
         try:
             self._child.stdin.write(command)
@@ -310,8 +289,8 @@ class _Stutter:
             return False
         return True
 
-    def _listen(self, enough: Callable[[], bool]) -> bool:
-        """Read its output until ``enough``, or until it has ended. False if that takes too long."""
+    def _read_until(self, enough: Callable[[], bool]) -> bool:
+        """Read the helper's output until ``enough`` holds or it exits. Returns False on a timeout."""
         assert self._child.stdout is not None
         until = time.monotonic() + CONFIRM_S
         while not enough():
@@ -325,10 +304,10 @@ class _Stutter:
         return True
 
     def end(self, held: bool) -> Evidence:
-        """Quit, and make sure that the victim runs unless somebody else holds it stopped."""
+        """Quit, and make sure that the victim runs unless another fault keeps it paused."""
         assert self._child.stdin is not None and self._child.stdout is not None
-        self._tell(b"q")
-        if not self._listen(lambda: self._output.endswith(b"}\n")):
+        self._write(b"q")
+        if not self._read_until(lambda: self._output.endswith(b"}\n")):
             self._child.kill()
         self._child.wait()
         self._child.stdin.close()
@@ -359,41 +338,33 @@ class _Hogs:
     def end(self) -> Evidence:
         cpu_s = 0.0
         for child in self._children:
-            try:
+            with suppress(psutil.NoSuchProcess):  # killed externally
                 times = psutil.Process(child.pid).cpu_times()
                 cpu_s += times.user + times.system
-            except psutil.NoSuchProcess:
-                pass  # killed from outside: it has used what it has used
             child.kill()
             child.wait()
-        evidence: Evidence = {
-            "hog_cpu_ms": round(cpu_s * 1000),
-            "total_ms": round((time.monotonic() - self._began) * 1000),
-        }
+        total_s = time.monotonic() - self._began
+        evidence: Evidence = {"hog_cpu_ms": round(cpu_s * 1000), "total_ms": round(total_s * 1000)}
         for victim in self.victims:
             after, before = _usage(victim), self._before[victim.identity]
             if after is None or before is None:
                 evidence[victim.name] = {"state": GONE}
             else:
-                evidence[victim.name] = {
-                    "cpu_ms": round((after[0] - before[0]) * 1000),
-                    "preempted": after[1] - before[1],
-                }
+                cpu_ms = round((after[0] - before[0]) * 1000)
+                evidence[victim.name] = {"cpu_ms": cpu_ms, "preempted": after[1] - before[1]}
         return evidence
 
 
 def _usage(victim: Victim) -> tuple[float, int] | None:
-    """(CPU seconds, involuntary context switches) of all that live; None if it is gone."""
+    """(CPU seconds, involuntary context switches) of the victim's live processes; None if it is gone."""
     if victim.state() == GONE:
         return None
     cpu_s, switches = 0.0, 0
     for process in victim.members():
-        try:
+        with suppress(psutil.NoSuchProcess):
             times = process.cpu_times()
             cpu_s += times.user + times.system
             switches += process.num_ctx_switches().involuntary
-        except psutil.NoSuchProcess:
-            continue
     return cpu_s, switches
 
 
@@ -409,10 +380,8 @@ class _Pin:
     def _threads(self) -> list[int]:
         threads: list[int] = []
         for process in self.victim.members():
-            try:
+            with suppress(psutil.NoSuchProcess):
                 threads += [thread.id for thread in process.threads()]
-            except psutil.NoSuchProcess:
-                continue
         return threads
 
     def add(self, fault: int, cpu: int) -> None:
@@ -429,7 +398,7 @@ class _Pin:
         main = self._before.get(self.victim.process.pid)
         if self.victim.state() != GONE:
             for thread in self._threads():
-                if allowed := self._before.get(thread, main):  # a thread born meanwhile gets what the main one had
+                if allowed := self._before.get(thread, main):  # a new thread gets the main thread's CPUs
                     _allow(thread, allowed)
         return True
 

@@ -18,7 +18,7 @@ FOREVER = "forever"
 
 
 class ShorthandError(ValueError):
-    """The text names the field and the mistake."""
+    """A mistake in a short form. The message names the field."""
 
 
 def expand(written: Any, defaults: Any) -> Any:

@@ -20,14 +20,14 @@ import sys
 import time
 
 LOOK_S = 0.2
-"""How often it looks whether the harness is still there."""
+"""How often to check whether the harness is still running."""
 
 LONGEST_STOP_S = 1.0
-"""How long it waits at the end to see its only stop."""
+"""The longest wait, at the end, for the only stop to take effect."""
 
 
 class Over(Exception):
-    """No more stuttering. The text says why: told (``q``), orphaned (the harness is gone), gone (the victim is)."""
+    """Ends the stuttering. The message is the reason: "told" (by ``q``), "orphaned" (no harness) or "gone" (no victim)."""
 
 
 class Stutterer:
@@ -52,13 +52,13 @@ class Stutterer:
             raise Over("gone")
         if not self.tree:
             return fields[0]
-        alive = [state for pid in _below(self.pid) if (state := _stat(pid)[0]) not in "ZX"]
+        alive = [state for pid in _descendants(self.pid) if (state := _stat(pid)[0]) not in "ZX"]
         return next((state for state in alive if state not in "Tt"), alive[0] if alive else "I")
 
     def signal(self, number: int) -> None:
         self.state()
         reached: set[int] = set()
-        while fresh := [pid for pid in (_below(self.pid) if self.tree else [self.pid]) if pid not in reached]:
+        while fresh := [pid for pid in (_descendants(self.pid) if self.tree else [self.pid]) if pid not in reached]:
             for pid in fresh:
                 try:
                     os.kill(pid, number)
@@ -68,7 +68,7 @@ class Stutterer:
             reached.update(fresh)
 
     def wait(self, seconds: float) -> None:
-        """Let time pass, obeying commands; while held, time stands still."""
+        """Let time pass, obeying commands; time does not count while held."""
         left = seconds
         while self.held or left > 0:
             began = time.monotonic()
@@ -102,7 +102,7 @@ class Stutterer:
         self.signal(signal.SIGCONT)
 
     def run(self) -> str:
-        """Stutter until told otherwise; returns why it ended."""
+        """Stutter until ``Over``, and return its reason."""
         try:
             while True:
                 self.cycle()
@@ -118,7 +118,7 @@ class Stutterer:
         return why
 
     def stop_once(self) -> None:
-        """On a busy machine the time may be over before the first stop was seen: no stutter ends without one."""
+        """Stop the victim once, because on a busy machine the fault may end before any stop was seen."""
         self.signal(signal.SIGSTOP)
         self.stops += 1
         until = time.monotonic() + LONGEST_STOP_S
@@ -127,19 +127,12 @@ class Stutterer:
 
     def report(self, why: str) -> str:
         total = time.monotonic() - self.since - self.held_s
-        return json.dumps(
-            {
-                "ended": why,
-                "stops": self.stops,
-                "seen_stopped": self.seen_stopped,
-                "stopped_ms": round(self.stopped_s * 1000, 1),
-                "total_ms": round(total * 1000, 1),
-            }
-        )
+        counts = {"ended": why, "stops": self.stops, "seen_stopped": self.seen_stopped}
+        return json.dumps(counts | {"stopped_ms": round(self.stopped_s * 1000, 1), "total_ms": round(total * 1000, 1)})
 
 
 def _stat(pid: int) -> list[str]:
-    """The fields of /proc/PID/stat behind the name; a dead one's if it is gone."""
+    """The fields of /proc/PID/stat after the name, or only the state "X" if the process is gone."""
     try:
         with open(f"/proc/{pid}/stat", encoding="utf-8", errors="replace") as stat:  # noqa: PTH123
             return stat.read().rpartition(")")[2].split()
@@ -147,8 +140,7 @@ def _stat(pid: int) -> list[str]:
         return ["X"]
 
 
-def _below(pid: int) -> list[int]:
-    """Its children, and theirs."""
+def _descendants(pid: int) -> list[int]:
     found: list[int] = []
     try:
         for thread in os.listdir(f"/proc/{pid}/task"):  # noqa: PTH208
@@ -156,7 +148,7 @@ def _below(pid: int) -> list[int]:
                 found += [int(word) for word in children.read().split()]
     except OSError:
         return []
-    return found + [lower for child in found for lower in _below(child)]
+    return found + [lower for child in found for lower in _descendants(child)]
 
 
 if __name__ == "__main__":

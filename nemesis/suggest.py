@@ -1,4 +1,4 @@
-""" "Did you mean …?" suggestions for mistyped names."""
+"""Suggestions for mistyped names."""
 
 from __future__ import annotations
 
@@ -7,6 +7,6 @@ from collections.abc import Iterable
 
 
 def did_you_mean(word: str, known: Iterable[str]) -> str:
-    """`` (did you mean 'pause'?)``, or nothing if no known word is near."""
+    """`` (did you mean 'pause'?)``, or "" if no known word is similar."""
     near = difflib.get_close_matches(word, list(known), n=1)
     return f" (did you mean {near[0]!r}?)" if near else ""

@@ -4,9 +4,10 @@ Rules
 -----
 * *Voters* are the agents that count for a quorum: acceptors, and replicas that are members of the cluster now. Minority and
   majority are counted over them: of 5 voters a minority is 2 and a majority 3.
-* A replica plays every role, so ``role:acceptor`` finds replicas in the collapsed deployment.
-* Random targets are drawn among the agents that are up, as long as there are any. Agents that are named are taken as they are.
-* Each fault draws from its own random stream, in the order of agent ids: the same plan in the same state hits the same agents.
+* A replica plays every role, so ``role:acceptor`` finds replicas if the roles are co-located.
+* Random targets are chosen among the agents that are up, if there are any. Named agents are targeted even if they are down.
+* Each fault draws from its own random stream, in the order of agent ids: the same plan in the same state hits the same
+  agents.
 """
 
 from __future__ import annotations
@@ -49,14 +50,14 @@ def resolve(
     it: int | None,
     draw: Draw,
 ) -> list[int]:
-    """Agent ids that ``target`` (see ``faults.TARGETS``) means now, in rising order; empty if no agent fits.
+    """Agent ids that ``target`` (see ``faults.TARGETS``) means now, in ascending order; empty if no agent fits.
 
     ``it``: the agent that triggered the fault. Raises ValueError for an unknown target.
     """
     views = sorted(agents, key=lambda view: view.id)
 
-    def some(of: Sequence[AgentView], count: int) -> list[int]:
-        among = [view for view in of if view.up] or of
+    def some(candidates: Sequence[AgentView], count: int) -> list[int]:
+        among = [view for view in candidates if view.up] or candidates
         return sorted(view.id for view in sample(draw, among, count))
 
     if target == "one":

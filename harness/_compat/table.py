@@ -125,6 +125,7 @@ MODULES = {
     "harness.runs.judgement": "harness.runs.checking",
     "harness.clients.foreign_process": "harness.clients.processes",
     "harness.clients.foreign": "harness.clients.black_box",
+    "nemesis.checks": "nemesis.validation",
     "nemesis.conductor": "nemesis.scheduler",
     "nemesis.patient_conductor": "nemesis.adaptive_scheduler",
     "harness.worlds.boxed.world": "harness.backends.boxes.backend",
@@ -341,6 +342,7 @@ NAMES = {
     "harness.systems.postgresql": _now_in("harness._compat.retired", "NOT_ROOT"),
     "nemesis.adaptive_scheduler": {"PatientConductor": "AdaptiveScheduler"},
     "nemesis.evidence": _now_in("nemesis.faults.messages", "NOBODY_TALKS"),
+    "nemesis.faults.disks": {"MET": "AFFECTED_CALLS"},
     "nemesis.faults.fault": _now_in("nemesis.faults.kind", "Kind"),
     "nemesis.links": _now_in("harness._compat.retired", "STAGES")
     | _now_in("nemesis.faults.messages", "CLIENTS touched")

@@ -16,7 +16,6 @@ from harness.systems.hooks import default_nodes, default_workload, node_roles
 from harness.systems.settings import drawn_settings
 from harness.systems.system import System, offers
 from harness.workloads.catalogue import WORKLOADS, find_workload, with_options
-from nemesis.checks import SIZES_MB, SIZES_MB_TEXT, is_name
 from nemesis.dates import fixed_date
 from nemesis.draws import choice, stream
 from nemesis.plan import SECOND, Cluster, Plan, Storm, SystemUsed, Virtual, Workload, validate
@@ -24,6 +23,7 @@ from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 from nemesis.strategies.storm import varied_load
 from nemesis.strategies.torture import TIMING
+from nemesis.validation import SIZES_MB, SIZES_MB_TEXT, is_name
 
 DEFAULT_STRATEGY = "storm"
 RATE = 200.0

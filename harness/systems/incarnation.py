@@ -16,7 +16,7 @@ from harness.systems.find import SystemMistake, blamed
 from harness.systems.hooks import has_hook, images_of, node_roles
 from harness.systems.programs import search_path
 from harness.systems.system import Cluster, Node, System
-from nemesis.checks import is_name
+from nemesis.validation import is_name
 
 PROXIES = ("http_proxy", "https_proxy", "ftp_proxy", "all_proxy", "no_proxy")
 NOBODY = 65534

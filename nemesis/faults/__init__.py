@@ -1,7 +1,7 @@
 """Faults: what can be done to a cluster, as data.
 
-A fault is a record: kind, target, a time *or* a trigger, a length, parameters. The same record drives every backend.
-Each kind is a file of this folder, with its inject and heal steps (``steps.py``), and a line in ``KINDS``.
+A fault is a record: kind, target, a time *or* a trigger, a length, parameters. The same record drives every backend. Each
+kind is a file in this folder, with its inject and heal steps (``steps.py``), and a line in ``KINDS``.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ KINDS[verify.VERIFY] = verify.KIND
 
 KINDS_ON_PROCESS = [kind.name for kind in KINDS.values() if kind.on_process]
 DISK_COUNTERS = [kind.steps.counter for kind in KINDS.values() if isinstance(kind.steps, DiskCondition)]
-"""What the evidence of a healed disk fault shows."""
+"""The counters in the evidence of a healed disk fault."""
 
 TARGETS: dict[str, str] = {
     "one": "one random node",
@@ -110,7 +110,7 @@ def steps_as(kind: str, family: type[Family]) -> Family:
 
 
 def beyond_disks(operations: Collection[str]) -> dict[str, str]:
-    """Kind -> reason, for the disk faults that need an operation other than these."""
+    """Kind -> reason, for the disk faults that a backend with only these disk operations cannot inject."""
     return {
         kind.name: f"this backend's disks have no operation {kind.steps.operation!r}"
         for kind in KINDS.values()
@@ -119,7 +119,7 @@ def beyond_disks(operations: Collection[str]) -> dict[str, str]:
 
 
 def fault_params(fault: Fault) -> dict[str, Parameter]:
-    """All parameters of the fault; those that it does not give have their defaults."""
+    """All parameters of the fault; omitted ones have their defaults."""
     return {name: spec.default for name, spec in KINDS[fault.kind].params.items()} | fault.params
 
 

@@ -24,7 +24,7 @@ class ClientHost(Protocol):
     def order_clients(self, word: str) -> None: ...
 
     def client_report(self) -> Mapping[str, Any]:
-        """The latest report of the load's process."""
+        """The latest report of the process that runs the clients."""
 
 
 def _host(nodes: Nodes) -> ClientHost:
@@ -49,8 +49,8 @@ class Act(Steps):
             for node, name in zip(active.targets, active.names, strict=True)
         }
         failed = {name: outcome for name, outcome in outcomes.items() if outcome not in (RUNNING, DONE)}
-        wrong = {name: error for name, error in failed.items() if error.startswith(MISTAKES)}
-        found = {"outcomes": outcomes, "raised": failed, "given_up": wrong}
+        mistakes = {name: error for name, error in failed.items() if error.startswith(MISTAKES)}
+        found = {"outcomes": outcomes, "raised": failed, "given_up": mistakes}
         return {key: value for key, value in found.items() if value}
 
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:

@@ -8,7 +8,7 @@ from typing import Any
 from nemesis.faults.steps import Active, Crash, Nodes, Steps
 from nemesis.port import Evidence, Parameter
 
-MET = "met"
+AFFECTED_CALLS = "met"
 """In the evidence of a healed ``DiskCondition``: for each target, how many of its operations the fault has affected."""
 
 
@@ -22,8 +22,8 @@ class DiskSteps(Steps):
 class DiskCondition(DiskSteps):
     """The disk misbehaves while the node runs. A node that a disk error stopped restarts when the disk works again.
 
-    The operation gets the sum over the active faults: of their parameter ``amount``, or else of 1 each. ``counter`` names the
-    disk's count of the requests that it has affected.
+    The disk's ``operation`` receives a sum over the active faults: each adds its parameter named ``amount``, or 1 if there
+    is none. ``counter`` names the disk's count of affected requests.
     """
 
     def __init__(self, operation: str, counter: str, amount: str = "") -> None:
@@ -35,15 +35,20 @@ class DiskCondition(DiskSteps):
         return int(params[self.amount]) if self.amount else 1
 
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
-        """Only if a program has met it. The built-in simulator and the runs of earlier releases do not record that."""
-        return any(evidence[MET].values()) if MET in evidence else super().took_effect(targets, evidence)
+        """The fault took effect only if it affected a disk call. The built-in simulator and earlier releases do not record
+        that."""
+        return (
+            any(evidence[AFFECTED_CALLS].values())
+            if AFFECTED_CALLS in evidence
+            else super().took_effect(targets, evidence)
+        )
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         evidence = nodes.backend.heal_disk(active.index, active.fault.kind, active.targets)
         counted = [name for name in active.names if name in evidence and name in active.evidence]
-        if met := {name: evidence[name][self.counter] - active.evidence[name]["so_far"] for name in counted}:
-            evidence[MET] = met
-            if not any(met.values()):
+        if affected := {name: evidence[name][self.counter] - active.evidence[name]["so_far"] for name in counted}:
+            evidence[AFFECTED_CALLS] = affected
+            if not any(affected.values()):
                 evidence["untouched"] = "the program made no call that it affects"
         stopped = [view.id for view in nodes.backend.agents() if view.id in active.targets and not view.up]
         return evidence | nodes.restart([one for one in stopped if not nodes.down.get(one)], active)
@@ -80,7 +85,7 @@ class Conditions:
         self.faults[fault] = (steps.operation, steps.amount_of(params))
 
     def remove(self, fault: int) -> str | None:
-        """Returns its operation, if it was active."""
+        """Returns the fault's operation, or None if it was not active."""
         return self.faults.pop(fault, (None, 0))[0]
 
     def total(self, operation: str) -> int:

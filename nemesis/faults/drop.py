@@ -24,11 +24,11 @@ class Drop(OnMessages):
 
 class _Steps(OnLinks):
     def disables(self, active: Active, nodes: Nodes) -> list[int]:
-        """One end of a link that loses everything: all others hear each other, so they have a quorum.
+        """If a link loses every message, one of its ends counts as unavailable. The others still have a quorum.
 
-        That end is the peer. But a proposer may lead as long as it reaches acceptors, and a learner that it does not reach
-        misses the commit index. So for a proposer's link it is the other end, unless the proposer is cut off from all
-        acceptors.
+        That end is usually the peer. But a proposer can lead as long as it reaches acceptors, and a learner that it cannot
+        reach misses the commit index. So if the peer is a proposer, the other end counts, unless the proposer is cut off
+        from all acceptors.
         """
         agents = nodes.backend.agents()
         peer = next((view for view in agents if view.name == active.params["peer"]), None)

@@ -1,4 +1,5 @@
-"""Faults of one connection or one thread. Only a backend that schedules threads and carries bytes itself can inject them."""
+"""Faults that affect one connection or one thread. Only a backend that schedules threads and carries bytes itself can
+inject them."""
 
 from __future__ import annotations
 

@@ -23,6 +23,6 @@ KIND = Kind(
     "Writes, syncs, creations, renames, truncations and removals fail with EIO. "
     "If the node exits, it restarts when the fault ends.",
     "fail the disk operations of {targets}",
-    {"operations": ParameterSpec(0, 0, 10**6, about="only so many operations fail; 0: all, until the fault ends")},
+    {"operations": ParameterSpec(0, 0, 10**6, about="only this many operations fail; 0: all, until the fault ends")},
     steps=FailOperations("fail_operations", "operations_failed"),
 )

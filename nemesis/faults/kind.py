@@ -12,14 +12,14 @@ from nemesis.faults.steps import Steps
 
 
 class Kind(msgspec.Struct, frozen=True):
-    """A kind of fault: each has a file of its own in this folder."""
+    """A kind of fault, such as ``kill`` or ``partition``."""
 
     name: str
     device: Device
     about: str
-    """What it does, and what it does not."""
+    """The description for the manual."""
     sentence: str
-    """Template for reports: {targets} and the parameters by name (times are put in as text, such as 120 ms)."""
+    """The template for reports. It may use {targets} and the parameters; times are formatted, such as 120 ms."""
     params: dict[str, ParameterSpec] = {}
     lasts: bool = True
     """Whether a plan must give a duration, since without one the fault has no effect."""

@@ -53,12 +53,12 @@ KIND = Kind(
 def changes(
     change: str, by: str, agents: Sequence[AgentView], targets: Sequence[int], draw: Draw
 ) -> list[MemberChange]:
-    """What the operator asks for, one after the other. A target for which nobody is left to take its place is left out."""
+    """The changes that the operator requests, in order. A target is skipped if no spare is left to replace it."""
     if change == "add":
         return [MemberChange(add=one) for one in targets]
     if change == "remove":
         return [MemberChange(remove=one) for one in targets]
     spares = [view.id for view in agents if not view.votes and by in ("", view.name)]
     up = {view.id for view in agents if view.up}
-    there = [one for one in spares if one in up] or spares
-    return [MemberChange(new, old) for new, old in zip(sample(draw, there, len(targets)), targets, strict=False)]
+    available = [one for one in spares if one in up] or spares
+    return [MemberChange(new, old) for new, old in zip(sample(draw, available, len(targets)), targets, strict=False)]

@@ -85,10 +85,10 @@ class OnMessages:
         return self.draw()
 
     def configure(self, params: dict[str, Parameter], key: str) -> None:
-        """Take the parameters (complete, as ``faults.fault_params`` gives them) and the key of a random stream."""
+        """Read the parameters, in which defaults are filled in. ``key`` names a random stream."""
 
     def spent(self) -> bool:
-        """Whether the fault has touched as many messages as its limit allows."""
+        """Whether the fault has affected as many messages as its limit allows."""
         return 0 < self.limit <= self.tally.affected
 
     def touch(self) -> None:
@@ -96,12 +96,12 @@ class OnMessages:
         self.tally.effects[self.shows] += 1
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
-        """The extra delay in ns of each copy that is left; none: the message is lost."""
+        """Return the extra delay in ns of each remaining copy. An empty list means that the message is lost."""
         raise NotImplementedError
 
     @classmethod
     def whole_cluster(cls, params: Mapping[str, Parameter]) -> bool:
-        """Whether it hits links of the whole cluster, whatever its target says."""
+        """Whether the fault affects the whole cluster, and ignores its target."""
         return False
 
     @classmethod
@@ -115,12 +115,12 @@ class OnMessages:
         draw: Draw,
         clients: bool,
     ) -> tuple[list[Link], list[list[int]]]:
-        """The directed links it is on, and the groups that it makes of the cluster, if any."""
+        """The directed links that the fault affects, and the groups into which it splits the cluster, if any."""
         return touched(agents, targets, way=str(params["way"]), peer=str(params["peer"]), clients=clients), []
 
 
 class OnLinks(Steps):
-    """The steps of a link fault: put rules on links, and take them away."""
+    """The steps of a link fault: add rules to links, and remove them."""
 
     def __init__(self, on_messages: type[OnMessages]) -> None:
         self._on_messages = on_messages
@@ -142,7 +142,7 @@ class OnLinks(Steps):
         return nodes.backend.remove_links(active.index)
 
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
-        """It touched at least one message. A throttle may drop messages too."""
+        """Whether the fault affected at least one message. A throttle may also drop messages."""
         return bool(evidence.get(self._on_messages.shows) or evidence.get("dropped")) or NOBODY_TALKS in evidence
 
     def surer(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
@@ -154,7 +154,7 @@ class OnLinks(Steps):
 
 
 def touched(agents: Sequence[AgentView], targets: Sequence[int], *, way: str, peer: str, clients: bool) -> list[Link]:
-    """Links of the targets: ``way`` in, out or both; ``peer``: only those with that agent, or with clients (empty: all)."""
+    """The targets' links in direction ``way`` (in, out or both). ``peer`` restricts them to one node or to the clients."""
     others = [view.id for view in agents if not peer or view.name == peer]
     if clients and peer in ("", ALL_CLIENTS):
         others.append(CLIENTS)

@@ -82,7 +82,7 @@ KIND = Kind(
 
 
 def holes(agents: Sequence[AgentView], share: float, draw: Draw) -> list[Link]:
-    """Directed links between agents, each with probability ``share``: who hears whom is a graph of no shape."""
+    """Choose each directed link with probability ``share``."""
     ids = sorted(view.id for view in agents)
     return [(source, target) for source in ids for target in ids if draw() < share and source != target]
 
@@ -99,11 +99,9 @@ def partition(
 ) -> tuple[list[Link], list[list[int]]]:
     """The directed links that a partition cuts, and the groups it makes.
 
-    ``isolate`` and ``one_way`` set the targets, as a group, apart from all others; if the targets are all agents, each
-    is alone. The other shapes part the *voters*; each agent that does not vote stands beside a random voter and hears
-    what that one hears. The leader is never the bridge: all talk to it and hardly any to each other, so nothing would be
-    cut. Clients are cut off from a group only by ``isolate`` and ``one_way`` (the other shapes have no
-    side on which clients would be).
+    ``isolate`` and ``one_way`` separate the targets, as a group, from all other nodes and from the clients. If all nodes
+    are targets, each is alone. The other shapes split the *voters*, and put each other node on the side of a random voter.
+    The leader is never the bridge, because followers hardly talk to each other, so nothing would be cut.
     """
     ids = sorted(view.id for view in agents)
     if shape in ("isolate", "one_way"):
@@ -122,33 +120,32 @@ def partition(
     ring = sample(draw, sorted(view.id for view in voters(agents)), len(agents))
     if shape == "bridge" and ring[:1] == [leader]:
         ring.append(ring.pop(0))
-    beside: dict[int, list[int]] = {one: [one] for one in ring}
+    side_of: dict[int, list[int]] = {one: [one] for one in ring}
     for one in ids:
-        if one not in beside and ring:
-            places = ring[1:] if one == leader and shape == "bridge" else ring
-            beside[choice(draw, places or ring)].append(one)
-    hears, groups = _heard(shape, ring, draw)
+        if one not in side_of and ring:
+            sides = ring[1:] if one == leader and shape == "bridge" else ring
+            side_of[choice(draw, sides or ring)].append(one)
+    reaches, groups = _reachable(shape, ring, draw)
     links = [
         (source, target)
         for near in ring
         for far in ring
-        if far != near and far not in hears[near]
-        for target in beside[near]
-        for source in beside[far]
+        if far != near and far not in reaches[near]
+        for target in side_of[near]
+        for source in side_of[far]
     ]
-    return links, [sorted(one for voter in group for one in beside[voter]) for group in groups]
+    return links, [sorted(one for voter in group for one in side_of[voter]) for group in groups]
 
 
-def _heard(shape: str, ring: list[int], draw: Draw) -> tuple[dict[int, set[int]], list[list[int]]]:
-    """Whom each voter hears, and the groups. ``ring``: the voters in random order."""
+def _reachable(shape: str, ring: list[int], draw: Draw) -> tuple[dict[int, set[int]], list[list[int]]]:
+    """The voters that each voter can reach, and the groups. ``ring``: the voters in random order."""
     count = len(ring)
     if shape == "ring":
-        # Everyone hears a majority, no two the same one: the next ones and the previous ones on a circle.
+        # Each voter reaches a different majority: its neighbours on a circle.
         size = majority_size(count)
         before = (size - 1) // 2
-        return {
-            one: {ring[(place - before + step) % count] for step in range(size)} for place, one in enumerate(ring)
-        }, [list(ring)]
+        near = {one: {ring[(index - before + step) % count] for step in range(size)} for index, one in enumerate(ring)}
+        return near, [list(ring)]
     bridge = ring[:1] if shape == "bridge" else []
     rest = ring[len(bridge) :]
     if shape == "majority":
@@ -156,8 +153,8 @@ def _heard(shape: str, ring: list[int], draw: Draw) -> tuple[dict[int, set[int]]
     else:
         size = len(rest) // 2 if draw() < 0.5 else (len(rest) + 1) // 2
     groups = [group for group in (rest[:size], rest[size:]) if group]
-    hears: dict[int, set[int]] = {one: set(ring) for one in bridge}
+    reaches: dict[int, set[int]] = {one: set(ring) for one in bridge}
     for group in groups:
         for one in group:
-            hears[one] = {*group, *bridge}
-    return hears, [[*group, *bridge] for group in groups]
+            reaches[one] = {*group, *bridge}
+    return reaches, [[*group, *bridge] for group in groups]

@@ -19,7 +19,7 @@ class Pause(Steps):
         return evidence | (nodes.backend.pause(fresh) if fresh else {})
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
-        """``gone``: targets that were killed meanwhile, or were down when the pause began."""
+        """In the evidence, ``gone`` lists the targets that were killed meanwhile, or were down when the pause began."""
         released = held_only_by(nodes.paused, active)
         evidence = nodes.backend.resume(released)
         gone = {one for one in active.targets if active.index not in nodes.paused.get(one, ())}

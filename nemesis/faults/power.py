@@ -1,4 +1,4 @@
-"""The power fails: what was not synced may be gone."""
+"""The fault ``power``: the power fails, and unsynced data may be lost."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ UNSYNCED = ParameterSpec(
 
 
 class PowerCut(Crash):
-    """It reaches the disk of a node that is down already, too."""
+    """A power cut also affects the disk of a node that is already down."""
 
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         _, evidence = nodes.hold_down(active)

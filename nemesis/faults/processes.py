@@ -16,16 +16,16 @@ class ProcessHost(Protocol):
     whole node. Nodes without such a process are skipped. The evidence has an entry for each node that was hit."""
 
     def terminate(self, agents: list[int], process: str = "", upgrade: bool = False) -> Evidence:
-        """Send SIGTERM, and do not wait. ``upgrade``: add one to ``node.upgrades``, also of a node that is down."""
+        """Send SIGTERM, and do not wait. ``upgrade``: add one to ``node.upgrades``, even on a node that is down."""
 
     def await_exit(self, agents: list[int], within_ns: int, process: str = "") -> Evidence:
-        """Wait for what was terminated, and kill it if it takes longer."""
+        """Wait for the terminated processes to exit, and kill them after ``within_ns``."""
 
     def kill_process(self, agents: list[int], process: str) -> Evidence:
-        """SIGKILL to the process and all that it started."""
+        """Send SIGKILL to the process and its descendants."""
 
     def restart_process(self, agents: list[int], process: str) -> Evidence:
-        """Nothing if it runs, or if its node is down."""
+        """Does nothing if the process is running, or its node is down."""
 
     def pause_process(self, agents: list[int], process: str, on: bool) -> Evidence: ...
 
@@ -61,7 +61,7 @@ class Terminate(Crash):
 
 
 class OnProcess(Steps):
-    """The steps of a fault that has ``process``. As with nodes, it ends when the last overlapping fault of its sort does."""
+    """The steps of a fault on one named process. As with nodes, the process recovers when the last overlapping fault ends."""
 
     pauses = False
 

@@ -1,4 +1,4 @@
-"""One thread stops at the event that it has caused, while the node's other threads run."""
+"""One thread stops at the event that it triggered, while the node's other threads run."""
 
 from __future__ import annotations
 

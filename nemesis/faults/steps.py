@@ -16,6 +16,8 @@ if TYPE_CHECKING:
 
 
 class Active(msgspec.Struct):
+    """A fault that has begun, with its resolved targets and its random stream."""
+
     index: int
     fault: Fault
     params: dict[str, Parameter]
@@ -42,12 +44,12 @@ class Nodes:
     def __init__(self, backend: World, client_links: bool, restarting: Callable[[int], None]) -> None:
         self.backend = backend
         self.client_links = client_links
-        """Link faults touch the links to clients too."""
+        """Whether link faults also affect the links to clients."""
         self.down: dict[int, set[int]] = {}
         """Node -> the faults that keep it down."""
         self.paused: dict[int, set[int]] = {}
         self.processes: dict[tuple[int, str, bool], set[int]] = {}
-        """(node, named process, paused or else down) -> the faults that keep it so."""
+        """(node, process name, True for paused or False for down) -> the faults that keep it so."""
         self.damaged: set[int] = set()
         """Nodes whose disk was corrupted or wiped. They may never return, or return without their data."""
         self._restarting = restarting
@@ -107,7 +109,7 @@ class Steps:
         return agents
 
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
-        """By the joint evidence of ``inject`` and ``heal``. By default: it hit a node that was up."""
+        """Decide from the combined evidence of ``inject`` and ``heal``. By default, the fault must have hit a running node."""
         away = evidence.get("already_down")
         return bool(targets) and not (isinstance(away, list) and set(targets) <= set(away))
 
@@ -118,7 +120,7 @@ class Steps:
         return []
 
     def surer(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
-        """A variant of an ineffective fault that almost certainly takes effect. ``params``: its own, with defaults."""
+        """A variant of an ineffective fault that almost certainly takes effect. ``params``: the fault's, with defaults."""
         return fault
 
 
@@ -137,7 +139,7 @@ class Crash(Steps):
 
 
 class Slowdown(Steps):
-    """Takes processor time away. A backend calls back the method for the kind of process that it has."""
+    """Takes processor time away. A simulated backend calls ``share``, and a real one ``begin`` and ``end``."""
 
     def share(self, params: Mapping[str, Parameter]) -> float:
         """For simulated processes: the share of the processor that is left to them."""
@@ -146,7 +148,7 @@ class Slowdown(Steps):
     def begin(
         self, faults: ProcessFaults, fault: int, victims: list[Victim], params: Mapping[str, Parameter]
     ) -> Evidence:
-        """For real processes."""
+        """Start slowing down real processes."""
         raise NotImplementedError
 
     def end(self, faults: ProcessFaults, fault: int) -> Evidence:

@@ -41,7 +41,7 @@ class Throttle(OnMessages):
 
 
 def fewer_than_heartbeats(heartbeat_ns: int) -> int:
-    """Messages a second that fill any link on which a leader is heard, were it by heartbeats alone: for a throttle."""
+    """A throttle rate, in messages per second, that a leader's heartbeats alone exceed."""
     return max(1, 4 * 1_000_000_000 // (5 * heartbeat_ns))
 
 

@@ -1,4 +1,4 @@
-"""The step ``verify``: a check that a plan holds among its faults. ``nemesis/verification.py`` carries it out."""
+"""The step ``verify``: a health check between the faults of a plan. ``nemesis/verification.py`` runs it."""
 
 from __future__ import annotations
 

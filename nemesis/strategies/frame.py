@@ -11,12 +11,12 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from nemesis.checks import HIGHEST_MESSAGE_BYTES
 from nemesis.draws import Draw, below, between, choice, stream, weighted
 from nemesis.faults import Fault
 from nemesis.plan import DEFAULT_MIX, MILLISECOND, Cluster, Disk, Limits, Network, Plan, Timing, Workload
 from nemesis.plan_data import Deployment, Heal, Reads
 from nemesis.strategies.names import released
+from nemesis.validation import HIGHEST_MESSAGE_BYTES
 
 STEP_NS = 100_000
 """Generated times are multiples of this."""

@@ -15,7 +15,6 @@ from harness.paxos.backends.simulated.world import simulate
 from harness.paxos.checkers.liveness import SETTLED_TIMEOUTS
 from harness.paxos.strategies.power_sweep import sweep
 from harness.paxos.system import may_forget
-from nemesis.checks import HIGHEST_MESSAGE_BYTES
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import (
     MILLISECOND,
@@ -33,6 +32,7 @@ from nemesis.strategies import STRATEGIES, UnknownStrategy, generate
 from nemesis.strategies.frame import Frame
 from nemesis.strategies.moves import KINDS_AND_WEIGHTS, timeout_ns
 from nemesis.triggers import parse_trigger
+from nemesis.validation import HIGHEST_MESSAGE_BYTES
 
 SHORT = ("coup", "legacy", "gaps", "schism", "hangover", "heir", "twins")
 """Strategies with runs of their own length."""

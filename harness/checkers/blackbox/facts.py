@@ -10,7 +10,7 @@ from harness.checkers.case import Case
 from harness.record.rows import FaultEvent
 from harness.systems.declared import NOTE, Declared
 from nemesis.faults import KINDS
-from nemesis.faults.disks import MET
+from nemesis.faults.disks import AFFECTED_CALLS
 from nemesis.faults.verify import VERIFY
 
 LAST_BLOWS = ("power", "kill")
@@ -97,7 +97,7 @@ def may_stop(case: Case, name: str, time_ns: int) -> bool:
         if begin.kind in IO_ERRORS:
             ends = [row for row in case.faults if row.fault == begin.fault and row.edge == "end"]
             end_ns = max((row.time_ns for row in ends), default=time_ns)
-            met = all(row.evidence.get(MET, {}).get(name, True) for row in ends)
+            met = all(row.evidence.get(AFFECTED_CALLS, {}).get(name, True) for row in ends)
             if met and not any(end_ns < down_ns < time_ns for down_ns, _ in restarts(case, name)):
                 return True
     return False

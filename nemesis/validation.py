@@ -29,9 +29,9 @@ from nemesis.triggers import (
 
 HIGHEST_NODES = 25
 LONGEST_NS = 7 * 24 * 3600 * 1_000_000_000
-"""A week. Anything longer is taken for a mistake."""
+"""A week. Anything longer is assumed to be a mistake."""
 HIGHEST_MESSAGE_BYTES = 131_072
-"""A message must stay below: one frame of the switchboard."""
+"""The size limit of a message: one frame of the link proxy."""
 
 _POSITIVE = (
     "duration_ns",
@@ -87,11 +87,12 @@ _AT_MOST = {
     "timing.scale": 10_000,
 }
 _NAME = re.compile(r"\w[\w.-]*")
-"""A name becomes a directory of the store, and nothing outside of it."""
+"""A name becomes a directory of the store, so it must not be a path."""
 
 
 def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str]) -> Iterator[str]:
-    """All problems of a plan. ``members``: (name, role) of its agents; ``functions``: those a workload may ask for."""
+    """All problems of a plan. ``members``: (name, role) of its agents; ``functions``: the operations that a workload may
+    use."""
     if not is_name(plan.name):
         yield f"name: {plan.name!r} cannot name a directory; use letters, digits, '.', '_' and '-'"
     for path in _POSITIVE:
@@ -136,9 +137,11 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
     for index, fault in enumerate(plan.faults):
         yield from _process(f"faults[{index}]", fault, plan)
         yield from _chained(f"faults[{index}]", fault, plan, members)
-        own_roles = plan.cluster.deployment == "system"
-        yield from _fault(f"faults[{index}]", _without_aliases(fault, members), plan.duration_ns, members, own_roles)
-        yield from _seen_there(f"faults[{index}].trigger", fault.trigger, not plugin.traces_protocol)
+        has_own_roles = plan.cluster.deployment == "system"
+        yield from _fault(
+            f"faults[{index}]", _without_aliases(fault, members), plan.duration_ns, members, has_own_roles
+        )
+        yield from _observable(f"faults[{index}].trigger", fault.trigger, not plugin.traces_protocol)
         if fault.params.get("peer") == ALL_CLIENTS and not plan.client_links_faulty:
             yield (
                 f"faults[{index}].params.peer: faults do not affect the clients' links by default; set "
@@ -168,12 +171,12 @@ def _storm(plan: Plan) -> Iterator[str]:
 
 
 def _without_aliases(fault: Fault, members: list[tuple[str, str]]) -> Fault:
-    """Any assignment will do for checking."""
+    """Bind aliases such as ``@leader`` to arbitrary nodes, which is enough for validation."""
     return fault if fault.from_ns is None or not members else bound(fault, in_order([name for name, _ in members]))
 
 
 def _chained(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]]) -> Iterator[str]:
-    """The fields of ``chained_scheduler``."""
+    """Validate the fields that chain faults together (``chained_scheduler.py``)."""
     if (fault.until is not None or fault.from_ns is not None) and not plugin_for(plan).chained_faults:
         yield (
             f"{where}: until and from_ns need a plan with a system; for the built-in Paxos, use a trigger on one of "
@@ -200,7 +203,7 @@ def _chained(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]
     if not fault.duration_ns:
         yield f"{where}.duration_ns: a fault with until needs a limit, or -1 (until the final heal)"
     yield from _trigger(f"{where}.until", _without_aliases(fault, members).until or "", members)
-    yield from _seen_there(f"{where}.until", fault.until, not plugin_for(plan).traces_protocol)
+    yield from _observable(f"{where}.until", fault.until, not plugin_for(plan).traces_protocol)
 
 
 def _names(plan: Plan) -> Iterator[str]:
@@ -221,12 +224,12 @@ def _members(plan: Plan) -> Iterator[str]:
         yield f'cluster.spares: only replicas can be added later; deployment is "{cluster.deployment}", not "collapsed"'
     elif cluster.nodes + cluster.spares > HIGHEST_NODES:
         yield f"cluster.spares: nodes and spares together must be at most {HIGHEST_NODES}"
-    asks = next((index for index, fault in enumerate(plan.faults) if fault.kind == "members"), None)
-    if asks is None:
+    first_change = next((index for index, fault in enumerate(plan.faults) if fault.kind == "members"), None)
+    if first_change is None:
         return
     if cluster.deployment != "collapsed":
         yield (
-            f"faults[{asks}].kind: only a collapsed cluster of the built-in Paxos can change its members, but this "
+            f"faults[{first_change}].kind: only a collapsed cluster of the built-in Paxos can change its members, but this "
             f'plan has deployment "{cluster.deployment}"'
         )
     if plan.heal == "majority":
@@ -282,7 +285,9 @@ def _mix(mix: dict[str, float], functions: list[str]) -> Iterator[str]:
         yield "workload.mix: is empty; give one function a positive weight"
 
 
-def _fault(where: str, fault: Fault, plan_ns: int, members: list[tuple[str, str]], own_roles: bool) -> Iterator[str]:
+def _fault(
+    where: str, fault: Fault, plan_ns: int, members: list[tuple[str, str]], has_own_roles: bool
+) -> Iterator[str]:
     kind = KINDS.get(fault.kind)
     if kind is None:
         yield f"{where}.kind: unknown fault {fault.kind!r}{did_you_mean(fault.kind, KINDS)}; allowed: {_list(KINDS)}"
@@ -310,7 +315,7 @@ def _fault(where: str, fault: Fault, plan_ns: int, members: list[tuple[str, str]
         yield (
             f"{where}.duration_ns: a {kind.name} with duration 0 has no effect; give a duration, or -1 (until the end)"
         )
-    yield from _target(f"{where}.target", fault, members, own_roles)
+    yield from _target(f"{where}.target", fault, members, has_own_roles)
     if kind is not None:
         for name, value in fault.params.items():
             spec = kind.params.get(name)
@@ -343,11 +348,11 @@ def _parameter(where: str, spec: ParameterSpec, value: Parameter) -> Iterator[st
         yield f"{where}: must be at most {spec.highest:.15g}, not {value}"
 
 
-def _target(where: str, fault: Fault, members: list[tuple[str, str]], own_roles: bool) -> Iterator[str]:
+def _target(where: str, fault: Fault, members: list[tuple[str, str]], has_own_roles: bool) -> Iterator[str]:
     kind, colon, name = fault.target.partition(":")
     simple = [target for target in TARGETS if ":" not in target]
     if colon and kind == "role":
-        yield from () if own_roles else _role(where, name, members)
+        yield from () if has_own_roles else _role(where, name, members)
     elif colon and kind in ("agent", "others"):
         for one in name.split(","):
             if one not in dict(members):
@@ -374,20 +379,20 @@ def _trigger(where: str, text: str, members: list[tuple[str, str]]) -> Iterator[
         yield _no_agent(where, trigger.agent, members)
 
 
-def _seen_there(where: str, text: str | None, foreign: bool) -> Iterator[str]:
+def _observable(where: str, text: str | None, black_box: bool) -> Iterator[str]:
     """The built-in Paxos reports every step; other programs offer only what can be observed from outside."""
     try:
         kind = parse_trigger(text).kind if text else ""
     except TriggerError:
-        return  # told already
-    if foreign and kind in WATCHABLE and kind not in SEEN_FROM_OUTSIDE:
+        return  # ``_trigger`` reports that
+    if black_box and kind in WATCHABLE and kind not in SEEN_FROM_OUTSIDE:
         seen = _list([*sorted(SEEN_FROM_OUTSIDE), "said:NAME", "fault:NAME", *(f"{prefix}…" for prefix in PREFIXES)])
         yield f"{where}: {kind!r} cannot be observed in a --system; observable events are: {seen}"
-    elif not foreign and kind == FAILOVER:
+    elif not black_box and kind == FAILOVER:
         yield f"{where}: {kind!r} needs a plan with a system; for the built-in Paxos, use '2nd leader'"
-    elif (not foreign and kind in BLACK_BOX_ONLY) or (not foreign and kind.startswith((FAULT, *PREFIXES))):
+    elif not black_box and (kind in BLACK_BOX_ONLY or kind.startswith((FAULT, *PREFIXES))):
         yield f"{where}: {kind!r} needs a plan with a system; the built-in Paxos names its steps, such as 'sent_accept'"
-    elif not foreign and kind.startswith(SAID):
+    elif not black_box and kind.startswith(SAID):
         yield f"{where}: {kind!r} waits for a log line of a --system, but this plan runs the built-in Paxos"
 
 
