@@ -14,7 +14,7 @@ import msgspec
 
 from benchmarks.measure import Report, Table
 from benchmarks.peers import PeerFailed
-from harness.paxos.backends.simulated.world import SimulatedWorld
+from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.mutation.trial import plan_of
 from harness.search.shrink import shrink
 from nemesis.plan import Plan, Plant
@@ -87,7 +87,7 @@ def first_failing(bug: Mutant) -> Plan | None:
     for seed in range(SEEDS_MAX):
         planted = Plant(bug.id, bug.source_hash)
         plan = msgspec.structs.replace(plan_of(STRATEGY, seed, bug.deployments), mutant=planted)
-        if SimulatedWorld(plan, stop_at_first=True).run().violations:
+        if Simulation(plan, stop_at_first=True).run().violations:
             return plan
     return None
 

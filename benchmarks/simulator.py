@@ -20,8 +20,8 @@ import msgspec
 
 from benchmarks.measure import Report, Table, busy_share
 from benchmarks.peers import PeerFailed
-from harness.paxos.backends.lockstep.world import run_in_lockstep
-from harness.paxos.backends.simulated.world import SimulatedRun, SimulatedWorld
+from harness.paxos.backends.lockstep.simulation import run_in_lockstep
+from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation
 from harness.search.campaign import run_campaign
 from harness.search.pool import local_executor
 from harness.search.tasks import seeds
@@ -48,14 +48,15 @@ def with_window(slots: int) -> str:
     return "window of 1 slot" if slots == 1 else f"window of {slots} slots"
 
 
-class WithoutDigest(SimulatedWorld):
+class WithoutDigest(Simulation):
     """Forgets what would go into the digest."""
 
-    def _close_digest(self) -> None:
-        self._block.clear()
+    def __init__(self, plan: Plan, oracles: bool = True) -> None:
+        super().__init__(plan, oracles=oracles)
+        self.observer.flush_digest = self.observer.block.clear  # type: ignore[method-assign]
 
 
-class TimedEnd(SimulatedWorld):
+class TimedEnd(Simulation):
     """Tells how long it judged what only the whole run shows."""
 
     end_s = 0.0
@@ -86,21 +87,21 @@ class Cost(msgspec.Struct):
         return self.cpu_s / self.events * 1e6
 
 
-def _window_of(slots: int, plan: Plan) -> SimulatedWorld:
-    return SimulatedWorld(msgspec.structs.replace(plan, limits=msgspec.structs.replace(plan.limits, window=slots)))
+def _window_of(slots: int, plan: Plan) -> Simulation:
+    return Simulation(msgspec.structs.replace(plan, limits=msgspec.structs.replace(plan.limits, window=slots)))
 
 
-LAYERS: dict[str, Callable[[Plan], SimulatedWorld]] = {
-    "everything": SimulatedWorld,
+LAYERS: dict[str, Callable[[Plan], Simulation]] = {
+    "everything": Simulation,
     "without the digest": WithoutDigest,
-    "without the oracles": lambda plan: SimulatedWorld(plan, oracles=False),
+    "without the oracles": lambda plan: Simulation(plan, oracles=False),
     "without both": lambda plan: WithoutDigest(plan, oracles=False),
-    "recorded as for a report": lambda plan: SimulatedWorld(plan, record=True),
-    "syncs in the background": lambda plan: SimulatedWorld(
+    "recorded as for a report": lambda plan: Simulation(plan, record=True),
+    "syncs in the background": lambda plan: Simulation(
         msgspec.structs.replace(plan, disk=msgspec.structs.replace(plan.disk, sync_blocks=False))
     ),
     **{with_window(slots): partial(_window_of, slots) for slots in SMALL_WINDOWS},
-    "without faults": lambda plan: SimulatedWorld(msgspec.structs.replace(plan, faults=())),
+    "without faults": lambda plan: Simulation(msgspec.structs.replace(plan, faults=())),
 }
 
 
@@ -259,7 +260,7 @@ def lockstep_rate(count: int) -> tuple[float, int, int]:
         stepped = run_in_lockstep(plan)
         wall_s += time.perf_counter() - began
         events += stepped.steps
-        equal += stepped.digest == SimulatedWorld(plan).run().digest
+        equal += stepped.digest == Simulation(plan).run().digest
     return events / wall_s, equal, count
 
 

@@ -116,6 +116,11 @@ MODULES = {
     "harness.verdict": "harness.checkers.verdict",
     "harness.workloads.mixed": "harness.paxos.workload",
     "harness.worlds": "harness.backends",
+    "harness.worlds.lockstep.talk": "harness.paxos.backends.lockstep.messages",
+    "harness.worlds.lockstep.world": "harness.paxos.backends.lockstep.simulation",
+    "harness.worlds.simulated.operator": "harness._compat.simulator",
+    "harness.worlds.simulated.rehearsal": "harness.paxos.backends.simulated.trial_restarts",
+    "harness.worlds.simulated.world": "harness.paxos.backends.simulated.simulation",
     "harness.worlds.with_load": "harness.backends.client_processes",
     "harness.worlds.boxed": "harness.backends.boxes",
     "harness.worlds.simulated.hearsay": "harness.paxos.backends.simulated.seen_messages",
@@ -293,13 +298,26 @@ NAMES = {
     },
     "harness.histories.table": {"LOOK_AT": "MAX_HEADER_LINE", "tells": "matches"},
     "harness.histories.task": {"Task": "ReadTask"},
+    "harness.paxos.backends.lockstep.simulation": {"LockstepWorld": "LockstepSimulation"},
     "harness.paxos.backends.real.cluster": {"WorldError": "harness.backends.contract:BackendError"},
     "harness.paxos.backends.real.orders": _now_in("harness.backends.link_proxy", "SWITCHBOARD_ADDRESS"),
     "harness.paxos.backends.real.switchboard": _now_in("harness.backends.link_proxy", "ANSWER_S Line"),
+    "harness.paxos.backends.simulated.cluster": {
+        "NETWORK": "harness.paxos.backends.simulated.observer:NETWORK",
+        "Recording": "harness.paxos.backends.simulated.observer:Recording",
+        "UNRECORDED": "harness.paxos.backends.simulated.observer:UNRECORDED",
+    },
+    "harness.paxos.backends.simulated.faults": {
+        "FaultyCluster": "harness._compat.simulator:FaultyCluster",
+        "RESTART_NS": "harness.paxos.backends.simulated.cluster:RESTART_NS",
+    },
     "harness.paxos.backends.simulated.seen_messages": {"Hearsay": "SeenMessages"},
+    "harness.paxos.backends.simulated.simulation": {"SimulatedWorld": "harness._compat.simulator:SimulatedWorld"},
+    "harness.paxos.backends.simulated.trial_restarts": {"Rehearsals": "TrialRestarts"},
     "harness.paxos.checkers.durability": _now_in("harness.paxos.checkers.positions", "position_after"),
     "harness.paxos.checkers.end_of_run": {"judge": "check_end_of_run"},
     "harness.paxos.checkers.memory_damage": {"RottenTimes": "DamagePeriods", "CURED": "REPAIRS"},
+    "harness.paxos.hypothesis_machine": {"SteppedWorld": "SteppedSimulation"},
     "harness.paxos.mutation.matrix": _now_in("harness.paxos.mutation.state", "bare read_trials")
     | _now_in("harness.paxos.mutation.summary", "MatrixRow versions")
     | _now_in(
@@ -389,6 +407,11 @@ MEMBERS = {
         "OrderTracker.told_for_lines": "line_order_note",
     },
     "harness.histories.pairing": {"Block.lined": "numbered_events"},
+    "harness.paxos.backends.lockstep.simulation": {
+        "LockstepSimulation.__getattr__": "harness._compat.simulator:in_parts"
+    },
+    "harness.paxos.backends.simulated.simulation": {"Simulation.__getattr__": "harness._compat.simulator:in_parts"},
+    "harness.paxos.hypothesis_machine": {"ClusterMachine.world": "simulation"},
     "harness.paxos.oracles.ballots": {"Ballots.show": "mark_seen"},
     "harness.paxos.oracles.catch_ups": {"CatchUps.on_turns": "on_new_role"},
     "harness.paxos.oracles.decisions": {"Decisions.standing": "progress"},

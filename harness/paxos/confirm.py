@@ -40,7 +40,7 @@ def confirm_in_lockstep(
 
 
 def _lockstep_notes(task: Task) -> list[object]:
-    from harness.paxos.backends.lockstep.world import run_in_lockstep
+    from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 
     run = run_in_lockstep(task.make_plan(), keep_notes=True)
     assert run.notes is not None

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 from harness.paxos.backends.simulated.process import SimulatedProcess
-from harness.paxos.backends.simulated.world import SimulatedRun, SimulatedWorld
+from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation
 from harness.record.results import Violation
 from nemesis.faults import KINDS
 from nemesis.plan import MILLISECOND, Plan, Workload
@@ -28,13 +28,13 @@ SMALL = Plan(settle_ns=1500 * MILLISECOND, workload=Workload(clients=3, rate=100
 """A cluster of three replicas under a light load of writes, reads and compare-and-sets."""
 
 
-class SteppedWorld(SimulatedWorld):
+class SteppedSimulation(Simulation):
     """A simulation whose fault phase is driven by the caller; ``finish`` does the rest."""
 
     def begin(self) -> None:
         for process in self.processes:
-            self._start(process)
-        self.loop.at(self.loop.now_ns, super()._start_clients)
+            self.cluster.start(process)
+        self.loop.at(self.loop.now_ns, self.cluster.load.start)
 
     def advance(self, length_ns: int) -> None:
         self.loop.run_until(self.loop.now_ns + length_ns)
@@ -42,25 +42,19 @@ class SteppedWorld(SimulatedWorld):
     def read_back(self) -> None:
         """Let the clients read every key, once, as soon as they are idle."""
         self.clients.read_back(self.loop.now_ns)
-        self._after_clients()
+        self.cluster.load.flush()
 
     def finish(self) -> SimulatedRun:
         """Heal, let the cluster settle, cut its power, and check the run."""
-        for process in self.processes:
-            if process.paused:
-                self.resume([process.id])
+        self.nemesis.resume([process.id for process in self.processes])
         self.plan = msgspec.structs.replace(self.plan, duration_ns=self.loop.now_ns)
         return self.run()
 
     def violations(self) -> list[Violation]:
-        return self.crashes + self.oracles.violations
+        return self.observer.crashes + self.observer.oracles.violations
 
-    def _start(self, process: SimulatedProcess) -> None:
-        if not process.up:
-            super()._start(process)
-
-    def _start_clients(self, _a: object, _b: object, _c: object) -> None:
-        """They were started when the run began."""
+    def _start_clients(self) -> None:
+        """``begin`` has started them."""
 
 
 class ClusterMachine(RuleBasedStateMachine):
@@ -71,44 +65,44 @@ class ClusterMachine(RuleBasedStateMachine):
 
     def __init__(self) -> None:
         super().__init__()
-        self.world = SteppedWorld(self.plan, parts=self.parts)
-        self.agents = len(self.world.processes)
+        self.simulation = SteppedSimulation(self.plan, parts=self.parts)
+        self.agents = len(self.simulation.processes)
         self.faults = 0
         self.cut: set[int] = set()
         """Link faults in force."""
 
     def _agent(self, number: int) -> SimulatedProcess:
-        return self.world.processes[number % self.agents]
+        return self.simulation.processes[number % self.agents]
 
     @initialize(warm_ms=st.sampled_from([0, 50, 400]))
     def begin(self, warm_ms: int) -> None:
-        self.world.begin()
-        self.world.advance(warm_ms * MILLISECOND)
+        self.simulation.begin()
+        self.simulation.advance(warm_ms * MILLISECOND)
 
     @rule(length_ms=st.sampled_from([1, 2, 5, 10, 30, 100, 250]))
     def advance(self, length_ms: int) -> None:
-        self.world.advance(length_ms * MILLISECOND)
+        self.simulation.advance(length_ms * MILLISECOND)
 
     @rule(agent=st.integers(0, 6), back=st.booleans())
     def kill(self, agent: int, back: bool) -> None:
         """``back``: it restarts at once."""
-        self.world.kill([self._agent(agent).id])
+        self.simulation.nemesis.kill([self._agent(agent).id])
         if back:
             self.restart({agent})
 
     @rule(agents=st.sets(st.integers(0, 6), min_size=1))
     def restart(self, agents: set[int]) -> None:
-        self.world.restart([process.id for process in map(self._agent, sorted(agents)) if not process.up])
-        self.world.advance(10 * MILLISECOND)
+        self.simulation.nemesis.restart([process.id for process in map(self._agent, sorted(agents)) if not process.up])
+        self.simulation.advance(10 * MILLISECOND)
 
     @rule(agent=st.integers(0, 6))
     def pause(self, agent: int) -> None:
         if self._agent(agent).up:
-            self.world.pause([self._agent(agent).id])
+            self.simulation.nemesis.pause([self._agent(agent).id])
 
     @rule(agent=st.integers(0, 6))
     def resume(self, agent: int) -> None:
-        self.world.resume([self._agent(agent).id])
+        self.simulation.nemesis.resume([self._agent(agent).id])
 
     @rule(
         agents=st.sets(st.integers(0, 6), min_size=1),
@@ -117,7 +111,7 @@ class ClusterMachine(RuleBasedStateMachine):
         back=st.booleans(),
     )
     def power_cut(self, agents: set[int], unsynced: str, seed: int, back: bool) -> None:
-        self.world.power_cut(sorted({self._agent(agent).id for agent in agents}), unsynced, seed)
+        self.simulation.nemesis.power_cut(sorted({self._agent(agent).id for agent in agents}), unsynced, seed)
         if back:
             self.restart(agents)
 
@@ -133,25 +127,25 @@ class ClusterMachine(RuleBasedStateMachine):
     @rule()
     def heal_links(self) -> None:
         for fault in sorted(self.cut):
-            self.world.remove_links(fault)
+            self.simulation.nemesis.remove_links(fault)
         self.cut.clear()
 
     @rule()
     def request(self) -> None:
         """Read every key, in addition to the load."""
-        self.world.read_back()
+        self.simulation.read_back()
 
     @invariant()
     def nothing_is_violated(self) -> None:
-        found = self.world.violations()
+        found = self.simulation.violations()
         assert not found, f"{found[0].rule}: {found[0].sentence}"
 
     def teardown(self) -> None:
         """Finish the run like a plan's, unless it has already failed."""
-        if self.world.violations() or not self.world.processes[0].incarnation:
+        if self.simulation.violations() or not self.simulation.processes[0].incarnation:
             return
         self.heal_links()
-        found = self.world.finish().violations
+        found = self.simulation.finish().violations
         assert not found, f"{found[0].rule}: {found[0].sentence}"
 
     def _disturb(self, kind: str, sender: int, receiver: int) -> None:
@@ -159,7 +153,7 @@ class ClusterMachine(RuleBasedStateMachine):
         if one == other:
             return
         params = {name: spec.default for name, spec in KINDS[kind].params.items()}
-        self.world.add_links([LinkRule(self.faults, kind, one, other, params, f"machine {self.faults}")])
+        self.simulation.nemesis.add_links([LinkRule(self.faults, kind, one, other, params, f"machine {self.faults}")])
         self.cut.add(self.faults)
         self.faults += 1
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.paxos.backends.simulated.world import SimulatedWorld
+from harness.paxos.backends.simulated.simulation import Simulation
 from harness.record.figures import NOTHING
 from harness.regression.measure import HANG_S, Measured, figures_of
 from harness.search.time_limit import Hang, time_limit
@@ -19,32 +19,32 @@ from paxos_impl.messages import FIRST_CLIENT_ADDRESS
 
 
 def measure_simulated(plan: Plan) -> Measured:
-    world = SimulatedWorld(plan)
-    messages = _count_messages(world)
+    simulation = Simulation(plan)
+    messages = _count_messages(simulation)
     try:
         with time_limit(HANG_S):
-            run = world.run()
+            run = simulation.run()
     except Hang:
         return Measured(NOTHING, "harness/hang", f"the schedule did not end within {HANG_S:g} s of real time")
-    figures = figures_of(plan, world.history, run.faults, run.healed_ns)
+    figures = figures_of(plan, simulation.observer.history, run.faults, run.healed_ns)
     figures = replace(
         figures,
         messages=messages[0],
-        decisions=sum(chosen.time_ns <= run.healed_ns for chosen in world.ledger.log.values()),
-        wanted=figures.wanted + world.clients.shed,
+        decisions=sum(chosen.time_ns <= run.healed_ns for chosen in simulation.observer.ledger.log.values()),
+        wanted=figures.wanted + simulation.clients.shed,
     )
     first = run.violations[0] if run.violations else None
     return Measured(figures, first.rule if first else "", first.sentence if first else "")
 
 
-def _count_messages(world: SimulatedWorld) -> list[int]:
+def _count_messages(simulation: Simulation) -> list[int]:
     """A counter that grows during the simulation."""
     counted = [0]
-    until_ns = world.plan.duration_ns
+    until_ns = simulation.plan.duration_ns
 
     def count(source: int, target: int, message: Any, arrivals: Any) -> None:
-        if source < FIRST_CLIENT_ADDRESS and target < FIRST_CLIENT_ADDRESS and world.loop.now_ns <= until_ns:
+        if source < FIRST_CLIENT_ADDRESS and target < FIRST_CLIENT_ADDRESS and simulation.loop.now_ns <= until_ns:
             counted[0] += 1
 
-    world.network.on_message = count
+    simulation.cluster.network.on_message = count
     return counted

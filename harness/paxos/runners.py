@@ -21,7 +21,7 @@ from harness.search.time_limit import Hang, time_limit
 from nemesis.plan import MILLISECOND, Plan
 
 if TYPE_CHECKING:
-    from harness.paxos.backends.simulated.world import SimulatedRun
+    from harness.paxos.backends.simulated.simulation import SimulatedRun
 
 REAL_ELECTION_NS = 200 * MILLISECOND
 """The lowest election timeout for processes in real time."""
@@ -38,7 +38,7 @@ class SimulatorRunner:
         self.backend = backend
 
     def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
-        from harness.paxos.backends.simulated.world import simulate
+        from harness.paxos.backends.simulated.simulation import simulate
 
         try:
             with time_limit(limit_s):
@@ -83,7 +83,7 @@ class LockstepRunner(SimulatorRunner):
     """The simulator, stepping real processes. They give the same digests, so kept runs are the simulator's."""
 
     def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
-        from harness.paxos.backends.lockstep.world import run_in_lockstep
+        from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 
         return _attempt_of(run_in_lockstep(plan))
 
@@ -150,12 +150,12 @@ def in_worker(plan: Plan) -> Try:
 
 def notes_of(plan: Plan) -> list[Any]:
     """Everything that goes into a run's digest, in order."""
-    from harness.paxos.backends.simulated.world import SimulatedWorld
+    from harness.paxos.backends.simulated.simulation import Simulation
 
-    world = SimulatedWorld(plan, keep_notes=True)
-    world.run()
-    assert world.notes is not None
-    return world.notes
+    simulation = Simulation(plan, keep_notes=True)
+    simulation.run()
+    assert simulation.observer.notes is not None
+    return simulation.observer.notes
 
 
 def must_be_steady(plan: Plan) -> None:

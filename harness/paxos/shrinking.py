@@ -12,19 +12,17 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any
 
 from msgspec.structs import replace
 
 from harness.errors import NOT_THE_TESTED_CODE
-from harness.paxos.backends.simulated.world import SimulatedWorld
+from harness.paxos.backends.simulated.simulation import Simulation
 from harness.search.runner import HANG_S, Attempt, Begun, Best, Move, Moves, Runner, first_of_each_rule
 from harness.search.tactics import FEW_FAULTS, in_order, simpler_faults, with_fault, without_one_fault
 from harness.search.time_limit import Hang, time_limit
 from nemesis.draws import Draw, below, between, choice, sample
 from nemesis.faults import ALL_CLIENTS, Fault
 from nemesis.plan import MILLISECOND, Plan, members
-from nemesis.port import Evidence
 from nemesis.triggers import FORESEEN, WATCHABLE, ordinal, parse_trigger
 from paxos_impl.mutants.registry import MutantError
 from paxos_impl.parts import CORRECT
@@ -45,21 +43,6 @@ SEARCHED_FAULTS = 8
 CANDIDATE_S = 5.0
 """A candidate may take this much real time, plus ``CANDIDATE_TIMES`` the time of the first replay."""
 CANDIDATE_TIMES = 20
-
-
-class _Observed(SimulatedWorld):
-    """Notes who led when each fault began."""
-
-    def __init__(self, plan: Plan, **options: Any) -> None:
-        self.begun: dict[int, Begun] = {}
-        super().__init__(plan, stop_at_first=True, **options)
-
-    def _record_fault(self, edge: Any, fault: int, kind: str, targets: tuple[str, ...], evidence: Evidence) -> None:
-        super()._record_fault(edge, fault, kind, targets, evidence)
-        if edge == "begin" and fault >= 0:
-            leader = self.leader()
-            name = "" if leader is None else self.processes[leader].name
-            self.begun[fault] = Begun(self.loop.now_ns, targets, name)
 
 
 class SimulatorTactics:
@@ -89,8 +72,9 @@ class SimulatorTactics:
         limit_s = self._limit_s or HANG_S
         try:
             with time_limit(limit_s):
-                world = _Observed(plan, parts=CORRECT if clean else None, as_recorded=self._as_recorded)
-                run = world.run()
+                parts = CORRECT if clean else None
+                simulation = Simulation(plan, parts=parts, as_recorded=self._as_recorded, stop_at_first=True)
+                run = simulation.run()
         except Hang:
             return Attempt("harness/hang", f"the schedule did not end within {limit_s:g} s of real time")
         except (*NOT_THE_TESTED_CODE, MutantError):
@@ -102,9 +86,14 @@ class SimulatorTactics:
         if not run.violations:
             return Attempt("", "")
         first = run.violations[0]
-        invoked = sum(row.type == "invoke" for row in world.history)
+        invoked = sum(row.type == "invoke" for row in simulation.observer.history)
+        begun = {
+            row.fault: Begun(row.time_ns, row.targets, simulation.nemesis.leader_at[row.fault])
+            for row in run.faults
+            if row.edge == "begin" and row.fault >= 0
+        }
         return Attempt(
-            first.rule, first.sentence, first.time_ns, run.healed_ns, invoked, world.begun, first_of_each_rule([first])
+            first.rule, first.sentence, first.time_ns, run.healed_ns, invoked, begun, first_of_each_rule([first])
         )
 
     def cut(self, best: Best) -> Iterator[Move]:
@@ -149,7 +138,7 @@ class SimulatorTactics:
         best.count_replay()
         try:
             with time_limit(self._limit_s or HANG_S):
-                run = SimulatedWorld(best.plan, record=True, stop_at_first=True).run()
+                run = Simulation(best.plan, record=True, stop_at_first=True).run()
         except Hang:
             return []
         assert run.recording is not None

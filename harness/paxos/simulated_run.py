@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 
 from harness.checkers.case import SEEN
-from harness.paxos.backends.simulated.world import SimulatedRun, simulate
+from harness.paxos.backends.simulated.simulation import SimulatedRun, simulate
 from harness.record.results import Results, Violation
 from harness.record.rows import FaultEvent
 from harness.record.store import add_faults, environment, write_environment, write_plan, write_rows
@@ -23,7 +23,7 @@ def write_simulated_run(plan: Plan, directory: Path) -> Results:
 
 def write_lockstep_run(plan: Plan, directory: Path) -> Results:
     """Like ``write_simulated_run``, on processes that the simulator steps."""
-    from harness.paxos.backends.lockstep.world import run_in_lockstep
+    from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 
     return _write(plan, run_in_lockstep(plan, record=True), directory, {"world": "lockstep", "backend": "lockstep"})
 

@@ -308,7 +308,7 @@ def test_a_fault_of_the_harness_ends_with_70(call: Call, good: Path, monkeypatch
     def broken(*args: object, **options: object) -> None:
         raise RuntimeError("never seen before")
 
-    monkeypatch.setattr("harness.paxos.backends.simulated.world.simulate", broken)
+    monkeypatch.setattr("harness.paxos.backends.simulated.simulation.simulate", broken)
     ended = call("replay", good)
     assert ended.code == 70
     assert "never seen before" in ended.err

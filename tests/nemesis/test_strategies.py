@@ -11,7 +11,7 @@ from itertools import pairwise
 import msgspec
 import pytest
 
-from harness.paxos.backends.simulated.world import simulate
+from harness.paxos.backends.simulated.simulation import simulate
 from harness.paxos.checkers.liveness import SETTLED_TIMEOUTS
 from harness.paxos.strategies.power_sweep import sweep
 from harness.paxos.system import may_forget

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from harness.paxos.backends.simulated.world import simulate
+from harness.paxos.backends.simulated.simulation import simulate
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Cluster, Plan, Workload
 from paxos_impl.messages import Command, Heartbeat, HeartbeatReply, Prepare, Promise, Reply

@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from harness.paxos.backends.simulated.world import SimulatedWorld, simulate
+from harness.paxos.backends.simulated.simulation import Simulation, simulate
 from harness.paxos.checkers.liveness import SETTLED_TIMEOUTS
 from nemesis.faults import Fault
 from nemesis.plan import load_plan
@@ -114,7 +114,7 @@ class _GivesUp(Proposer):
 
 def test_leaders_that_give_up_for_what_learners_know_still_do_so_for_ever_in_its_plan() -> None:
     plan = load_plan(Path(__file__).parent / "leaders-give-up-for-what-learners-know.json")
-    world = SimulatedWorld(plan, parts=replace(CORRECT, proposer=_GivesUp))
+    world = Simulation(plan, parts=replace(CORRECT, proposer=_GivesUp))
     assert [violation.rule for violation in world.run().violations] == ["liveness/unsettled"]
 
 
@@ -127,7 +127,7 @@ class _SleepsLong(Proposer):
 
 def test_a_backoff_of_eight_still_outlasts_the_time_to_settle_in_its_plan() -> None:
     plan = load_plan(Path(__file__).parent / "backoff-outlasts-the-time-to-settle.json")
-    world = SimulatedWorld(plan, parts=replace(CORRECT, proposer=_SleepsLong))
+    world = Simulation(plan, parts=replace(CORRECT, proposer=_SleepsLong))
     assert {violation.rule for violation in world.run().violations} == {"election/idle", "liveness/unsettled"}
     assert 2 * MAX_BACKOFF < SETTLED_TIMEOUTS
 
@@ -141,7 +141,7 @@ class _TakesCopies(Proposer):
 
 def test_late_copies_of_commands_still_fill_the_queue_in_its_plan() -> None:
     plan = load_plan(Path(__file__).parent / "late-copies-of-commands-fill-the-queue.json")
-    world = SimulatedWorld(plan, parts=replace(CORRECT, proposer=_TakesCopies))
+    world = Simulation(plan, parts=replace(CORRECT, proposer=_TakesCopies))
     assert "liveness/no-progress" in [violation.rule for violation in world.run().violations]
 
 

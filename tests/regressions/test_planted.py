@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.paxos.backends.simulated.world import SimulatedWorld, simulate
+from harness.paxos.backends.simulated.simulation import Simulation, simulate
 from nemesis.plan import Plan, load_plan
 from paxos_impl.mutants.registry import find, plant
 
@@ -14,7 +14,7 @@ PLANS = sorted((Path(__file__).parent / "planted").glob("*.json"))
 
 
 def broken(plan: Plan, mutant: str) -> set[str]:
-    return {violation.rule for violation in SimulatedWorld(plan, parts=plant(find(mutant))).run().violations}
+    return {violation.rule for violation in Simulation(plan, parts=plant(find(mutant))).run().violations}
 
 
 @pytest.mark.parametrize("path", PLANS, ids=[path.stem for path in PLANS])

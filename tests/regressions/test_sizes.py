@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from harness.paxos.backends.simulated.world import simulate
+from harness.paxos.backends.simulated.simulation import simulate
 from nemesis.plan import Plan, Plant, load_plan
 
 SIZES = Path(__file__).parent / "sizes"

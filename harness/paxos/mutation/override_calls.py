@@ -87,10 +87,10 @@ def _differs(answer: Any, rule: Callable[..., Any], args: Any, options: Any) -> 
 
 @contextlib.contextmanager
 def counting(mutants: Sequence[Mutant]) -> Iterator[CallCounter]:
-    from harness.paxos.backends.simulated.rehearsal import Rehearsals
+    from harness.paxos.backends.simulated.trial_restarts import TrialRestarts
 
     methods = _methods(mutants)
-    counter = CallCounter(methods, _rules(mutants), lambda: Rehearsals.under_way)
+    counter = CallCounter(methods, _rules(mutants), lambda: TrialRestarts.under_way)
     try:
         for method, (class_, name, found) in methods.items():
             _put(class_, name, _counted(found, functools.partial(counter.wrap, method)))

@@ -165,12 +165,12 @@ def common_deployments(mutants: Sequence[Mutant]) -> tuple[str, ...]:
 
 def first_violation(plan: Plan, parts: Parts, *, as_recorded: bool = False) -> tuple[Violation | None, int]:
     """The plan's first violation, and the events until then. ``as_recorded``: only violations that a record would show."""
-    from harness.paxos.backends.simulated.world import SimulatedWorld
+    from harness.paxos.backends.simulated.simulation import Simulation
 
     world = None
     try:
         with time_limit(HANG_S):
-            world = SimulatedWorld(plan, parts=parts, stop_at_first=True, as_recorded=as_recorded)
+            world = Simulation(plan, parts=parts, stop_at_first=True, as_recorded=as_recorded)
             run = world.run()
     except Hang:
         found = Violation("harness/hang", f"the schedule did not end within {HANG_S:g} s of real time")
@@ -188,13 +188,13 @@ def client_view(plan: Plan, parts: Parts) -> str:
     from harness.checkers.case import pair
     from harness.checkers.linearizability.check import check
     from harness.checkers.recorded.linearizable import histories_of
-    from harness.paxos.backends.simulated.world import SimulatedWorld
+    from harness.paxos.backends.simulated.simulation import Simulation
 
     try:
         with time_limit(HANG_S):
-            world = SimulatedWorld(plan, parts=parts)
+            world = Simulation(plan, parts=parts)
             run = world.run()
-            calls, _ = pair(world.history)
+            calls, _ = pair(world.observer.history)
             judged = [check(history, model, steps=200_000) for history, model in histories_of(calls.values())]
     except HarnessFault:
         raise

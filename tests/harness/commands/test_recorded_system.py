@@ -64,9 +64,11 @@ def _nothing_really_runs(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Non
     monkeypatch.setattr(
         "harness.paxos.shrinking.SimulatorTactics._simulate", lambda _, plan: about_to_run(plan, "simulator")
     )
-    monkeypatch.setattr("harness.paxos.backends.simulated.world.simulate", lambda plan: about_to_run(plan, "simulator"))
     monkeypatch.setattr(
-        "harness.paxos.backends.lockstep.world.run_in_lockstep", lambda plan: about_to_run(plan, "lockstep")
+        "harness.paxos.backends.simulated.simulation.simulate", lambda plan: about_to_run(plan, "simulator")
+    )
+    monkeypatch.setattr(
+        "harness.paxos.backends.lockstep.simulation.run_in_lockstep", lambda plan: about_to_run(plan, "lockstep")
     )
 
 

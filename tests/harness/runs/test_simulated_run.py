@@ -6,7 +6,7 @@ from pathlib import Path
 
 import msgspec
 
-from harness.paxos.backends.simulated.world import simulate
+from harness.paxos.backends.simulated.simulation import simulate
 from harness.paxos.simulated_run import write_simulated_run
 from harness.record.results import Verdict
 from harness.record.rows import RecordedRun

@@ -15,7 +15,7 @@ import psutil
 import pytest
 
 from harness.errors import HarnessFault, UserError
-from harness.paxos.backends.simulated import world as simulated_world
+from harness.paxos.backends.simulated import simulation
 from harness.paxos.backends.simulated.network import SimulatedNetwork
 from harness.paxos.oracles.situations import SITUATIONS
 from harness.record.results import Verdict, read_results
@@ -232,14 +232,14 @@ def test_an_exit_of_the_tested_code_ends_its_schedule_and_not_the_campaign(
 def test_trouble_of_the_machine_is_no_finding_and_hides_none(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, why: Exception
 ) -> None:
-    simulate = simulated_world.simulate
+    simulate = simulation.simulate
 
     def short_of_something(plan: Plan, **options: Any) -> Any:
         if plan.seed == 3:
             raise why
         return simulate(plan, **options)
 
-    monkeypatch.setattr(simulated_world, "simulate", short_of_something)
+    monkeypatch.setattr(simulation, "simulate", short_of_something)
     with pytest.raises(HarnessFault, match=rf"strategy small seed 3 .*: {type(why).__name__}"):
         run_campaign(iter([small(0), small(3)]), store=tmp_path, jobs=1)
     result = run_campaign(iter([failing(0), small(1), small(3), small(4)]), store=tmp_path, jobs=1)
@@ -253,7 +253,7 @@ def test_memory_that_runs_out_in_a_step_of_an_agent_is_not_the_agents_doing(monk
 
     monkeypatch.setattr(Acceptor, "on_prepare", too_much)
     with pytest.raises(MemoryError):
-        simulated_world.simulate(small(0).make_plan())
+        simulation.simulate(small(0).make_plan())
 
 
 def test_two_digests_of_one_plan_break_the_harness(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

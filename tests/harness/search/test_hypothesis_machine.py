@@ -7,7 +7,7 @@ import pytest
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
 
-from harness.paxos.hypothesis_machine import SMALL, ClusterMachine, SteppedWorld, machine_of
+from harness.paxos.hypothesis_machine import SMALL, ClusterMachine, SteppedSimulation, machine_of
 from nemesis.plan import MILLISECOND, Cluster, Limits
 from paxos_impl.mutants.registry import find, plant
 
@@ -54,7 +54,7 @@ def test_planted_bugs_are_found(bug: str) -> None:
 
 
 def test_an_undisturbed_run_ends_as_a_calm_plan() -> None:
-    world = SteppedWorld(SMALL)
+    world = SteppedSimulation(SMALL)
     world.begin()
     world.advance(500 * MILLISECOND)
     world.read_back()

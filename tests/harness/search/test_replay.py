@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from harness.errors import UserError
-from harness.paxos.backends.simulated.world import simulate
+from harness.paxos.backends.simulated.simulation import simulate
 from harness.paxos.simulated_run import write_simulated_run
 from harness.record.results import Verdict
 from harness.record.store import write_environment, write_plan

@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from harness.errors import UserError
-from harness.paxos.backends.simulated.world import SimulatedRun, simulate
+from harness.paxos.backends.simulated.simulation import SimulatedRun, simulate
 from harness.paxos.shrinking import SimulatorTactics, _Observed, _trigger_candidates
 from harness.search.runner import Attempt
 from harness.search.shrink import ShrinkResult, shrink

@@ -10,7 +10,7 @@ import pytest
 from harness.checkers.case import pair
 from harness.checkers.linearizability.check import check
 from harness.checkers.recorded.linearizable import histories_of
-from harness.paxos.backends.simulated.world import SimulatedWorld
+from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.workload import LONGEST_LIST, MIXES, Intent, MixedWorkload
 from nemesis.plan import DEFAULT_MIX, Plan, Workload
 from paxos_impl.mutants.registry import find, plant
@@ -99,9 +99,9 @@ def test_transactions_and_transfers_are_judged_by_their_own_models(bug: str | No
     if bug is None:
         mix |= {"counter": 0.2, "unique-ids": 0.2, "queue": 0.2, "fifo-queue": 0.2}
         models |= {"counter", "unique-ids", "unordered-queue", "fifo-queue"}
-    world = SimulatedWorld(Plan(duration_ns=10**9, workload=Workload(rate=200, clients=6, mix=mix)), parts=parts)
+    world = Simulation(Plan(duration_ns=10**9, workload=Workload(rate=200, clients=6, mix=mix)), parts=parts)
     world.run()
-    calls, _ = pair(world.history)
+    calls, _ = pair(world.observer.history)
     found = {model.name: check(history, model).legal for history, model in histories_of(calls.values())}
     assert found.keys() == models
     assert {name for name, legal in found.items() if not legal} == broken

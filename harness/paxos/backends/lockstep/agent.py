@@ -12,7 +12,7 @@ from typing import Any
 from harness.ipc.children import die_with_parent
 from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.backends import rot
-from harness.paxos.backends.lockstep.talk import Answer, Effect, FileChange, Order, Traced, decode_order, encode
+from harness.paxos.backends.lockstep.messages import Answer, Effect, FileChange, Order, Traced, decode_order, encode
 from paxos_impl.agent import Config
 from paxos_impl.node import Node
 from paxos_impl.parts import Parts

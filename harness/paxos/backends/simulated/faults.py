@@ -1,86 +1,84 @@
-"""The simulator's side of the nemesis port. It kills, pauses and slows processes; other faults are in their own files."""
+"""The simulator's nemesis: it schedules the plan's faults and injects them into the simulated cluster."""
 
 from __future__ import annotations
 
 import math
 from random import Random
-from typing import Any, Unpack
+from typing import Any
 
-from harness.paxos.backends.simulated.cluster import Options
-from harness.paxos.backends.simulated.operator import OperatedCluster
+from harness.paxos.backends.simulated.cluster import SimulatedCluster
 from harness.paxos.backends.simulated.process import Died, SimulatedProcess
 from harness.record.rows import FaultEvent
 from nemesis.faults import Parameter, fault_params, steps_as
 from nemesis.faults.disks import DiskSteps
 from nemesis.faults.steps import Slowdown
-from nemesis.plan import Plan
-from nemesis.port import AgentView, Evidence, LinkRule, NotSupported
+from nemesis.port import AgentView, Evidence, LinkRule, MemberChange, NotSupported
 from nemesis.scheduler import Scheduler
-from paxos_impl.messages import (
-    NO_BALLOT,
-)
-from paxos_impl.node import Node
-
-RESTART_NS = 5_000_000
-"""The delay from a restart order until the agent runs."""
+from paxos_impl.messages import NO_BALLOT
 
 
-class FaultyCluster(OperatedCluster):
-    """A cluster and its nemesis. Implements ``nemesis.port.World``; ``options``: those of the cluster."""
+class SimulatedNemesis:
+    """Implements ``nemesis.port.World``."""
 
-    def __init__(self, plan: Plan, **options: Unpack[Options]) -> None:
+    def __init__(self, cluster: SimulatedCluster) -> None:
+        self.cluster = cluster
+        self.loop, self.processes, self.observer = cluster.loop, cluster.processes, cluster.observer
         self.faults: list[FaultEvent] = []
-        super().__init__(plan, **options)
-        self.conductor = Scheduler(plan, self, self._record_fault)
-        self._watched = self.conductor.watched_kinds
+        self.leader_at: dict[int, str] = {}
+        """Fault -> the leader when it began; empty if there was none."""
+        self._on_power_lost, self._on_disk_damaged = map(self.observer.handler, ("power_lost", "disk_damaged"))
+        self.scheduler = Scheduler(cluster.plan, self, self.record)
+        cluster.watched, cluster.trigger = self.scheduler.watched_kinds, self._trigger
 
-    # -- the nemesis ----------------------------------------------------------------------------------------------------
+    # -- scheduling -----------------------------------------------------------------------------------------------------
 
-    def _schedule_nemesis(self) -> None:
-        at_ns = self.conductor.next_time_ns()
+    def schedule(self) -> None:
+        at_ns = self.scheduler.next_time_ns()
         if at_ns is not None:
-            self.loop.at(max(at_ns, self.loop.now_ns), self._advance_nemesis)
+            self.loop.at(max(at_ns, self.loop.now_ns), self._advance)
 
-    def _advance_nemesis(self, _a: Any, _b: Any, _c: Any) -> None:
-        at_ns = self.conductor.next_time_ns()
+    def _advance(self, _a: Any, _b: Any, _c: Any) -> None:
+        at_ns = self.scheduler.next_time_ns()
         if at_ns is not None and at_ns <= self.loop.now_ns:
-            self.conductor.advance(self.loop.now_ns)
-            self._schedule_nemesis()
+            self.scheduler.advance(self.loop.now_ns)
+            self.schedule()
 
     def _trigger(self, process: SimulatedProcess, kind: str, slot: int) -> None:
-        """Faults that wait for this event begin now. If one kills the agent, its step ends here."""
+        """Begin the faults that wait for this event. If one kills the agent, its step ends here."""
         incarnation = process.incarnation
         process.in_a_step = True
         try:
-            self.conductor.observe(process.id, process.spec.role, kind, slot, self.loop.now_ns)
+            self.scheduler.observe(process.id, process.spec.role, kind, slot, self.loop.now_ns)
         finally:
             process.in_a_step = False
-        self._watched = self.conductor.watched_kinds
-        self._schedule_nemesis()
+        self.cluster.watched = self.scheduler.watched_kinds
+        self.schedule()
         if not process.up or process.incarnation != incarnation:
             raise Died
 
-    def _record_fault(self, edge: Any, fault: int, kind: str, targets: tuple[str, ...], evidence: Evidence) -> None:
+    def record(self, edge: Any, fault: int, kind: str, targets: tuple[str, ...], evidence: Evidence) -> None:
         row = FaultEvent(self.loop.now_ns, edge, fault, kind, targets, evidence)
         self.faults.append(row)
-        self._block.append(("fault", edge, fault, kind, targets))
-        if self.recording is not None:
-            self.recording.faults.append(row)
+        if edge == "begin":
+            self.leader_at[fault] = "" if (leader := self.leader()) is None else self.processes[leader].name
+        self.observer.block.append(("fault", edge, fault, kind, targets))
+        if self.observer.recording is not None:
+            self.observer.recording.faults.append(row)
 
-    # -- the port -------------------------------------------------------------------------------------------------------
+    # -- faults ---------------------------------------------------------------------------------------------------------
 
     def now_ns(self) -> int:
         return self.loop.now_ns
 
     def agents(self) -> list[AgentView]:
-        members = self.members[1]
+        members = self.observer.members[1]
         return [
             AgentView(one.id, one.name, one.spec.role, one.up, one.spec.role != "replica" or one.id in members)
             for one in self.processes
         ]
 
     def leader(self) -> int | None:
-        leader = self.last_leader
+        leader = self.observer.last_leader
         return leader if leader is not None and self.processes[leader].up else None
 
     def kill(self, agents: list[int]) -> Evidence:
@@ -90,7 +88,7 @@ class FaultyCluster(OperatedCluster):
 
     def restart(self, agents: list[int]) -> Evidence:
         for agent in agents:
-            self.loop.at(self.loop.now_ns + RESTART_NS, self._restart, self.processes[agent])
+            self.cluster.restart(self.processes[agent])
         return {"restarting": len(agents)}
 
     def pause(self, agents: list[int]) -> Evidence:
@@ -102,18 +100,9 @@ class FaultyCluster(OperatedCluster):
         missed = 0
         for agent in agents:
             process = self.processes[agent]
-            if not process.paused:
-                continue
-            process.paused = False
-            process.hold(self.loop.now_ns)
-            missed += len(process.waiting)
-            if process.clock_is_true:
-                self._step(process, self._look_again, process.node)
-            else:
-                self._clock_moved(process)
-            incarnation = process.incarnation
-            while process.waiting and not process.paused and process.up and process.incarnation == incarnation:
-                process.waiting.popleft()()
+            if process.paused:
+                missed += len(process.waiting)
+                self.cluster.resume(process)
         return {"missed_events": missed}
 
     def slow(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
@@ -140,13 +129,19 @@ class FaultyCluster(OperatedCluster):
         return {"cut": len(agents)} | counts
 
     def add_links(self, rules: list[LinkRule]) -> Evidence:
-        return self.network.links.add(rules)
+        return self.cluster.network.links.add(rules)
 
     def remove_links(self, fault: int) -> Evidence:
-        return self.network.links.remove(fault)
+        return self.cluster.network.links.remove(fault)
 
     def links_so_far(self, fault: int) -> Evidence:
-        return self.network.links.so_far(fault)
+        return self.cluster.network.links.so_far(fault)
+
+    def change_members(self, fault: int, changes: list[MemberChange]) -> Evidence:
+        return self.cluster.operators.begin(fault, changes)
+
+    def end_change(self, fault: int) -> Evidence:
+        return self.cluster.operators.end(fault)
 
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         evidence: Evidence = {"agents": len(agents)}
@@ -157,7 +152,7 @@ class FaultyCluster(OperatedCluster):
                 process.sync_extras_ns[fault] = int(params["delay_ns"])
                 continue
             if operation in ("set_full", "sync_error"):  # the others leave a disk that works
-                self._disk_faults.setdefault(agent, set()).add(fault)
+                process.disk_faults.add(fault)
             if operation == "set_full":
                 process.disk.full = True
             elif operation == "sync_error":
@@ -183,9 +178,8 @@ class FaultyCluster(OperatedCluster):
             process = self.processes[agent]
             if process.sync_extras_ns.pop(fault, None) is not None:
                 continue
-            holds = self._disk_faults.get(agent, set())
-            holds.discard(fault)
-            if not holds:
+            process.disk_faults.discard(fault)
+            if not process.disk_faults:
                 process.disk.full = process.disk.fail_next_sync = False
         return {"stopped_by_disk": [self.processes[a].name for a in agents if self.processes[a].crashed]}
 
@@ -198,7 +192,7 @@ class FaultyCluster(OperatedCluster):
                 process.drifts[fault] = float(params["rate"])
                 process.clock.set(self.loop.now_ns, rate=math.prod(process.drifts.values()))
             process.clock_is_true = False
-            self._clock_moved(process)
+            self.cluster.clock_changed(process)
         return {"agents": len(agents)}
 
     def damage_memory(self, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
@@ -212,30 +206,11 @@ class FaultyCluster(OperatedCluster):
     def heal_clock(self, fault: int, kind: str, agents: list[int]) -> Evidence:
         for agent in agents:
             process = self.processes[agent]
-            params = fault_params(self.plan.faults[fault])
+            params = fault_params(self.cluster.plan.faults[fault])
             if "offset_ns" in params:
                 process.clock.set(self.loop.now_ns, jump_ns=-int(params["offset_ns"]))
             else:
                 process.drifts.pop(fault, None)
                 process.clock.set(self.loop.now_ns, rate=math.prod(process.drifts.values()))
-            self._clock_moved(process)
+            self.cluster.clock_changed(process)
         return {}
-
-    def _restart(self, process: SimulatedProcess, _b: Any = None, _c: Any = None) -> None:
-        if not process.up:
-            self._start(process)
-
-    def _look_again(self, node: Node, now_ns: int) -> None:
-        """An empty event, after which the agent does what it missed while paused or while its clock differed."""
-
-    def _clock_moved(self, process: SimulatedProcess) -> None:
-        """Reschedule the agent's deadlines after its clock has changed."""
-        process.hold(self.loop.now_ns)
-        node = process.node
-        if not process.up or process.paused or node is None:
-            return
-        process.wake_ns = None
-        if process.blocked:
-            process.overslept = True
-        else:
-            self._step(process, self._fire_timers, node)

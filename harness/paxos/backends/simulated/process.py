@@ -41,9 +41,10 @@ class SimulatedProcess:
     # Only for speed, as in ``paxos_impl.agent.Agent``.
     __slots__ = (
         "__dict__", "__weakref__", "blocked", "clock", "clock_is_true", "config", "crashed", "disk", "disk_draw",
-        "disk_was_damaged", "drifts", "free_ns", "heard_ns", "held_until_ns", "id", "in_a_step", "inbox", "incarnation",
-        "led_by", "led_ns", "make_trace", "name", "node", "overslept", "parts", "paused", "processor", "rotted", "said",
-        "seed", "sender", "spec", "step_costs_ns", "sync_extras_ns", "teller", "tellers", "up", "waiting", "wake_ns",
+        "disk_faults", "disk_was_damaged", "drifts", "free_ns", "heard_ns", "held_until_ns", "id", "in_a_step", "inbox",
+        "incarnation", "led_by", "led_ns", "make_trace", "name", "node", "overslept", "parts", "paused", "processor",
+        "rotted", "said", "seed", "sender", "spec", "step_costs_ns", "sync_extras_ns", "teller", "tellers", "up", "waiting",
+        "wake_ns",
     )  # fmt: skip
 
     def __init__(self, spec: AgentSpec, config: Config, parts: Parts, seed: int, make_trace: MakeTrace) -> None:
@@ -99,6 +100,8 @@ class SimulatedProcess:
         """Fault -> rate of the clock; they multiply."""
         self.clock_is_true = True
         """No clock fault has touched it, so it shows the run's time."""
+        self.disk_faults: set[int] = set()
+        """The active faults that make its disk fail."""
         self.disk_was_damaged = False
         self.rotted: tuple[int, Evidence] | None = None
         """(incarnation, evidence) of the last memory damage."""

@@ -17,7 +17,7 @@ from harness.devtools.kill_matrix.confirmation import (
     read_confirmations,
     table,
 )
-from harness.paxos.backends.simulated.world import SimulatedWorld
+from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.mutation.trial import Task, Trial, run_trial
 from harness.search.replay import Try, simulated
 from harness.search.shrink import shrink
@@ -160,7 +160,7 @@ def test_unrecordable_violation_is_confirmed_with_another_plan() -> None:
     assert rule in ("promise/forgotten", "promise/no-quorum")
     assert 0 < len(shrunk.faults) <= 3 < len(whole.faults)
     for plan in (shrunk, whole):
-        run = SimulatedWorld(plan, as_recorded=True).run()
+        run = Simulation(plan, as_recorded=True).run()
         assert run.violations[0].rule == rule or plan is whole
         assert not any("not-durable" in one.rule or "not-heard" in one.rule for one in run.violations)
-        assert not SimulatedWorld(msgspec.structs.replace(plan, mutant=None), as_recorded=True).run().violations
+        assert not Simulation(msgspec.structs.replace(plan, mutant=None), as_recorded=True).run().violations

@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from harness.paxos.backends.simulated.world import SimulatedWorld
+from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.mutation.matrix import run_matrix
 from harness.paxos.mutation.override_calls import MethodCalls, counting, sentence, total
 from harness.paxos.mutation.trial import Task, common_deployments, plan_of, run_trial
@@ -97,9 +97,9 @@ def test_any_method_is_counted_and_restored(tmp_path: Path) -> None:
 def test_counting_changes_nothing(name: str) -> None:
     mutants = find(name)
     plan = plan_of("portfolio", 3, common_deployments(mutants))
-    plain = SimulatedWorld(plan, parts=plant(mutants)).run()
+    plain = Simulation(plan, parts=plant(mutants)).run()
     with counting(mutants) as counter:
-        counted = SimulatedWorld(plan, parts=plant(mutants)).run()
+        counted = Simulation(plan, parts=plant(mutants)).run()
         counter.end_schedule()
     assert counted.digest == plain.digest and counted.violations == plain.violations
     assert counter.result()
@@ -157,10 +157,10 @@ def test_calls_in_trial_restarts_are_not_counted(tmp_path: Path, override: str) 
     told = []
     for with_rehearsals in (plan, msgspec.structs.replace(plan, faults=())):
         with counting(mutants) as counter:
-            world = SimulatedWorld(with_rehearsals, parts=plant(mutants))
+            world = Simulation(with_rehearsals, parts=plant(mutants))
             world.run()
             counter.end_schedule()
-        told.append((counter.result(), world.rehearsals.made > 0))
+        told.append((counter.result(), world.observer.trial_restarts.made > 0))
     (rehearsed, some), (plain, none) = told
     assert (some, none) == (True, False) and rehearsed == plain
 

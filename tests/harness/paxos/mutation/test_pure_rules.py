@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.paxos.backends.simulated.world import SimulatedWorld
+from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.mutation.override_calls import counting
 from harness.paxos.mutation.pure_rules import OF_MAPPINGS, pure_rule
 from harness.paxos.mutation.trial import common_deployments, plan_of
@@ -100,8 +100,8 @@ def test_many_planted_bugs_are_compared_with_their_rules() -> None:
 def test_comparing_with_the_rule_has_no_side_effects(name: str) -> None:
     mutants = find(name)
     plan = plan_of("portfolio", 3, common_deployments(mutants))
-    plain = SimulatedWorld(plan, parts=plant(mutants)).run()
+    plain = Simulation(plan, parts=plant(mutants)).run()
     with counting(mutants) as counter:
-        asked = SimulatedWorld(plan, parts=plant(mutants)).run()
+        asked = Simulation(plan, parts=plant(mutants)).run()
     assert asked.digest == plain.digest and asked.violations == plain.violations
     assert all(one.otherwise is not None for one in counter.result())

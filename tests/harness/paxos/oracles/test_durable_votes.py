@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from harness.paxos.backends.simulated.world import simulate
+from harness.paxos.backends.simulated.simulation import simulate
 from harness.paxos.oracles.all_oracles import OnlineOracles
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan

@@ -2,7 +2,7 @@
 
 import pytest
 
-from harness.paxos.backends.simulated.world import simulate
+from harness.paxos.backends.simulated.simulation import simulate
 from harness.paxos.clients.malformed import REQUESTS
 from nemesis.plan import SECOND, Plan, PlanError, Workload, validate
 from paxos_impl.kv import problem_with

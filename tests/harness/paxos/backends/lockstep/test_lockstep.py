@@ -17,8 +17,8 @@ import pytest
 
 from harness.backends import memory as memory_directories
 from harness.errors import HarnessFault
-from harness.paxos.backends.lockstep.world import LockstepProcess, LockstepWorld, run_in_lockstep
-from harness.paxos.backends.simulated.world import simulate
+from harness.paxos.backends.lockstep.simulation import LockstepProcess, LockstepSimulation, run_in_lockstep
+from harness.paxos.backends.simulated.simulation import simulate
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Disk, Plan, Plant, Workload, encode_plan
 from nemesis.strategies import generate
@@ -160,7 +160,7 @@ def test_lockstep_agent_is_a_real_process_that_gets_killed(tmp_path: Path, monke
             killed.append((pid, size))
 
     monkeypatch.setattr(LockstepProcess, "kill", watched)
-    world = LockstepWorld(plan, tmp_path)
+    world = LockstepSimulation(plan, tmp_path)
     world.run()
     pids = [pid for pid, _ in killed]
     assert len(set(pids)) == len(pids) >= 3  # killed by the fault, by the final power cut, at the end
@@ -172,15 +172,15 @@ def test_lockstep_agent_is_a_real_process_that_gets_killed(tmp_path: Path, monke
 def test_the_new_incarnation_recovers_from_the_real_file(tmp_path: Path) -> None:
     """A log that was changed behind the model's back is noticed before the recovery from it."""
     plan = plan_of(Fault("kill", "agent:r1", at_ns=200 * MS, duration_ns=50 * MS))
-    world = LockstepWorld(plan, tmp_path)
-    world.loop.at(220 * MS, lambda *_: (tmp_path / "r1" / "log-00000000").write_bytes(b"other"))
+    world = LockstepSimulation(plan, tmp_path)
+    world.simulation.loop.at(220 * MS, lambda *_: (tmp_path / "r1" / "log-00000000").write_bytes(b"other"))
     with pytest.raises(HarnessFault, match=r"r1: log-00000000 differ from the disk's model"):
         world.run()
 
 
 def test_unexpected_process_exit_is_a_harness_error(tmp_path: Path) -> None:
-    world = LockstepWorld(plan_of(), tmp_path)
-    world.loop.at(200 * MS, lambda *_: os.kill(world.lockstep_processes()[0].pid, signal.SIGKILL))
+    world = LockstepSimulation(plan_of(), tmp_path)
+    world.simulation.loop.at(200 * MS, lambda *_: os.kill(world.lockstep_processes()[0].pid, signal.SIGKILL))
     with pytest.raises(HarnessFault, match="the process of r0 exited"):
         world.run()
 
@@ -210,11 +210,11 @@ def test_a_process_that_a_planted_bug_ends_is_a_crash(tmp_path: Path, ends: str,
 
 
 def test_its_directory_is_removed_also_after_an_error(memory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    def broken(self: LockstepWorld) -> None:
+    def broken(self: LockstepSimulation) -> None:
         assert list(memory.iterdir())
         raise HarnessFault("broken")
 
-    monkeypatch.setattr(LockstepWorld, "run", broken)
+    monkeypatch.setattr(LockstepSimulation, "run", broken)
     with pytest.raises(HarnessFault, match="broken"):
         run_in_lockstep(plan_of())
     assert list(memory.iterdir()) == []
@@ -227,9 +227,9 @@ def test_killing_the_harness_leaves_no_agent_behind(tmp_path: Path) -> None:
     (tmp_path / "logs").mkdir()
     script = (
         "from pathlib import Path\n"
-        "from harness.paxos.backends.lockstep.world import LockstepWorld\n"
+        "from harness.paxos.backends.lockstep.simulation import LockstepSimulation\n"
         "from nemesis.plan import load_plan\n"
-        f"LockstepWorld(load_plan(Path({str(tmp_path / 'plan.json')!r})), Path({str(tmp_path / 'logs')!r})).run()\n"
+        f"LockstepSimulation(load_plan(Path({str(tmp_path / 'plan.json')!r})), Path({str(tmp_path / 'logs')!r})).run()\n"
     )
     harness = subprocess.Popen([sys.executable, "-c", script])
     try:

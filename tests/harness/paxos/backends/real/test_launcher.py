@@ -12,7 +12,7 @@ import pytest
 
 from harness.backends.same_code import ROOT
 from harness.errors import UserError
-from harness.paxos.backends.lockstep.world import run_in_lockstep
+from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 from harness.paxos.backends.real.launcher import Launcher
 from harness.paxos.backends.real.orders import Setup
 from harness.runs.run import record_run

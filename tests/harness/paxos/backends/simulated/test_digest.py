@@ -12,7 +12,7 @@ import msgspec
 import pytest
 
 import harness
-from harness.paxos.backends.simulated.world import simulate
+from harness.paxos.backends.simulated.simulation import simulate
 from nemesis.plan import MILLISECOND, Plan, Workload
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
@@ -26,7 +26,7 @@ FRAME = Frame(
 PROGRAM = """
 import json, sys
 from nemesis.plan import decode_plan
-from harness.paxos.backends.simulated.world import simulate
+from harness.paxos.backends.simulated.simulation import simulate
 plans = [decode_plan(text.encode()) for text in json.load(sys.stdin)]
 print(json.dumps([simulate(plan).digest for plan in plans]))
 """

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from harness.paxos.backends.simulated.world import simulate
+from harness.paxos.backends.simulated.simulation import simulate
 from nemesis.faults import Fault, Parameter
 from nemesis.plan import MILLISECOND, Disk, Limits, Plan, Timing, Workload, validate
 from nemesis.strategies import generate

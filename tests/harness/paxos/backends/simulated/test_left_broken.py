@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.paxos.backends.simulated.world import SimulatedWorld
+from harness.paxos.backends.simulated.simulation import Simulation
 from nemesis.faults import Fault, Parameter
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, Workload, load_plan
 from paxos_impl.learner import Learner
@@ -25,9 +25,7 @@ class LearnsFromNobody(Learner):
         pass
 
 
-def world(
-    *faults: Fault, heal: str = "majority", deployment: str = "collapsed", parts: Parts = CORRECT
-) -> SimulatedWorld:
+def world(*faults: Fault, heal: str = "majority", deployment: str = "collapsed", parts: Parts = CORRECT) -> Simulation:
     made = Plan(
         seed=3,
         duration_ns=SECOND,
@@ -36,7 +34,7 @@ def world(
         workload=Workload(clients=4),
         faults=faults,
     )
-    return SimulatedWorld(made, parts=parts)
+    return Simulation(made, parts=parts)
 
 
 def cut(target: str, peer: str, way: str = "both") -> Fault:
@@ -113,5 +111,5 @@ def test_deaf_leader_that_keeps_leading_is_detected() -> None:
 
 def test_stalled_learner_gets_no_extra_time() -> None:
     slow = load_plan(Path(__file__).parents[4] / "regressions/long-catch-up-in-small-pages.json")
-    stuck = SimulatedWorld(slow, parts=Parts(learner=LearnsFromNobody)).run()
+    stuck = Simulation(slow, parts=Parts(learner=LearnsFromNobody)).run()
     assert "liveness/not-converged" in {one.rule for one in stuck.violations}

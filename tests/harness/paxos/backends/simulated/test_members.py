@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from harness.paxos.backends.lockstep.world import run_in_lockstep
-from harness.paxos.backends.simulated.world import simulate
+from harness.paxos.backends.lockstep.simulation import run_in_lockstep
+from harness.paxos.backends.simulated.simulation import simulate
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Cluster, Plan, PlanError, Workload, validate
 from nemesis.strategies import generate

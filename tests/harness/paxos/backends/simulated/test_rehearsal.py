@@ -8,8 +8,8 @@ import msgspec
 import pytest
 
 from harness.backends import memory as memory_directories
-from harness.paxos.backends.lockstep.world import run_in_lockstep
-from harness.paxos.backends.simulated.world import SimulatedWorld, simulate
+from harness.paxos.backends.lockstep.simulation import run_in_lockstep
+from harness.paxos.backends.simulated.simulation import Simulation, simulate
 from harness.search.shrink import shrink
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Limits, Plan, Plant, Workload
@@ -38,14 +38,14 @@ def test_trial_restarts_do_not_affect_a_correct_run(seed: int) -> None:
         plan, faults=tuple(one for one in plan.faults if "would_forget" not in str(one.trigger))
     )
     assert len(bare.faults) == len(plan.faults) - 1
-    world, without = SimulatedWorld(plan, record=True), SimulatedWorld(bare, record=True)
+    world, without = Simulation(plan, record=True), Simulation(bare, record=True)
     one, other = world.run(), without.run()
     assert one.recording is not None and other.recording is not None
     assert one.recording.events == other.recording.events
     assert one.recording.history == other.recording.history
     assert one.steps == other.steps
-    assert world.rehearsals.made > 0
-    assert without.rehearsals.made == 0
+    assert world.observer.trial_restarts.made > 0
+    assert without.observer.trial_restarts.made == 0
     assert world.loop.now_ns == without.loop.now_ns
 
 
@@ -73,17 +73,17 @@ def test_agent_that_could_not_restart_counts_as_forgetting() -> None:
 
 
 def test_no_trial_restart_late_in_a_run_or_on_a_damaged_disk() -> None:
-    world = SimulatedWorld(BASE)
+    world = Simulation(BASE)
     world.run()
-    made, healed_ns = world.rehearsals.made, world.healed_ns
+    made, healed_ns = world.observer.trial_restarts.made, world.healed_ns
     assert made > 0 and world.loop.now_ns > healed_ns
-    longer = SimulatedWorld(msgspec.structs.replace(BASE, settle_ns=3 * BASE.settle_ns))
+    longer = Simulation(msgspec.structs.replace(BASE, settle_ns=3 * BASE.settle_ns))
     longer.run()
-    assert longer.rehearsals.made == made
+    assert longer.observer.trial_restarts.made == made
     rotten = Fault("corrupt", "all", at_ns=1, duration_ns=1)
-    damaged = SimulatedWorld(msgspec.structs.replace(BASE, faults=(rotten, POWER)))
+    damaged = Simulation(msgspec.structs.replace(BASE, faults=(rotten, POWER)))
     damaged.run()
-    assert damaged.rehearsals.made == 0
+    assert damaged.observer.trial_restarts.made == 0
 
 
 def test_shrunk_plan_replaces_would_forget_with_a_time() -> None:

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from harness.checkers.registry import judge
-from harness.paxos.backends.lockstep.world import run_in_lockstep
-from harness.paxos.backends.simulated.world import SimulatedRun, simulate
+from harness.paxos.backends.lockstep.simulation import run_in_lockstep
+from harness.paxos.backends.simulated.simulation import SimulatedRun, simulate
 from harness.record.results import Verdict
 from harness.record.rows import RecordedRun
 from harness.record.store import write_rows

@@ -8,10 +8,10 @@ import msgspec
 import pytest
 
 from harness.errors import UserError
-from harness.paxos.backends.lockstep.world import run_in_lockstep
+from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 from harness.paxos.backends.simulated.loop import EventLoop
+from harness.paxos.backends.simulated.simulation import simulate
 from harness.paxos.backends.simulated.sized_network import SizedNetwork
-from harness.paxos.backends.simulated.world import simulate
 from nemesis.plan import (
     MILLISECOND,
     SECOND,

@@ -7,9 +7,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from harness.paxos.backends.simulated.cluster import Options
+from harness.paxos.backends.simulated.cluster import Options, SimulatedCluster
 from harness.paxos.backends.simulated.process import SimulatedProcess
-from harness.paxos.backends.simulated.world import SimulatedRun, SimulatedWorld, simulate
+from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation, simulate
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Cluster, Costs, Deployment, Disk, Limits, Plan, Workload
 from nemesis.strategies import generate
@@ -194,25 +194,26 @@ def test_an_unhealed_fault_is_undone_at_the_end() -> None:
     assert {agent for agent, incarnation, _ in events(lasting, "started") if incarnation == 3} != set()
 
 
-class OneThingAtATime(SimulatedWorld):
-    """Notes steps that begin inside another one of the same agent."""
+def nested_steps(cluster: SimulatedCluster) -> list[str]:
+    """Collects the agents that begin a step inside another one of their own."""
+    running: set[int] = set()
+    nested: list[str] = []
+    step = cluster._step
 
-    def __init__(self, plan: Plan) -> None:
-        self.under_way: set[int] = set()
-        self.nested: list[str] = []
-        super().__init__(plan)
-
-    def _step(self, process: SimulatedProcess, event: Any, what: Any) -> None:
+    def checked(process: SimulatedProcess, event: Any, what: Any) -> None:
         if process.in_a_step:
-            super()._step(process, event, what)
+            step(process, event, what)
             return
-        if process.id in self.under_way:
-            self.nested.append(process.name)
-        self.under_way.add(process.id)
+        if process.id in running:
+            nested.append(process.name)
+        running.add(process.id)
         try:
-            super()._step(process, event, what)
+            step(process, event, what)
         finally:
-            self.under_way.discard(process.id)
+            running.discard(process.id)
+
+    cluster._step = checked
+    return nested
 
 
 @pytest.mark.parametrize("kind", ["chosen", "leader", "propose", "accepted", "promised"])
@@ -224,17 +225,17 @@ def test_trigger_never_nests_two_steps_of_one_agent(kind: str) -> None:
         )
         for number in range(1, 40)
     )
-    world = OneThingAtATime(msgspec.structs.replace(BASE, faults=jumps))
+    world = Simulation(msgspec.structs.replace(BASE, faults=jumps))
+    nested = nested_steps(world.cluster)
     assert world.run().violations == []
-    assert world.nested == []
-    assert sum(row.edge == "begin" for row in world.faults) > 3
+    assert nested == []
+    assert sum(row.edge == "begin" for row in world.nemesis.faults) > 3
 
 
 def test_checks_do_not_change_a_run_of_correct_code() -> None:
     plan = generate("aimed", 3)
     whole, recorded, unjudged = (
-        SimulatedWorld(plan, **options).run()
-        for options in (Options(), Options(as_recorded=True), Options(oracles=False))
+        Simulation(plan, **options).run() for options in (Options(), Options(as_recorded=True), Options(oracles=False))
     )
     assert whole.digest == recorded.digest == unjudged.digest
     assert not whole.violations and not recorded.violations

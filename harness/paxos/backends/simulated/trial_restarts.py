@@ -26,7 +26,7 @@ ONE_SYNC_IN = 64
 """Of the other syncs, one in this many is followed by a trial restart."""
 
 
-class Rehearsals:
+class TrialRestarts:
     """The trial restarts of one run. Each costs the reading of a log."""
 
     under_way = False
@@ -71,7 +71,7 @@ class Rehearsals:
 
         draw: Callable[[], float] = Random(f"{self.seed}/rehearsals/{self.made}").random
         disk = process.disk.after_power_cut()
-        Rehearsals.under_way = True
+        TrialRestarts.under_way = True
         try:
             node = Node(process.config, process.incarnation + 1, disk, draw, trace, process.parts)
             node.start(now_ns)
@@ -80,5 +80,5 @@ class Rehearsals:
         except (Exception, SystemExit):
             return True
         finally:
-            Rehearsals.under_way = False
+            TrialRestarts.under_way = False
         return self.recall.would_forget(process.id, steps)

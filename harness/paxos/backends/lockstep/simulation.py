@@ -20,16 +20,16 @@ from harness.backends.memory import memory_directory
 from harness.errors import HarnessFault, UserError
 from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.backends.lockstep.agent import run_in_child
-from harness.paxos.backends.lockstep.talk import Answer, Effect, FileChange, Order, Traced, decode_answer, encode
+from harness.paxos.backends.lockstep.messages import Answer, Effect, FileChange, Order, Traced, decode_answer, encode
 from harness.paxos.backends.rot import NOTHING
 from harness.paxos.backends.simulated.disk import SimulatedDisk
 from harness.paxos.backends.simulated.network import Sender
 from harness.paxos.backends.simulated.process import MakeTrace, SimulatedProcess
-from harness.paxos.backends.simulated.world import SimulatedRun, SimulatedWorld
+from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation
 from harness.paxos.system import AgentSpec
 from nemesis.plan import Plan
 from nemesis.port import Evidence
-from paxos_impl.agent import Config, ProtocolViolation
+from paxos_impl.agent import Config, ProtocolViolation, Trace
 from paxos_impl.log import LogCorrupted, StorageFault
 from paxos_impl.messages import AnyMessage
 from paxos_impl.parts import CORRECT, Parts
@@ -190,12 +190,12 @@ class LockstepProcess(SimulatedProcess):
         seed: int,
         make_trace: MakeTrace,
         directory: Path,
-        world: LockstepWorld,
+        world: LockstepSimulation,
     ) -> None:
         super().__init__(spec, config, parts, seed, make_trace)
         self.lockstep_disk = LockstepDisk(directory / spec.name)
         self.disk = self.lockstep_disk
-        self.world = world
+        self.lockstep = world
         self.link: SeqQueue | None = None
         self.pid = 0
 
@@ -203,7 +203,7 @@ class LockstepProcess(SimulatedProcess):
         super().begin_incarnation()
         self.lockstep_disk.compare()
         here, there = SeqQueue.pair()
-        others = [here, *(other.link for other in self.world.lockstep_processes() if other.link is not None)]
+        others = [here, *(other.link for other in self.lockstep.lockstep_processes() if other.link is not None)]
         draw = Random(f"{self.seed}/agent/{self.id}/{self.incarnation}").random
         parent = os.getpid()
         self.pid = os.fork()
@@ -213,7 +213,7 @@ class LockstepProcess(SimulatedProcess):
             )
         there.close()
         self.link = here
-        self.world.forks += 1
+        self.lockstep.forks += 1
         node: Any = RemoteNode(self, self.incarnation)
         self.node = node
         return node
@@ -248,7 +248,7 @@ class LockstepProcess(SimulatedProcess):
 
     def ask(self, order: Order) -> Answer:
         assert self.link is not None
-        order.watched = tuple(sorted(self.world.watched_kinds))
+        order.watched = tuple(sorted(self.lockstep.watched_kinds))
         order.full = self.disk.full
         try:
             self.link.put(encode(order))
@@ -269,50 +269,48 @@ class LockstepProcess(SimulatedProcess):
         return _as_raised("exit", f"its process exited unexpectedly, {how} {found.si_status}")
 
 
-class LockstepWorld(SimulatedWorld):
-    """``directory``: where the real logs live, for instance on a memory-backed file system."""
+class LockstepSimulation:
+    """A simulation whose agents are real processes. Their logs are in ``directory``."""
 
     def __init__(self, plan: Plan, directory: Path, **options: Any) -> None:
         if plan.costs is not None:
             raise UserError(
                 "costs: only the simulator supports them; replay this plan there, or remove them to use lockstep"
             )
-        self.directory = directory
+        self.plan, self.directory = plan, directory
         self.forks = 0
-        super().__init__(plan, **options)
+        self.simulation = Simulation(plan, make_process=self.make_process, **options)
 
     def make_process(self, spec: AgentSpec, config: Config, parts: Parts) -> SimulatedProcess:
-        return LockstepProcess(spec, config, parts, self.plan.seed, self.make_trace, self.directory, self)
+        return LockstepProcess(spec, config, parts, self.plan.seed, self._make_trace, self.directory, self)
+
+    def _make_trace(self, process: SimulatedProcess, incarnation: int) -> Trace:
+        return self.simulation.cluster.make_trace(process, incarnation)
 
     def lockstep_processes(self) -> list[LockstepProcess]:
-        return [process for process in self.processes if isinstance(process, LockstepProcess)]
+        return [process for process in self.simulation.processes if isinstance(process, LockstepProcess)]
 
     @property
     def watched_kinds(self) -> frozenset[str]:
-        return self._watched
+        return self.simulation.cluster.watched
 
     def run(self) -> SimulatedRun:
         try:
-            return super().run()
+            return self.simulation.run()
         finally:
             for process in self.lockstep_processes():
                 process.kill()
 
 
 def run_in_lockstep(plan: Plan, **options: Any) -> SimulatedRun:
-    """Run a plan on real processes, stepped by the simulator. The options are those of ``SimulatedWorld``."""
+    """Run a plan on real processes, stepped by the simulator. The options are those of ``Simulation``."""
     must_be_linux()
     with memory_directory() as directory:
-        return LockstepWorld(plan, directory, **options).run()
+        return LockstepSimulation(plan, directory, **options).run()
 
 
 def _as_raised(name: str, text: str) -> Exception:
     """Rebuild the exception that ended the agent."""
-    if name == "ProtocolViolation":
-        return ProtocolViolation(text)
-    if name == "LogCorrupted":
-        return LogCorrupted(text)
-    if name == "StorageFault":
-        return StorageFault(text)
-    made: Exception = type(name, (Exception,), {})(text)
-    return made
+    known = {kind.__name__: kind for kind in (ProtocolViolation, LogCorrupted, StorageFault)}
+    error: Exception = (known.get(name) or type(name, (Exception,), {}))(text)
+    return error

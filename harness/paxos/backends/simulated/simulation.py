@@ -14,8 +14,9 @@ from typing import Any, Unpack
 
 import msgspec
 
-from harness.paxos.backends.simulated.cluster import Options, Recording, Stopped
-from harness.paxos.backends.simulated.faults import RESTART_NS, FaultyCluster
+from harness.paxos.backends.simulated.cluster import RESTART_NS, Options, SimulatedCluster
+from harness.paxos.backends.simulated.faults import SimulatedNemesis
+from harness.paxos.backends.simulated.observer import Recording, Stopped
 from harness.paxos.backends.simulated.processor import KB
 from harness.paxos.checkers import end_of_run
 from harness.record.results import Violation
@@ -47,37 +48,48 @@ class SimulatedRun(msgspec.Struct):
     situations: tuple[str, ...]
     """The coverage points reached before the final power cut; empty without oracles."""
     remark: str = ""
-    """Why less was expected of the cluster than usual; empty otherwise."""
+    """Why liveness was not checked; empty if it was."""
 
 
-class SimulatedWorld(FaultyCluster):
+class Simulation:
+    """One run, phase by phase."""
+
     def __init__(self, plan: Plan, **options: Unpack[Options]) -> None:
+        self.plan = plan
+        self.cluster = cluster = SimulatedCluster(plan, **options)
+        self.nemesis = SimulatedNemesis(cluster)
+        self.loop, self.processes, self.observer = cluster.loop, cluster.processes, cluster.observer
+        self.clients = cluster.load.clients
         self.endings: list[Violation] = []
         """Violations that only the end of the run shows."""
         self.situations: tuple[str, ...] | None = None
         self.healed_ns = 0
-        super().__init__(plan, **options)
+
+    @property
+    def steps(self) -> int:
+        return self.cluster.steps + self.cluster.load.steps
 
     def run(self) -> SimulatedRun:
         with contextlib.suppress(Stopped), _rare_collections():
             self._run()
         with contextlib.suppress(Stopped):
-            self._close_digest()
-        if self.recording is not None:
-            self.recording.clients = self.clients.places
+            self.observer.flush_digest()
+        if self.observer.recording is not None:
+            self.observer.recording.clients = self.clients.places
         return SimulatedRun(
             self.plan,
             # Sorted by time, so that a run that stops at its first violation reports the same one.
-            sorted(self.oracles.violations + self.crashes, key=lambda one: one.time_ns) + self.endings,
-            self._digest.hexdigest(),
-            self.steps + self.network.decisions,
-            self.commands,
+            sorted(self.observer.oracles.violations + self.observer.crashes, key=lambda one: one.time_ns)
+            + self.endings,
+            self.observer.digest.hexdigest(),
+            self.steps + self.cluster.network.decisions,
+            self.observer.commands,
             self.loop.now_ns,
             self.healed_ns,
-            self.recording,
-            self.faults,
-            self.notes,
-            self.oracles.situations.all_reached() if self.situations is None else self.situations,
+            self.observer.recording,
+            self.nemesis.faults,
+            self.observer.notes,
+            self.observer.oracles.situations.all_reached() if self.situations is None else self.situations,
             "the disks of a majority were lost, so nothing could be chosen any more"
             if self._majority_is_lost()
             else "",
@@ -86,86 +98,89 @@ class SimulatedWorld(FaultyCluster):
     def _run(self) -> None:
         plan, loop = self.plan, self.loop
         for process in self.processes:
-            self._start(process)
-        loop.at(RESTART_NS, self._start_clients)
-        self._schedule_nemesis()
+            self.cluster.start(process)
+        self._start_clients()
+        self.nemesis.schedule()
         loop.run_until(plan.duration_ns)
         self._heal()
-        loop.run_until(self.network.quiet_at_ns())
+        loop.run_until(self.cluster.network.quiet_at_ns())
         self.healed_ns = loop.now_ns
-        self._record_fault("end", FINAL, "heal", self._names(), {})
+        self.nemesis.record("end", FINAL, "heal", self._names(), {})
         self.clients.slow_down(plan.workload.settle_rate)
         loop.run_until(loop.now_ns + plan.settle_ns)
         self.clients.stop()
         self._await_answers(loop.now_ns + plan.timing.operation_timeout_ns + plan.timing.client_retry_ns)
         self.clients.give_up(loop.now_ns)
-        self._await_stragglers()
-        self._must_have_rejoined()
-        self._look_for_rot()
-        self._bring_up(self.conductor.heal_all)
-        furthest = max(self._reached().values(), default=0)
+        self._await_catch_up()
+        self._check_rejoined()
+        self._check_memory()
+        self._heal_and_restart(self.nemesis.scheduler.heal_all)
+        furthest = max(self._applied().values(), default=0)
         if plan.final_power_cut:
             self._final_power_cut()
         self._await_convergence(furthest, loop.now_ns + plan.settle_ns)
-        self._await_stragglers()
+        self._await_catch_up()
         self._check_convergence()
         self._stop()
-        if self._judges:
+        if self.observer.checks:
             self._check_end()
+
+    def _start_clients(self) -> None:
+        self.loop.at(RESTART_NS, self.cluster.load.start)
 
     def _heal(self) -> None:
         """Heal everything, or as much as a majority of the voters (and half of the others) needs."""
-        broken = self.conductor.minority() if self.plan.heal == "majority" else frozenset[int]()
-        self._bring_up(lambda: self.conductor.heal_all(broken), broken)
+        broken = self.nemesis.scheduler.minority() if self.plan.heal == "majority" else frozenset[int]()
+        self._heal_and_restart(lambda: self.nemesis.scheduler.heal_all(broken), broken)
 
-    def _bring_up(self, heal: Callable[[], None], broken: frozenset[int] = frozenset()) -> None:
+    def _heal_and_restart(self, heal: Callable[[], None], broken: frozenset[int] = frozenset()) -> None:
         heal()
-        self._watched = self.conductor.watched_kinds
+        self.cluster.watched = self.nemesis.scheduler.watched_kinds
         for process in self.processes:
             if not process.up and process.id not in broken:
-                self.loop.at(self.loop.now_ns + RESTART_NS, self._restart, process)
+                self.cluster.restart(process)
 
     def _final_power_cut(self) -> None:
-        self.situations = self.oracles.situations.all_reached()
-        self.ledger.position = self.oracles.positions()
-        self.ledger.mark_cut()
-        evidence = self.power_cut([process.id for process in self.processes], "lost", self.plan.seed)
-        self._record_fault("begin", FINAL, "power", self._names(), evidence)
+        self.situations = self.observer.oracles.situations.all_reached()
+        self.observer.ledger.position = self.observer.oracles.positions()
+        self.observer.ledger.mark_cut()
+        evidence = self.nemesis.power_cut([process.id for process in self.processes], "lost", self.plan.seed)
+        self.nemesis.record("begin", FINAL, "power", self._names(), evidence)
         for process in self.processes:
-            self.loop.at(self.loop.now_ns + RESTART_NS, self._restart, process)
+            self.cluster.restart(process)
         self.loop.run_until(self.loop.now_ns + RESTART_NS)
-        self._record_fault("end", FINAL, "power", self._names(), {})
+        self.nemesis.record("end", FINAL, "power", self._names(), {})
 
     def _names(self) -> tuple[str, ...]:
         return tuple(process.name for process in self.processes)
 
     def _await_answers(self, bound_ns: int) -> None:
-        """No new operations: those in flight end, and the last value reaches every learner."""
-        while self.loop.now_ns < bound_ns and (self.clients.in_flight or len(set(self._reached().values())) > 1):
+        """Wait until the operations in flight have ended and the last value has reached every learner."""
+        while self.loop.now_ns < bound_ns and (self.clients.in_flight or len(set(self._applied().values())) > 1):
             self.loop.run_until(min(self.loop.now_ns + self.plan.timing.client_retry_ns, bound_ns))
 
     def _await_convergence(self, furthest: int, bound_ns: int) -> None:
         """With the load stopped, wait until all agents are up and all learners have been at one slot, at least
         ``furthest``, for an election timeout."""
         timeout_ns = self.plan.timing.election_timeout_ns
-        stood: set[int] = set()
+        previous: set[int] = set()
         while self.loop.now_ns < bound_ns:
             self.loop.run_until(min(self.loop.now_ns + timeout_ns, bound_ns))
-            reached = set(self._reached().values())
-            stands = all(process.up for process in self.processes) and len(reached) == 1 and min(reached) >= furthest
-            if stands and stood == reached:
+            reached = set(self._applied().values())
+            converged = all(process.up for process in self.processes) and len(reached) == 1 and min(reached) >= furthest
+            if converged and previous == reached:
                 return
-            stood = reached if stands else set()
+            previous = reached if converged else set()
 
-    def _reached(self) -> dict[str, int]:
-        """Each learner that is up -> slots it has applied."""
+    def _applied(self) -> dict[str, int]:
+        """Return the applied slot of each learner that is up."""
         return {
             process.name: process.node.agent.applied_slot()
             for process in self.processes
             if process.up and process.node is not None and process.spec.role in ("replica", "learner")
         }
 
-    def _await_stragglers(self) -> None:
+    def _await_catch_up(self) -> None:
         """Give lagging learners time to catch up: one round trip and one sync per page, which may hold a single slot, plus
         a heartbeat to hear of the last slot."""
         network, disk = self.plan.network, self.plan.disk
@@ -176,13 +191,13 @@ class SimulatedWorld(FaultyCluster):
             self.loop.run_until(self.loop.now_ns + self.plan.timing.heartbeat_ns + round_trip_ns)
 
     def _slots_apart(self) -> int:
-        """The distance between the furthest learner and the slowest one that no fault holds up."""
-        broken = {self.processes[agent].name for agent in self.conductor.broken()}
-        reached = [slot for name, slot in self._reached().items() if name not in broken]
+        """Return how far the slowest healthy learner is behind the fastest."""
+        broken = {self.processes[agent].name for agent in self.nemesis.scheduler.broken()}
+        reached = [slot for name, slot in self._applied().items() if name not in broken]
         return max(reached, default=0) - min(reached, default=0)
 
     def _transfer_ns(self) -> int:
-        """With ``costs``: the time to send, decode and write an agent's whole disk."""
+        """For plans with ``costs``, return the time to send, decode and write an agent's whole disk."""
         costs = self.plan.costs
         if costs is None:
             return 0
@@ -194,11 +209,11 @@ class SimulatedWorld(FaultyCluster):
         """Liveness: after the heal learners reach the same slot, and clients are served."""
         if self._majority_is_lost():
             return
-        reached = self._reached()
+        reached = self._applied()
         lost = [process.name for process in self.processes if not process.up and not process.crashed.startswith("disk")]
         if len(set(reached.values())) > 1:
             slowest = min(reached, key=lambda name: reached[name])
-            self.crashes.append(
+            self.observer.crashes.append(
                 Violation(
                     "liveness/not-converged",
                     f"{self.plan.settle_ns / 1e9:g} s after all faults were healed, {slowest} had applied "
@@ -207,43 +222,53 @@ class SimulatedWorld(FaultyCluster):
                     agents=tuple(reached),
                 )
             )
-        if lost and not self.crashes:
-            self.crashes.append(
+        if lost and not self.observer.crashes:
+            self.observer.crashes.append(
                 Violation(
                     "liveness/down", f"{', '.join(lost)} did not restart after the faults were healed", self.loop.now_ns
                 )
             )
 
-    def _must_have_rejoined(self) -> None:
+    def _check_rejoined(self) -> None:
         """Liveness: long after the heal, agents that lost their memory are readmitted, unless a leader's link stays cut."""
-        broken = self.conductor.broken()
-        if self.last_leader in broken:
+        broken = self.nemesis.scheduler.broken()
+        if self.observer.last_leader in broken:
             return
-        for agent in sorted(self.ledger.abstaining):
+        for agent in sorted(self.observer.ledger.abstaining):
             process = self.processes[agent]
-            expected = process.config.by_decree and process.up and agent in self.members[1] and agent not in broken
+            expected = (
+                process.config.by_decree and process.up and agent in self.observer.members[1] and agent not in broken
+            )
             if expected and not self._majority_is_lost():
-                self._found(
+                self.observer.found(
                     "liveness/not-rejoined",
                     f"{process.name} lost its disk and was not readmitted after the faults were healed",
                     (process.name,),
                 )
 
-    def _look_for_rot(self) -> None:
-        """Long after the heal no memory damage may remain, if all learners are up to compare (``oracles/checksums.py``)."""
-        if self._judges and not self.conductor.broken() and all(process.up for process in self.processes):
+    def _check_memory(self) -> None:
+        """Report any memory corruption that remains although all learners are up (``oracles/checksums.py``)."""
+        if (
+            self.observer.checks
+            and not self.nemesis.scheduler.broken()
+            and all(process.up for process in self.processes)
+        ):
             for process in self.processes:
                 process.look_for_rot()
 
     def _majority_is_lost(self) -> bool:
-        """Too many voters have lost their disks for a quorum, so no progress can be expected."""
-        lost = [one for one in self.ledger.abstaining if self.processes[one].disk_was_damaged]
-        known = max((slot for one, (_, slot) in self.oracles.positions().items() if one not in lost), default=0)
-        return bool(self.oracles.electorate.left_without_quorum(known + 1, lost))
+        """Whether too many voters have lost their disks for a quorum, so no progress can be expected."""
+        lost = [one for one in self.observer.ledger.abstaining if self.processes[one].disk_was_damaged]
+        known = max(
+            (slot for one, (_, slot) in self.observer.oracles.positions().items() if one not in lost), default=0
+        )
+        return bool(self.observer.oracles.electorate.left_without_quorum(known + 1, lost))
 
     def _check_end(self) -> None:
-        self.ledger.position = self.oracles.positions()
-        case = end_of_run.case_of(self.plan, self.ledger, self.history, self.faults, self.clients.places)
+        self.observer.ledger.position = self.observer.oracles.positions()
+        case = end_of_run.case_of(
+            self.plan, self.observer.ledger, self.observer.history, self.nemesis.faults, self.clients.places
+        )
         self.endings = end_of_run.check_end_of_run(case)
 
     def _stop(self) -> None:
@@ -264,5 +289,5 @@ def _rare_collections() -> Iterator[None]:
 
 
 def simulate(plan: Plan, **options: Unpack[Options]) -> SimulatedRun:
-    with _rare_collections():  # until the world is garbage, so that one collection frees it
-        return SimulatedWorld(plan, **options).run()
+    with _rare_collections():  # until the simulation is garbage, so that one collection frees it
+        return Simulation(plan, **options).run()

@@ -1,0 +1,44 @@
+"""The released simulator was one object, built by inheritance. These adapters find its members in the current parts."""
+
+from __future__ import annotations
+
+from typing import Any, Unpack
+
+from harness.paxos.backends.simulated.cluster import Options, SimulatedCluster
+from harness.paxos.backends.simulated.faults import SimulatedNemesis
+from harness.paxos.backends.simulated.process import SimulatedProcess
+from harness.paxos.backends.simulated.simulation import Simulation
+from nemesis.plan import Plan
+
+RENAMED = {"conductor": "scheduler", "rehearsals": "trial_restarts"}
+
+
+def in_parts(whole: object, name: str) -> Any:
+    """The ``__getattr__`` of the classes that hold the cluster."""
+    fields = vars(whole)
+    parts = [fields[part] for part in ("simulation", "nemesis", "cluster", "observer") if part in fields]
+    for part in parts:
+        if hasattr(part, RENAMED.get(name, name)):
+            return getattr(part, RENAMED.get(name, name))
+    raise AttributeError(f"{type(whole).__name__!r} object has no attribute {name!r}")
+
+
+class FaultyCluster(SimulatedNemesis):
+    __getattr__ = in_parts
+
+    def __init__(self, plan: Plan, **options: Unpack[Options]) -> None:
+        super().__init__(SimulatedCluster(plan, **options))
+
+
+OperatedCluster = FaultyCluster
+
+
+class SimulatedWorld(Simulation):
+    def __init__(self, plan: Plan, **options: Any) -> None:
+        super().__init__(plan, make_process=self.make_process, **options)
+
+    def make_process(self, spec: Any, config: Any, parts: Any) -> SimulatedProcess:
+        return SimulatedProcess(spec, config, parts, self.plan.seed, self.make_trace)
+
+    def make_trace(self, process: SimulatedProcess, incarnation: int) -> Any:
+        return self.cluster.make_trace(process, incarnation)

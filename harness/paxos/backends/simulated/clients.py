@@ -1,0 +1,106 @@
+"""The clients in virtual time: the load, and the operators that request membership changes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from random import Random
+from typing import Any
+
+from harness.errors import NOT_THE_TESTED_CODE
+from harness.paxos.backends.simulated.network import SimulatedNetwork
+from harness.paxos.backends.simulated.observer import Observer
+from harness.paxos.clients.open_loop import OpenLoop
+from harness.paxos.clients.operator import Operators
+from harness.paxos.system import make_client_config
+from harness.paxos.workload import MixedWorkload
+from nemesis.plan import Plan
+from nemesis.port import Evidence, MemberChange
+from paxos_impl.messages import FIRST_CLIENT_ADDRESS, MembersReply
+from paxos_impl.parts import Parts
+
+
+class SimulatedLoad:
+    """Connects the workload's clients to the simulated network and clock."""
+
+    def __init__(self, plan: Plan, parts: Parts, network: SimulatedNetwork, observer: Observer) -> None:
+        self._network, self._loop, self._observer = network, network.loop, observer
+        draw = Random(f"{plan.seed}/clients").random
+        workload = MixedWorkload(plan.workload, Random(f"{plan.seed}/workload").random, "v")
+        config = make_client_config(plan)
+        self.clients = OpenLoop(
+            FIRST_CLIENT_ADDRESS, plan.workload, workload, config, draw, observer.record_operation, parts.client
+        )
+        self.up = True
+        self.steps = 0
+        self._wake_ns: int | None = None
+
+    def start(self, _a: Any, _b: Any, _c: Any) -> None:
+        self.step(self.clients.start, self._loop.now_ns)
+
+    def step(self, event: Callable[..., None], *arguments: Any) -> None:
+        """Run one event of the clients. Their sessions are tested code too: an exception there is a violation."""
+        try:
+            event(*arguments)
+            self.flush()
+        except (Exception, SystemExit) as error:
+            if isinstance(error, NOT_THE_TESTED_CODE):
+                raise
+            self.up = False
+            self.clients.stop()
+            self._observer.found(
+                f"crash/{type(error).__name__}", f"a client's session raised {type(error).__name__}: {error}", ()
+            )
+
+    def flush(self) -> None:
+        """Send the clients' messages, and schedule their next timer."""
+        clients = self.clients
+        if clients.outbox:
+            outbox, clients.outbox = clients.outbox, []
+            for target, message in outbox:
+                self._network.send((clients.address, 0), target, message)
+        deadline_ns = clients.deadline_ns()
+        if deadline_ns is not None and (self._wake_ns is None or deadline_ns < self._wake_ns):
+            self._wake_ns = max(deadline_ns, self._loop.now_ns)
+            self._loop.at(self._wake_ns, self._wake, self._wake_ns)
+
+    def _wake(self, at_ns: int, _b: Any, _c: Any) -> None:
+        if self._wake_ns != at_ns:
+            return
+        self._wake_ns = None
+        self.steps += 1
+        if self.up:
+            self.step(self.clients.on_time, self._loop.now_ns)
+
+
+class SimulatedOperators:
+    def __init__(self, plan: Plan, network: SimulatedNetwork) -> None:
+        self._network, self._loop = network, network.loop
+        self._operators = Operators(plan)
+        self._wake_ns: int | None = None
+
+    def begin(self, fault: int, changes: list[MemberChange]) -> Evidence:
+        evidence = self._operators.begin(fault, changes, self._loop.now_ns)
+        self._flush()
+        return evidence
+
+    def end(self, fault: int) -> Evidence:
+        return self._operators.end(fault)
+
+    def on_reply(self, source: int, reply: MembersReply) -> None:
+        self._operators.on_reply(source, reply, self._loop.now_ns)
+        self._flush()
+
+    def _flush(self) -> None:
+        outbox, self._operators.outbox = self._operators.outbox, []
+        for target, message in outbox:
+            self._network.send((FIRST_CLIENT_ADDRESS, 0), target, message)
+        deadline_ns = self._operators.deadline_ns()
+        if deadline_ns is not None and deadline_ns != self._wake_ns:
+            self._wake_ns = max(deadline_ns, self._loop.now_ns)
+            self._loop.at(self._wake_ns, self._wake, self._wake_ns)
+
+    def _wake(self, at_ns: int, _b: Any, _c: Any) -> None:
+        if self._wake_ns == at_ns:
+            self._wake_ns = None
+            self._operators.on_time(self._loop.now_ns)
+            self._flush()

@@ -1,0 +1,201 @@
+"""Watches a simulated run without affecting it: the online checks, the digest, and the optional recording.
+
+The digest covers every delivery and every protocol step, so it shows whether two runs were identical.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import msgspec
+
+from harness.paxos.backends.simulated.loop import EventLoop
+from harness.paxos.backends.simulated.process import SimulatedProcess
+from harness.paxos.backends.simulated.seen_messages import long_sync_ns
+from harness.paxos.backends.simulated.trial_restarts import TrialRestarts
+from harness.paxos.checkers import end_of_run
+from harness.paxos.oracles.all_oracles import OnlineOracles
+from harness.paxos.oracles.oracle import Handler, ignore, in_turn
+from harness.paxos.system import agent_specs, agents_playing
+from harness.record.results import Violation
+from harness.record.rows import AgentEvent, FaultEvent, Operation
+from nemesis.plan import CLOCK_DRIFT, Plan, changes_members
+from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_BALLOT, AnyMessage
+
+UNRECORDED = frozenset({"sync_begun", "sync_ended", "power_lost", "disk_damaged"})
+"""Kinds of events that real processes do not record, besides messages that leave and arrive (``seen_messages.py``)."""
+NETWORK = ("network", 0)
+"""The network's key in a recorded trace, like an agent's (name, incarnation)."""
+
+
+class Recording(msgspec.Struct):
+    """The record of a simulated run, in memory, with the same rows as in a run directory."""
+
+    history: list[Operation] = []
+    faults: list[FaultEvent] = []
+    events: dict[tuple[str, int], list[AgentEvent]] = {}
+    clients: dict[int, int] = {}
+    """Process number of the history -> logical client."""
+
+
+class Stopped(BaseException):
+    """Raised through the agents' code to end a run at its first violation."""
+
+
+def _make_oracles(
+    plan: Plan, names: Mapping[int, str], ledger: end_of_run.Ledger, *, as_recorded: bool = False
+) -> OnlineOracles:
+    """Create the online checks for the plan. ``ledger`` handles chosen and applied values first."""
+    voters = frozenset(agents_playing(plan, "acceptor"))
+    collapsed = plan.cluster.deployment == "collapsed"
+    known: dict[str, Any] = {
+        "spares": agents_playing(plan, "learner") if collapsed else (),
+        "decree_slots": plan.limits.window if collapsed else 0,
+        "changes_members": changes_members(plan),
+    }
+    if as_recorded:
+        return OnlineOracles(voters, len(voters) // 2 + 1, names, ledger.first, **known)
+    return OnlineOracles(
+        voters,
+        len(voters) // 2 + 1,
+        names,
+        ledger.first,
+        window=plan.limits.window if plan.cluster.deployment == "collapsed" else 0,
+        lag_slots=max(plan.limits.window, plan.limits.keep_slots) if plan.cluster.deployment == "collapsed" else 0,
+        learners=agents_playing(plan, "learner"),
+        election_timeout_ns=plan.timing.election_timeout_ns,
+        retransmit_ns=plan.timing.retransmit_ns,
+        blocked_ns=long_sync_ns(plan) if plan.disk.sync_blocks else 0,
+        reads=plan.cluster.reads,
+        lease_ns=int(plan.timing.election_timeout_ns / (1 + CLOCK_DRIFT)),
+        **known,
+        checksums=(plan.limits.checksum_every, plan.limits.window),
+        epochs=plan.workload.bound > 0,
+        malformed=plan.workload.malformed > 0,
+    )
+
+
+class Observer:
+    """The options are those of ``cluster.Options``."""
+
+    def __init__(
+        self,
+        plan: Plan,
+        loop: EventLoop,
+        *,
+        record: bool = False,
+        oracles: bool = True,
+        as_recorded: bool = False,
+        stop_at_first: bool = False,
+        keep_notes: bool = False,
+    ) -> None:
+        self._plan, self._loop = plan, loop
+        self._names = {spec.id: spec.name for spec in agent_specs(plan)}
+        self.checks, self.as_recorded, self.stop_at_first = oracles, as_recorded, stop_at_first
+        self.recording = Recording() if record else None
+        self.history: list[Operation] = [] if self.recording is None else self.recording.history
+        self.commands = 0
+        """The number of operations that succeeded."""
+        self.crashes: list[Violation] = []
+        """Violations that the simulator found, as opposed to the oracles."""
+        self.block: list[Any] = []
+        """The entries that have not been added to the digest yet."""
+        self.notes: list[Any] | None = [] if keep_notes else None
+        self.digest = hashlib.blake2b(digest_size=16)
+        self._encode = msgspec.msgpack.Encoder(enc_hook=self._unsendable).encode
+        self.last_leader: int | None = None
+        self.members: tuple[int, frozenset[int]] = (0, frozenset(agents_playing(plan, "acceptor")))
+        """(first slot, members) of the latest membership."""
+        self.ledger = end_of_run.Ledger(self._names, frozenset(agents_playing(plan, "learner")))
+        self.oracles = _make_oracles(plan, self._names, self.ledger, as_recorded=as_recorded)
+        self.trial_restarts = TrialRestarts(plan.seed, self.oracles.recall)
+        listeners: dict[str, Handler] = {
+            "leader": self._on_leader,
+            "step_down": self._on_step_down,
+            "members": self._on_members,
+        }
+        self.all_handlers: Mapping[str, Sequence[Handler]] = {kind: (one,) for kind, one in listeners.items()}
+        if oracles:
+            self.oracles.add(self.ledger.handlers)
+            self.oracles.add(listeners)
+            if any(fault.trigger is not None and "would_forget" in fault.trigger for fault in plan.faults):
+                self.oracles.add(self.trial_restarts.handlers)
+            added = self.oracles.handlers
+            self.all_handlers = {kind: added[kind] for kind in added if not (as_recorded and kind in UNRECORDED)}
+        self.handlers = {kind: in_turn(handlers) for kind, handlers in self.all_handlers.items()}
+        """Kind of event -> one function that calls all its handlers."""
+
+    def handler(self, kind: str) -> Handler:
+        """Return a handler that passes this kind of event to the checks and the recording, but not to the digest."""
+        check_end_of_run: Handler = self.handlers.get(kind, ignore)
+        recording = self.recording
+        if recording is None:
+            return check_end_of_run
+
+        def observed(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+            check_end_of_run(agent, inc, time_ns, ballot, slot, value, extra)
+            rows = recording.events.setdefault((self._names[agent], inc), [])
+            rows.append(AgentEvent(time_ns, kind, None if ballot == NO_BALLOT else ballot, slot, value, extra))
+
+        return observed
+
+    def found(self, rule: str, sentence: str, agents: tuple[str, ...]) -> None:
+        """Report a violation after which the tested code cannot continue."""
+        self.crashes.append(Violation(rule, sentence, self._loop.now_ns, agents=agents))
+        if self.stop_at_first:
+            raise Stopped
+
+    def _unsendable(self, message: object) -> Any:
+        """Called when the digest meets a message that could not be sent over a network."""
+        name = type(message).__name__
+        self.found("crash/unsendable", f"a node sent an object of type {name}, which cannot be serialised", ())
+        return name
+
+    def flush_digest(self) -> None:
+        self.digest.update(self._encode(self.block))
+        if self.notes is not None:
+            self.notes.extend(msgspec.to_builtins(self.block))
+        self.block.clear()
+
+    def record_operation(self, operation: Operation) -> None:
+        if operation.type == "ok":
+            self.commands += 1
+        self.history.append(operation)
+
+    def record_message(self, source: int, target: int, message: AnyMessage, arrivals: Sequence[int]) -> None:
+        """Add a row for each copy that arrives, or one for the loss. The clients' messages are in the history instead."""
+        if self.recording is None or max(source, target) >= FIRST_CLIENT_ADDRESS:
+            return
+        rows = self.recording.events.setdefault(NETWORK, [])
+        now_ns = self._loop.now_ns
+        extra = {
+            "name": type(message).__name__,
+            "source": self._names[source],
+            "target": self._names[target],
+            "sent_ns": now_ns,
+            "fate": "delivered" if arrivals else "lost",
+        }
+        ballot, slot = getattr(message, "ballot", None), getattr(message, "slot", 0)
+        for at_ns in arrivals or (now_ns + self._plan.network.latency_ns,):
+            rows.append(AgentEvent(at_ns, "message", None if ballot == NO_BALLOT else ballot, slot, None, extra))
+
+    def record_end(self, process: SimulatedProcess, error: BaseException) -> None:
+        """Add the last row of an incarnation that stopped by itself."""
+        if self.recording is not None:
+            row = AgentEvent(
+                self._loop.now_ns, "stopped", None, 0, None, {"type": type(error).__name__, "error": str(error)}
+            )
+            self.recording.events.setdefault((process.name, process.incarnation), []).append(row)
+
+    def _on_leader(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.last_leader = agent
+
+    def _on_step_down(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        if self.last_leader == agent:
+            self.last_leader = None
+
+    def _on_members(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        if slot > self.members[0]:
+            self.members = slot, frozenset(extra)
