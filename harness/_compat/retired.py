@@ -11,7 +11,9 @@ import click
 from harness.api.listener import Listener
 from harness.backends.boxes.private_files import boot_id, make_private
 from harness.checkers.roster import Roster
+from harness.checkers.transactions import uncommitted
 from harness.checkers.transactions.dependencies import Dependencies
+from harness.checkers.transactions.levels import LevelResults
 from harness.checkers.transactions.witness import order_writes
 from harness.clients.context import open_system
 from harness.histories.events import TYPES, FormatError
@@ -98,6 +100,10 @@ def evidence(self: Tally, kind: str) -> Evidence:
 def have_own_scratch(scratch: Path, folder: Path) -> None:
     """The released form of ``make_private``. Raises OSError."""
     make_private(scratch, [folder], boot_id(0, scratch.name, 0), isolated=False)
+
+
+def breaks_read_uncommitted(judgement: LevelResults) -> object:
+    return uncommitted.violation(judgement.found)
 
 
 def write_kill_matrix_page(matrix: Any, path: Path) -> Path:

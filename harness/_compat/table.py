@@ -70,6 +70,8 @@ MODULES = {
         "islands=random_link_cuts outside=fixed_scenarios takeover=leader_failover",
     ),
     "harness.calibrate": "harness.devtools.calibration",
+    "harness.checkers.blackbox.whole": "harness.checkers.blackbox.complete_record",
+    "harness.checkers.linearizability.models.own_check": "harness.checkers.linearizability.models.invariant",
     "harness.regression.calibrate": "harness.devtools.calibration",
     "reports.kill_matrix": "harness.devtools.kill_matrix.page",
     "harness.checkers.counted": "harness.paxos.oracles.counted_votes",
@@ -169,12 +171,75 @@ NAMES = {
         "WorldError": "harness.backends.contract:BackendError",
     },
     "harness.checkers.blackbox.consistency": _now_in("harness._compat.retired", "LATE_COUNTER"),
-    "harness.checkers.linearizability.search": _now_in(
-        "harness.checkers.linearizability.configurations", "Extras Path"
-    ),
-    "harness.checkers.registry": {"judge_case": "check_case"}
+    "harness.checkers.blackbox.facts": {"LAST_BLOWS": "FINAL_FAULTS", "last_blow": "final_fault"},
+    "harness.checkers.blackbox.protocol": {
+        "COMPLAINS": "ERROR_LINE",
+        "LOOKED_AT": "LOG_LINES_SEARCHED",
+        "TRIES": "MIN_ATTEMPTS",
+        "WRONG": "BAD_ANSWER",
+    },
+    "harness.checkers.blackbox.recovery": {"LOSES_ITS_DISK": "LOSES_DATA"},
+    "harness.checkers.blackbox.set_up": {"REACH_DISKS": "DISK_FAULTS", "SURELY": "MIN_FAILURES"},
+    "harness.checkers.linearizability.backtracking": {"Waiting": "Postponed"},
+    "harness.checkers.linearizability.choice": {
+        "COUNTS": "COUNTER_FUNCTIONS",
+        "OTHER_STEPS": "OTHER_MODEL_STEPS",
+        "settle": "compare_other_models",
+        "strange_transaction": "malformed_transaction",
+    },
+    "harness.checkers.linearizability.configurations": {"Extras": "Debts", "owed": "debt_count"},
+    "harness.checkers.linearizability.encode": {"Direct": "EncodingViolation", "follow": "split_text"},
+    "harness.checkers.linearizability.explain": {
+        "DATES": "DATES_FROM_NS",
+        "MOST_OPERATIONS": "MAX_OPERATIONS",
+        "at": "format_time",
+        "of_direct": "encoding_violation",
+        "of_finding": "zones_violation",
+        "of_search": "search_violation",
+    },
+    "harness.checkers.linearizability.frontier": {"Structure": "Snapshot"},
+    "harness.checkers.linearizability.history": {"MOST_SHOWN": "MAX_CHARACTERS_SHOWN"},
+    "harness.checkers.linearizability.models.invariant": {"Broken": "RuleViolation", "OwnCheck": "InvariantModel"},
+    "harness.checkers.linearizability.models.semaphore": {"fewest": "fewest_permits", "stuck_at": "first_impossible"},
+    "harness.checkers.linearizability.models.stale_counter": {"MOST_SUMS": "MAX_SUMS"},
+    "harness.checkers.linearizability.queues": {"guess_taken": "guess_dequeued"},
+    "harness.checkers.linearizability.recorded": {"ANSWERS_NOTHING": "WITHOUT_RESULT"},
+    "harness.checkers.linearizability.search": {
+        "Extras": "harness.checkers.linearizability.configurations:Debts",
+        "FORGET_STATES": "MAX_CACHED_STATES",
+    }
+    | _now_in("harness.checkers.linearizability.configurations", "Path"),
+    "harness.checkers.linearizability.shrink": {
+        "Judge": "IsIllegal",
+        "MOST_LISTED": "MAX_LISTED",
+        "condensed": "shrink_result",
+    },
+    "harness.checkers.linearizability.zones": {"RULE_ONE_IN": "LINKS_PER_RULER"},
+    "harness.checkers.recorded.evidence": {"KEEPS_AWAY": "DISABLING_KINDS", "LEAST_WINDOW_NS": "MIN_WINDOW_NS"},
+    "harness.checkers.recorded.linearizable": {"around": "context_of", "judge_history": "check_history"},
+    "harness.checkers.registry": {
+        "OF_MAELSTROM": "MAELSTROM_CHECK",
+        "OUTSIDE": "BLACK_BOX_CHECKS",
+        "judge_case": "check_case",
+    }
     | _now_in("harness.paxos.checkers.registry", "CHECKERS MODULES SIMULATED"),
-    "harness.checkers.transactions.levels": _now_in("harness._compat.retired", "ONLY_DIRTY"),
+    "harness.checkers.transactions.cycles": {
+        "MOST_LOOKED_AT": "MAX_EDGES_FOLLOWED",
+        "shortest_apart": "shortest_nonadjacent",
+    },
+    "harness.checkers.transactions.explain": {
+        "MEANS": "MEANINGS",
+        "broken_told": "describe_violated",
+        "levels_told": "describe_levels",
+    },
+    "harness.checkers.transactions.graph": {"FEW": "SMALL_GROUP", "left_over": "nodes_behind_cycles"},
+    "harness.checkers.transactions.levels": {
+        "BREAKS": "WEAKEST_VIOLATED",
+        "Judgement": "LevelResults",
+        "judge": "check_levels",
+    }
+    | _now_in("harness._compat.retired", "ONLY_DIRTY breaks_read_uncommitted"),
+    "harness.checkers.transactions.observed": {"Oddity": "Anomaly"},
     "harness.checkers.transactions.witness": _now_in("harness._compat.retired", "ROUNDS has_legal_order"),
     "harness.cli": {
         "REFUSALS": "USER_DISK_ERRORS",
@@ -253,6 +318,7 @@ NAMES = {
         "of_one_client": "harness.histories.pairing:assign_processes",
     }
     | _now_in("harness._compat.retired", "checked_type")
+    | _now_in("harness.checkers.linearizability.registers", "READS STEPS is_transaction")
     | _now_in("harness.histories.pairing", "collect"),
     "harness.histories.faults": {"told": "summarize"},
     "harness.histories.fields": {"SPELLED": "ROLE_BY_NAME", "plain": "normalize_name", "told_fields": "infer_fields"},
@@ -266,11 +332,13 @@ NAMES = {
     | _now_in("harness.histories.source", "GZIP"),
     "harness.histories.flatten": {"unfolded": "flatten_records"},
     "harness.histories.interpretation": {
+        "COUNTS": "harness.checkers.linearizability.choice:COUNTER_FUNCTIONS",
         "loose_read": "nil_read_as_unknown",
         "numbers_as_texts": "unify_numbers_and_strings",
         "other_readings": "legal_interpretations",
+        "strange_transaction": "harness.checkers.linearizability.choice:malformed_transaction",
     }
-    | _now_in("harness.checkers.linearizability.choice", "ANY guess_model init_of make_model strange_transaction"),
+    | _now_in("harness.checkers.linearizability.choice", "ANY guess_model init_of make_model"),
     "harness.histories.jepsen_edn": {"event_of": "to_event", "of_file": "read_blocks"},
     "harness.histories.jepsen_log": {"tells": "matches"},
     "harness.histories.keys": {
@@ -328,7 +396,7 @@ NAMES = {
     "harness.paxos.oracles.catch_ups": {"Question": "Request"},
     "harness.paxos.oracles.counted_promises": {"BEHIND_ALL": "END", "Heard": "CountedPromises"},
     "harness.paxos.oracles.counted_votes": {"Counted": "CountedVotes"},
-    "harness.paxos.oracles.decisions": {"Standing": "Progress", "ROTTEN": "DAMAGED"},
+    "harness.paxos.oracles.decisions": {"ROTTEN": "DAMAGED", "Standing": "Progress"},
     "harness.paxos.oracles.recall": {"HEARD": "RECOVERY_KINDS"},
     "harness.paxos.strategies.critical_steps": {"rotten_disk": "corrupt_log"},
     "harness.paxos.strategies.damaged_disk": {"EXPOSED": "WOULD_FORGET"},
@@ -399,6 +467,22 @@ NAMES = {
 """Current module -> old name -> ``module:name``, or just ``name`` if it is in the same module."""
 
 MEMBERS = {
+    "harness.checkers.linearizability.backtracking": {
+        "Alternatives.come_back": "backtrack",
+        "Alternatives.wait": "postpone",
+    },
+    "harness.checkers.linearizability.frontier": {
+        "Frontier.is_quiet": "is_idle",
+        "Frontier.alone": "apply_isolated",
+        "Frontier.structure": "snapshot",
+    },
+    "harness.checkers.linearizability.models.bank": {"Bank.may_owe": "allows_negative"},
+    "harness.checkers.linearizability.sequential": {
+        "Model.judge": "check_history",
+        "Model.takes_any_first": "allows_unknown_init",
+        "Model.asks_who": "uses_process",
+    },
+    "harness.checkers.linearizability.transitions": {"Transitions.no_hope": "is_hopeless"},
     "harness.backends.boxes.backend": _client_members("BoxesBackend"),
     "harness.backends.maelstrom.backend": _client_members("MaelstromBackend"),
     "harness.checkers.roster": {"Roster.learner_majority": "harness._compat.retired:learner_majority"},

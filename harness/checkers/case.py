@@ -9,9 +9,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property
-from typing import Any, Literal, get_args
+from typing import Any, Literal, TypeVar, get_args
 
 import msgspec
 
@@ -24,14 +24,14 @@ from harness.record.rows import AgentEvent, Ballot, Command, FaultEvent, Operati
 from nemesis.plan import Plan
 
 Part = Literal["end", "history", "decided", "trace", "faults"]
-"""The name of the phase after the load and the faults, in which all learners catch up."""
 NOT_APPLIED = "past it"
 """Why a command counts as skipped although no learner reported it: its client executed this one or a later one before."""
 _LAST_NOTES = ("network", "simulated")
-"""Kinds of the last notes that a run writes."""
+"""The kinds of the last notes that a run writes."""
 SEEN = "violation"
-"""Kind of the note of a violation that the simulator saw and that no row of its record shows."""
+"""The kind of note for a violation that the simulator saw, but that no row of its record shows."""
 Value = tuple[Command, ...]
+Rows = TypeVar("Rows")
 Learner = tuple[str, int]
 """(agent name, incarnation)"""
 
@@ -52,14 +52,14 @@ class Call(msgspec.Struct, gc=False):
     f: str
     key: str
     value: Any
-    """As invoked."""
+    """The argument."""
     call_ns: int
     intended_ns: int
     type: Literal["ok", "fail", "info"] = "info"
     """``info`` also when no completion was recorded."""
     ret_ns: int | None = None
     result: Any = None
-    """As completed."""
+    """The value of the completion."""
     applied: bool | None = None
     seen: Any = None
     node: int = -1
@@ -70,19 +70,9 @@ class Call(msgspec.Struct, gc=False):
         return f"{self.f} {self.key} (client {client_name(self.process)}, operation {self.seq})"
 
     def as_dict(self) -> dict[str, Any]:
-        return {
-            "index": self.index,
-            "process": self.process,
-            "seq": self.seq,
-            "f": self.f,
-            "key": self.key,
-            "value": self.result if self.f == "read" and self.type == "ok" else self.value,
-            "type": self.type,
-            "call_ns": self.call_ns,
-            "ret_ns": self.ret_ns,
-            "applied": self.applied,
-            "seen": self.seen,
-        }
+        value = self.result if self.f == "read" and self.type == "ok" else self.value
+        names = ("index", "process", "seq", "f", "key", "value", "type", "call_ns", "ret_ns", "applied", "seen")
+        return {name: getattr(self, name) for name in names} | {"value": value}
 
 
 class Chosen(msgspec.Struct, frozen=True, gc=False):
@@ -95,11 +85,11 @@ class Chosen(msgspec.Struct, frozen=True, gc=False):
 
 
 class Entry(msgspec.Struct, frozen=True, gc=False):
-    """A command at its place in the agreed log, with everything known of it."""
+    """A command at its position in the agreed log, with everything that is known about it."""
 
     slot: int
     place: int
-    """Its place in the value of the slot."""
+    """The command's position within the slot's value."""
     command: Command
     operation: OperationName
     chosen: Chosen
@@ -112,10 +102,10 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
 
 
 class Replay(msgspec.Struct, frozen=True):
-    """What the model says when the agreed log is replayed on it."""
+    """The results of replaying the agreed log on the model."""
 
     outcomes: list[Outcome | None]
-    """The answer that each of ``Case.executions`` must give; None: it is no command of a client's operation."""
+    """The result that each of ``Case.executions`` must give; None for a command that is not a client's operation."""
     local: dict[int, Any]
     """Index of the call of a local read -> the value that it must return, which is the value after the slot that it names."""
     again: dict[int, list[Outcome]] = {}
@@ -131,13 +121,17 @@ class Case:
         self.roster: Roster = roster_of(plan.cluster)
         self.problems: dict[Part, list[str]] = {part: [] for part in get_args(Part)}
 
-    def _note_damage(self, part: Part, already: int) -> None:
-        for torn in self.run.torn[already:]:
-            if torn.damaged:
-                self.problems[part].append(
-                    f"{torn.path}: a block at byte {torn.offset} does not match its checksum; {torn.lost_bytes} "
-                    "bytes from there on were skipped"
-                )
+    def _read(self, part: Part, read: Callable[[], Rows]) -> Rows:
+        """Read a part of the record, and add its damaged blocks to ``problems``."""
+        already = len(self.run.torn)
+        rows = read()
+        self.problems[part].extend(
+            f"{torn.path}: a block at byte {torn.offset} does not match its checksum; {torn.lost_bytes} "
+            "bytes from there on were skipped"
+            for torn in self.run.torn[already:]
+            if torn.damaged
+        )
+        return rows
 
     # What a simulated run adds.
 
@@ -147,10 +141,10 @@ class Case:
 
     @cached_property
     def deterministic(self) -> bool:
-        """The record comes from the simulator, where nothing is lost, so any inconsistency is a bug in the tested system."""
+        """Whether the record comes intact from the simulator, so that any inconsistency is a bug in the tested system."""
         if self._simulated is None:
             return False
-        assert self.operations is not None  # reading them tells whether their files are as they were written
+        assert self.operations is not None  # reading them reveals whether their files are intact
         return not self.run.torn
 
     @cached_property
@@ -163,9 +157,8 @@ class Case:
     @cached_property
     def operations(self) -> list[Operation]:
         already = len(self.run.torn)
-        rows = self.run.history()
-        self._note_damage("history", already)
-        # Clients run longer than the load. Only if the run was cut short may one leave a torn block.
+        rows = self._read("history", self.run.history)
+        # A client may leave a torn block only if the run was aborted.
         self.problems["history"].extend(
             f"{torn.path}: the last block is incomplete although the run finished; {torn.lost_bytes} bytes were skipped"
             for torn in self.run.torn[already:]
@@ -187,7 +180,7 @@ class Case:
 
     @cached_property
     def acknowledged(self) -> dict[int, Call]:
-        """By index: answered operations that changed the store. (A compare-and-set that found another value did not.)"""
+        """Index -> an acknowledged operation that changed the store. A compare-and-set that found another value did not."""
         return {
             call.index: call
             for call in self.calls
@@ -205,9 +198,7 @@ class Case:
 
     @cached_property
     def decided(self) -> dict[Learner, list[AgentEvent]]:
-        already = len(self.run.torn)
-        rows = self.run.agent_events("decided")
-        self._note_damage("decided", already)
+        rows = self._read("decided", lambda: self.run.agent_events("decided"))
         self.problems["decided"].extend(self._decided_problems(rows))
         return rows
 
@@ -223,9 +214,7 @@ class Case:
 
     @cached_property
     def trace(self) -> dict[Learner, list[AgentEvent]]:
-        already = len(self.run.torn)
-        rows = self.run.agent_events("trace")
-        self._note_damage("trace", already)
+        rows = self._read("trace", lambda: self.run.agent_events("trace"))
         for (name, incarnation), events in rows.items():
             if events and events[-1].kind == "bounded":
                 self.problems["trace"].append(
@@ -240,9 +229,7 @@ class Case:
 
     @cached_property
     def faults(self) -> list[FaultEvent]:
-        already = len(self.run.torn)
-        rows = self.run.faults()
-        self._note_damage("faults", already)
+        rows = self._read("faults", self.run.faults)
         self.problems["end"].extend(
             f"the run did not finish: {event.evidence.get('error')}"
             for event in rows
@@ -296,8 +283,7 @@ class Case:
             expected = slot + 1
         if missing and not self.deterministic:
             self.problems["decided"].append(
-                f"decided/: no node's log contains slot {missing[0]}, although slot {next(reversed(self.log))} was "
-                "decided"
+                f"decided/: no node's log contains slot {missing[0]}, although slot {max(self.log)} was decided"
             )
         return missing
 
@@ -310,23 +296,23 @@ class Case:
         """
         found: list[Entry] = []
         # Client -> its last executed command. Rarely needed.
-        past: dict[int, int] | None = None
+        last_executed: dict[int, int] | None = None
         call_of, applied_rows = self.call_of, self.applied_rows
         for slot, chosen in self.log.items():
             rows = applied_rows.get(slot)
             first = rows[0] if rows else None
-            if first is None and past is None:
-                past = _last_executed(found)
+            if first is None and last_executed is None:
+                last_executed = _last_executed(found)
             skips = _NOTHING_SKIPPED if first is None else skipped(first[1])
-            for place, command in enumerate(chosen.value):
+            for position, command in enumerate(chosen.value):
                 operation = client, seq = command.client, command.seq
-                skip = skips.get(place) if skips else None
-                if past is not None and skip is None:
-                    last = past.get(client, -1)
+                skip = skips.get(position) if skips else None
+                if last_executed is not None and skip is None:
+                    last = last_executed.get(client, -1)
                     if first is None and seq <= last:
                         skip = NOT_APPLIED
-                    past[client] = max(seq, last)
-                found.append(Entry(slot, place, command, operation, chosen, call_of.get(operation), first, skip))
+                    last_executed[client] = max(seq, last)
+                found.append(Entry(slot, position, command, operation, chosen, call_of.get(operation), first, skip))
         return found
 
     @cached_property
@@ -408,7 +394,7 @@ class Case:
 
     @cached_property
     def healed_ns(self) -> int | None:
-        """When the final heal was done (event of fault -1, kind ``heal``); None if it is not recorded."""
+        """When the final heal was done (the event of fault -1 and kind ``heal``); None if it is not recorded."""
         own = [event.time_ns for event in self.faults if event.fault == -1 and event.kind == "heal"]
         return own[-1] if own else None
 
@@ -448,7 +434,7 @@ class Case:
 
     @cached_property
     def final_cut(self) -> tuple[int, int] | None:
-        """Begin and end of the power cut of everything at the end of the run."""
+        """When the final power loss on all nodes began and ended."""
         own = [event for event in self.faults if event.fault == -1 and event.kind == "power"]
         begins = [event.time_ns for event in own if event.edge == "begin"]
         ends = [event.time_ns for event in own if event.edge == "end"]
@@ -466,20 +452,21 @@ def _last_executed(entries: Iterable[Entry]) -> dict[int, int]:
 
 
 def skipped(row: AgentEvent) -> Mapping[int, str]:
-    """Place in the value -> why the sessions did not execute the command there, according to an ``applied`` row."""
+    """Position in the value -> why the sessions did not execute that command, according to an ``applied`` row."""
     extra = row.extra
     if not extra or not extra[1]:
         return _NOTHING_SKIPPED
-    return {int(place): str(reason) for place, reason in extra[1]}
+    return {int(position): str(reason) for position, reason in extra[1]}
 
 
 _NOTHING_SKIPPED: Mapping[int, str] = {}
 
 
 def pair(operations: Sequence[Operation]) -> tuple[dict[OperationName, Call], list[str]]:
-    """((process, seq) -> call, in order of invocation; the events that cannot be paired)."""
+    """Pair events into calls. Returns (process, seq) -> call, in order of invocation, and the problems found."""
     calls: dict[OperationName, Call] = {}
-    # Process -> its last invocation, until an operation of that process completes; and other open ones.
+    # `in_flight` has each process's last invocation, until one of its operations completes. `overtaken` has other open
+    # ones.
     in_flight: dict[int, Call] = {}
     overtaken: dict[OperationName, Call] = {}
     problems: list[str] = []
@@ -488,7 +475,7 @@ def pair(operations: Sequence[Operation]) -> tuple[dict[OperationName, Call], li
         if op.type == "invoke":
             call = Call(index, process, seq, op.f, op.key, op.value, op.time_ns, op.intended_ns or op.time_ns)
             if calls.setdefault((process, seq), call) is not call:
-                problems.append(f"history: operation {seq} of client {client_name(process)} is invoked twice")
+                problems.append(f"history: {_operation_name(op)} is invoked twice")
                 continue
             if process in in_flight:
                 other = in_flight[process]
@@ -504,20 +491,20 @@ def pair(operations: Sequence[Operation]) -> tuple[dict[OperationName, Call], li
                 overtaken[process, opened.seq] = opened
             opened = overtaken.pop((process, seq), None)
             if opened is None:
-                problems.append(
-                    f"history: operation {seq} of client {client_name(process)} completes but was not in flight"
-                )
+                problems.append(f"history: {_operation_name(op)} completes but was not in flight")
                 continue
         if op.time_ns < opened.call_ns:
-            problems.append(
-                f"history: operation {seq} of client {client_name(process)} completes before its invocation"
-            )
+            problems.append(f"history: {_operation_name(op)} completes before its invocation")
         opened.type = op.type
         opened.result, opened.applied, opened.seen = op.value, op.applied, op.seen
         opened.node, opened.error = op.node, op.error
         if op.type != "info":
             opened.ret_ns = op.time_ns
     return calls, problems[:MOST_VIOLATIONS]
+
+
+def _operation_name(op: Operation) -> str:
+    return f"operation {op.seq} of client {client_name(op.process)}"
 
 
 def rule_of_problem(part: str, problem: str) -> str:
@@ -568,10 +555,10 @@ def _command(command: Any) -> str:
         return repr(command)
     process, seq, _, f, key, value = parts[:6]
     what = "" if value is None else f" {shown(value)}"
-    asked = f"{f} {key}" if key else f
-    return f"{asked}{what} (client {client_name(process)}, operation {seq})"
+    request = f"{f} {key}" if key else f
+    return f"{request}{what} (client {client_name(process)}, operation {seq})"
 
 
 def _refused_to_start(row: AgentEvent) -> bool:
-    """The agent read its log and stopped: nothing is missing before that row."""
+    """Whether the agent read its log and stopped, in which case nothing is missing before that row."""
     return row.kind == "stopped" and isinstance(row.extra, dict) and "error" in row.extra

@@ -13,8 +13,7 @@ multi    tests several keys (``is``, ``not``, ``at-least``), then executes the f
          at once; ``add`` among them adds to a number; reports whether the tests held, and every answer
 =======  =============================================================================================================
 
-Commands that are no operations of a client (opening a session) leave the store alone: ``EFFECTS`` and ``QUERIES`` name
-those that the model knows.
+Commands that are not client operations, such as opening a session, do not change the store. ``KNOWN`` names the others.
 """
 
 from __future__ import annotations
@@ -27,19 +26,19 @@ EFFECTS = frozenset({"write", "cas", "delete", "append", "multi"})
 QUERIES = frozenset({"read"})
 KNOWN = EFFECTS | QUERIES
 LOCAL_READ = "local-read"
-"""No command: one learner answers it from what it holds."""
+"""A read that is not a command: one learner answers it from its own state."""
 LIST_BOUND = 1000
 
 
 class Outcome(msgspec.Struct, frozen=True, gc=False):
-    """What a command must answer; a write, for one, nothing that could differ."""
+    """The result that a command must return. For a write, all fields are None."""
 
     value: Any = None
     """The result of a read or a multi."""
     applied: bool | None = None
     """Whether a compare-and-set swapped."""
     seen: Any = None
-    """The value that a compare-and-set found, the length after an append."""
+    """The value that a compare-and-set found, or the length after an append."""
 
 
 _DONE = Outcome()
@@ -53,7 +52,7 @@ class KeyValueModel:
         self.state: dict[str, Any] = {}
 
     def step(self, f: str, key: str, value: Any, expected: Any) -> Outcome:
-        """Execute and answer. ValueError if ``f`` is not of the model."""
+        """Execute a command and return its result. Raises ValueError for an unknown function."""
         found = self.state.get(key)
         if f == "read":
             return Outcome(found)
@@ -69,7 +68,7 @@ class KeyValueModel:
             self.state[key] = {"tombstone": value}
             return _DONE
         if f == "append":
-            # A new list: the old one may be a value of the record, or an answer given.
+            # Build a new list, because the old one may be a recorded value or an earlier result.
             items = [*found[1 - LIST_BOUND :], value] if isinstance(found, list) else [value]
             self.state[key] = items
             return Outcome(None, None, len(items))
@@ -78,13 +77,13 @@ class KeyValueModel:
         raise ValueError(f"the store model does not support the function {f!r}; it supports {', '.join(sorted(KNOWN))}")
 
     def _multi(self, tests: Any, lists: Any) -> list[Any]:
-        """Whether the tests held, and the answers of the list that was executed."""
+        """Returns whether the tests held, and the results of the list of operations that was executed."""
         state = self.state
         held = True
         for test, key, wanted in tests:
             found = state.get(key)
             if test == "epoch":
-                continue  # it was executed, so it held; ``online/epochs.py`` checks that
+                continue  # it was executed, so it held; ``oracles/epochs.py`` checks that
             if test == "at-least":
                 held = held and (found if isinstance(found, int) else 0) >= wanted
             else:
@@ -96,8 +95,8 @@ class KeyValueModel:
                 state[key] = value + (found if isinstance(found, int) else 0)
                 answers.append(state[key])
             else:
-                told = self.step(f, key, value, None)
-                answers.append(told.value if f == "read" else told.seen)
+                outcome = self.step(f, key, value, None)
+                answers.append(outcome.value if f == "read" else outcome.seen)
         return [held, answers]
 
 
@@ -105,7 +104,7 @@ LONGEST_TEXT, LONGEST_LIST = 24, 12
 
 
 def shown(value: Any) -> str:
-    """A value for a sentence: a padded text is known by its beginning, a long list by both its ends."""
+    """Format a value for a message. A long string keeps its beginning, and a long list both its ends."""
     if isinstance(value, str):
         return repr(value if len(value) <= LONGEST_TEXT else value[: LONGEST_TEXT - 1] + "…")
     if isinstance(value, list | tuple):

@@ -20,8 +20,8 @@ def unavailable(case: Case) -> dict[str, str]:
     return {kind: str(why) for kind, why in note(case, NOT_TESTED).items()}
 
 
-def unticked(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> list[CheckResult]:
-    """A check that holds without the fault it needs becomes INCONCLUSIVE, and does not count for the run's verdict."""
+def mark_not_tested(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> list[CheckResult]:
+    """Make a check INCONCLUSIVE if it passed without the fault that it needs. It then does not count for the verdict."""
     return [
         replace(
             check,
@@ -36,11 +36,10 @@ def unticked(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> list[
 
 
 def mention(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> str:
-    """What the sentence of a PASS ends with."""
+    """The text with which the sentence of a PASS ends."""
     simulated = [kind for kind in missing if kind in KINDS and KINDS[kind].device in ("clock", "simulation")]
-    here = [check.name for check in checks if check.not_tested] + _grouped(
-        [one for one in missing if one not in simulated]
-    )
+    others = [kind for kind in missing if kind not in simulated]
+    here = [check.name for check in checks if check.not_tested] + _grouped(others)
     groups = ((here, "unavailable here"), (_grouped(simulated), "only in virtual time"))
     parts = [f"{', '.join(names)} ({why})" for names, why in groups if names]
     return f" Not tested: {'; '.join(parts)}." if parts else ""
@@ -50,9 +49,8 @@ def _grouped(kinds: Sequence[str]) -> list[str]:
     """Several kinds that hit the same device are named together."""
     devices: dict[str, list[str]] = {}
     for kind in kinds:
-        devices.setdefault(KINDS[kind].device if kind in KINDS else kind, []).append(
-            "power loss" if kind == "power" else kind
-        )
+        device = KINDS[kind].device if kind in KINDS else kind
+        devices.setdefault(device, []).append("power loss" if kind == "power" else kind)
     return [
         f"{device} faults" if device in ("link", "disk", "clock") and len(names) > 1 else ", ".join(names)
         for device, names in devices.items()

@@ -19,14 +19,14 @@ from harness.record.rows import FaultEvent, client_name, joint_evidence
 from nemesis.evidence import landed
 
 LONGEST_TEXT = 300
-"""Characters of a log line or an operation that a violation quotes."""
-_HAPPENED = {"power": "lost power", "kill": "was killed", "pause": "was paused", "wipe": "lost its disk"}
-_HAPPENED_TO_SEVERAL = {
-    "power": "lost power",
-    "kill": "were killed",
-    "pause": "were paused",
-    "wipe": "lost their disks",
+"""The most characters of a log line or an operation that a violation quotes."""
+_HAPPENED = {
+    "power": ("lost power", "lost power"),
+    "kill": ("was killed", "were killed"),
+    "pause": ("was paused", "were paused"),
+    "wipe": ("lost its disk", "lost their disks"),
 }
+"""Kind of fault -> the verb for one node, and for several."""
 
 
 def seconds(time_ns: int) -> str:
@@ -34,9 +34,9 @@ def seconds(time_ns: int) -> str:
     return f"{time_ns / 1e9:.3f} s"
 
 
-def listed(names: Sequence[str]) -> str:
+def listed(names: Sequence[str], conjunction: str = "and") -> str:
     """``n1``, ``n1 and n2``, ``n1, n2 and n3``."""
-    return "".join(names) if len(names) < 2 else f"{', '.join(names[:-1])} and {names[-1]}"
+    return "".join(names) if len(names) < 2 else f"{', '.join(names[:-1])} {conjunction} {names[-1]}"
 
 
 def shortened(text: str, limit: int = LONGEST_TEXT) -> str:
@@ -108,7 +108,7 @@ class InjectedFault(msgspec.Struct, frozen=True):
     groups: tuple[tuple[str, ...], ...] = ()
     """The sides of a partition."""
     everywhere: bool = False
-    """It hit every node of a cluster of several."""
+    """Whether it hit every node of a cluster of several."""
     action: str = ""
     """The name of an operator action."""
 
@@ -139,7 +139,7 @@ class InjectedFault(msgspec.Struct, frozen=True):
         if self.kind == "partition":
             return f"{f'the links of {who}' if who else 'some links'} were partly cut"
         if self.kind in _HAPPENED and who:
-            return f"{who} {(_HAPPENED if len(self.nodes) == 1 else _HAPPENED_TO_SEVERAL)[self.kind]}"
+            return f"{who} {_HAPPENED[self.kind][len(self.nodes) != 1]}"
         return f"the fault `{self.kind}` hit {who or 'the cluster'}"
 
 
@@ -235,6 +235,9 @@ class Recording:
             if row.targets and (not found or found[-1][1] != listed(row.targets)):
                 found.append((time_ns, listed(row.targets)))
         return found
+
+    def leader_at(self, time_ns: int) -> str | None:
+        return next((node for since_ns, node in reversed(self.leaders) if since_ns <= time_ns), None)
 
     @cached_property
     def exits(self) -> list[Exit]:

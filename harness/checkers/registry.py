@@ -11,9 +11,10 @@ from collections.abc import Callable, Iterable
 from types import ModuleType
 from typing import TypeVar
 
-from harness.checkers.anomalies.naming import explained
+from harness.checkers.anomalies.naming import explain_all
 from harness.checkers.blackbox import (
     assertions,
+    complete_record,
     consistency,
     crashes,
     failovers,
@@ -23,12 +24,9 @@ from harness.checkers.blackbox import (
     recovery,
     set_up,
     user_checkers,
-    whole,
 )
 from harness.checkers.case import Case
-from harness.checkers.recorded import (
-    availability,
-)
+from harness.checkers.recorded import availability
 from harness.plugins.registry import plugin_for
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import RecordedRun
@@ -37,11 +35,9 @@ from nemesis.plan import Plan
 Check = Callable[[Case], CheckResult]
 Result = TypeVar("Result", bound=CheckResult | None)
 
-EVERY_SYSTEM: tuple[ModuleType, ...] = (
-    availability,
-)  # fmt: skip
+EVERY_SYSTEM: tuple[ModuleType, ...] = (availability,)
 """Checkers of every run: users' systems, bundled systems and the built-in Paxos."""
-BLACK_BOX = (whole, set_up, lost_writes, consistency, log_agreement, assertions, crashes, recovery, failovers)
+BLACK_BOX = (complete_record, set_up, lost_writes, consistency, log_agreement, assertions, crashes, recovery, failovers)
 """Checkers of every system but the built-in Paxos. The record check is first because it notes what the others would miss."""
 
 
@@ -50,8 +46,8 @@ def entries(modules: Iterable[ModuleType]) -> list[tuple[str, str, Check]]:
     return [(module.NAME, module.ABOUT, module.check) for module in modules]
 
 
-OUTSIDE = entries((*BLACK_BOX, *EVERY_SYSTEM))
-OF_MAELSTROM = (protocol.NAME, protocol.ABOUT, protocol.check)
+BLACK_BOX_CHECKS = entries((*BLACK_BOX, *EVERY_SYSTEM))
+MAELSTROM_CHECK = (protocol.NAME, protocol.ABOUT, protocol.check)
 """Also runs if the program speaks Maelstrom's protocol."""
 
 
@@ -65,9 +61,11 @@ def check_case(case: Case) -> tuple[CheckResult, ...]:
 
 
 def check_black_box(case: Case) -> tuple[CheckResult, ...]:
-    results = run_all([*OUTSIDE, OF_MAELSTROM] if case.plan.cluster.deployment == "maelstrom" else OUTSIDE, case)
+    results = run_all(
+        [*BLACK_BOX_CHECKS, MAELSTROM_CHECK] if case.plan.cluster.deployment == "maelstrom" else BLACK_BOX_CHECKS, case
+    )
     results += user_checkers.check_all(case, taken=[result.name for result in results])
-    return tuple(explained(case, results))
+    return tuple(explain_all(case, results))
 
 
 def run_all(checkers: Iterable[tuple[str, str, Check]], case: Case) -> list[CheckResult]:

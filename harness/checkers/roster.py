@@ -16,13 +16,13 @@ class Roster(msgspec.Struct, frozen=True):
     names: tuple[str, ...]
     """Name of each agent; its id is the position."""
     voters: frozenset[int]
-    """Those who vote at first. The members of a collapsed cluster may change (``online/electorate.py``)."""
+    """The agents that vote at first. The members of a cluster with co-located roles may change."""
     learners: frozenset[int]
     proposers: frozenset[int]
 
     @property
     def quorum(self) -> int:
-        """Votes that choose a value."""
+        """The number of votes that choose a value."""
         return len(self.voters) // 2 + 1
 
     @property
@@ -47,7 +47,7 @@ def roster_of(cluster: Cluster) -> Roster:
 def client_of(process: int) -> int:
     """The logical client behind a process number of the history.
 
-    A client whose operation ended in ``info`` goes on under a new process number ``address << 32 | serial``; small
-    numbers, as other tools write them, stand for themselves.
+    A client whose operation ended in ``info`` continues under a new process number, ``address << 32 | serial``. Small
+    numbers, as other tools write them, are their own client.
     """
     return process >> CLIENT_SERIAL_BITS or process

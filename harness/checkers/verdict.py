@@ -1,4 +1,4 @@
-"""Turns a run directory into its results: checks, fault evidence, counts, metrics, a verdict and a summary sentence.
+"""Turn a run directory into its results: checks, fault evidence, counts, metrics, a verdict and a summary sentence.
 
 The verdict is the worst of the checks (FAIL, ERROR, INCONCLUSIVE, PASS). An interrupted run is at best INCONCLUSIVE.
 """
@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-import msgspec
+from msgspec.structs import replace
 
 from harness.checkers import not_tested
 from harness.checkers.blackbox import failovers
@@ -56,13 +56,7 @@ FILES = {
 
 
 def assemble(
-    directory: Path,
-    plan: Plan,
-    *,
-    world: str,
-    interrupted: bool,
-    reproduce: str,
-    environment: Mapping[str, Any],
+    directory: Path, plan: Plan, *, world: str, interrupted: bool, reproduce: str, environment: Mapping[str, Any]
 ) -> Results:
     """Check the run in ``directory``. ``world``: its backend's released name; ``reproduce``: the command to run it again."""
     case = Case(RecordedRun(directory), plan)
@@ -70,16 +64,16 @@ def assemble(
     faults: tuple[FaultResult, ...] = ()
     verifications: tuple[FaultResult, ...] = ()
 
-    def weigh(case: Case) -> CheckResult:
+    def check_evidence(case: Case) -> CheckResult:
         nonlocal faults, verifications
         steps = evidence.fault_results(case)
         faults = tuple(step for step in steps if step.kind != VERIFY)
         verifications = tuple(step for step in steps if step.kind == VERIFY)
         return evidence.check(case, faults)
 
-    checks.append(guarded(evidence.NAME, evidence.ABOUT, weigh, case))
+    checks.append(guarded(evidence.NAME, evidence.ABOUT, check_evidence, case))
     missing = not_tested.unavailable(case)
-    checks = not_tested.unticked(checks, missing)
+    checks = not_tested.mark_not_tested(checks, missing)
     counted = [check for check in checks if not check.not_tested]
     verdict = worst([check.verdict for check in counted])
     if interrupted and verdict is Verdict.PASS:
@@ -88,6 +82,7 @@ def assemble(
     exit_code = EXIT_CODES[verdict]
     if interrupted and verdict is not Verdict.FAIL:
         exit_code = EXIT_INTERRUPTED
+    by_kind: Any = next((check.stats.get("by_kind", {}) for check in checks if check.name == AVAILABILITY), {})
     return Results(
         schema_version=SCHEMA_VERSION,
         name=plan.name,
@@ -110,34 +105,27 @@ def assemble(
         verifications=tuple(_fault_since(started, step) for step in verifications),
         counts=counts(case),
         metrics=metrics(case.calls, faults, started, case.healed_ns or case.ended_ns, availability_of(case))
-        | {
-            "availability_by_kind": next(
-                (check.stats.get("by_kind", {}) for check in checks if check.name == AVAILABILITY), {}
-            )
-        },
+        | {"availability_by_kind": by_kind},
         environment=dict(environment),
         files={name: about for name, about in FILES.items() if (directory / name).exists()},
     )
 
 
 def _since(started_ns: int, time_ns: int | None) -> int | None:
-    """Results use the run's clock."""
+    """Convert a time to the run's clock, which results use."""
     return None if time_ns is None else time_ns - started_ns
 
 
 def _fault_since(started_ns: int, fault: FaultResult) -> FaultResult:
     begin_ns, end_ns = _since(started_ns, fault.begin_ns), _since(started_ns, fault.end_ns)
-    return msgspec.structs.replace(fault, begin_ns=begin_ns, end_ns=end_ns)
+    return replace(fault, begin_ns=begin_ns, end_ns=end_ns)
 
 
 def _check_since(started_ns: int, check: CheckResult) -> CheckResult:
-    return msgspec.structs.replace(
-        check,
-        violations=tuple(
-            msgspec.structs.replace(one, time_ns=max(0, one.time_ns - started_ns)) if one.time_ns else one
-            for one in check.violations
-        ),
+    violations = (
+        replace(one, time_ns=max(0, one.time_ns - started_ns)) if one.time_ns else one for one in check.violations
     )
+    return replace(check, violations=tuple(violations))
 
 
 def sentence(
@@ -152,13 +140,13 @@ def sentence(
     worst_checks = [check for check in checks if check.verdict is verdict]
     if verdict is Verdict.PASS:
         ok = sum(call.type == "ok" for call in calls)
-        through = _counted(sum(fault.begin_ns is not None for fault in faults), "fault") + failovers.mention(checks)
-        return f"All {len(checks)} checks passed: {ok:,} operations succeeded under {through}."
+        conditions = _counted(sum(fault.begin_ns is not None for fault in faults), "fault") + failovers.mention(checks)
+        return f"All {len(checks)} checks passed: {ok:,} operations succeeded under {conditions}."
     if not worst_checks:
         return "The run was interrupted; what was recorded shows no violation."
-    named = leading_violation(worst_checks)
-    if named is not None and named.anomaly:
-        return ("Interrupted; " if interrupted else "") + named.sentence.rstrip(".") + "."
+    violation = leading_violation(worst_checks)
+    if violation is not None and violation.anomaly:
+        return ("Interrupted; " if interrupted else "") + violation.sentence.rstrip(".") + "."
     first = worst_checks[0]
     others = "" if len(worst_checks) == 1 else f" ({', '.join(check.name for check in worst_checks[1:])} too)"
     begin = {

@@ -198,10 +198,10 @@ def _describe_parameter(one: FaultParameter) -> str:
 
 def _checks() -> list[dict[str, Any]]:
     from harness.checkers.recorded import evidence
-    from harness.checkers.registry import OUTSIDE
+    from harness.checkers.registry import BLACK_BOX_CHECKS
     from harness.paxos.checkers.registry import CHECKERS
 
-    paxos, others = ([(name, about) for name, about, _ in checkers] for checkers in (CHECKERS, OUTSIDE))
+    paxos, others = ([(name, about) for name, about, _ in checkers] for checkers in (CHECKERS, BLACK_BOX_CHECKS))
     systems = dict.fromkeys(paxos, "multi-paxos") | {one: "all" if one in paxos else "others" for one in others}
     systems[evidence.NAME, evidence.ABOUT] = "all"
     return [{"check": name, "systems": which, "about": about} for (name, about), which in systems.items()]

@@ -6,7 +6,8 @@ from collections.abc import Callable
 from typing import Any
 
 from harness.checkers.linearizability.history import UNKNOWN, Op, show_value
-from harness.histories.events import READS, Event, NeedsGeneralReader, Nothing, is_transaction
+from harness.checkers.linearizability.registers import READS, is_transaction
+from harness.histories.events import Event, NeedsGeneralReader, Nothing
 
 ECHOES = frozenset({"write", "delete", "add", "enqueue", "append", "cas", "inc", "dec"})
 """Functions whose completion repeats the request. For all others, its value is the result."""

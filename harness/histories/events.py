@@ -83,9 +83,6 @@ ALIASES = {
 }
 NEMESIS_NAMES = frozenset({":nemesis", "nemesis"})
 """The process names that mean the nemesis."""
-READS = frozenset({":read", ":r", "read", "r"})
-"""The names of a transaction's read steps."""
-STEPS = READS | {":w", ":write", ":append", "w", "write", "append"}
 TYPES = ("invoke", "ok", "fail", "info")
 NEMESIS = "nemesis"
 """The process of fault events."""
@@ -130,17 +127,6 @@ KNOWN_FUNCTIONS = frozenset(ALIASES.values()) | frozenset(
     | {"generate", "send", "poll", "watch", "leader", "assign", "subscribe"}
 )
 """Functions that are recognised in any capitalisation."""
-
-
-def is_transaction(value: Any) -> bool:
-    """Whether this is ``[[f key value], …]``; a read may leave its value out."""
-    return isinstance(value, tuple) and all(
-        isinstance(step, tuple)
-        and (len(step) == 3 or (len(step) == 2 and step[0] in READS))
-        and isinstance(step[0], str)
-        and step[0] in STEPS
-        for step in value
-    )
 
 
 def frozen(value: Any) -> Any:

@@ -8,13 +8,20 @@ from typing import Any, NamedTuple
 
 from harness.checkers.consistency.check import HINT_OPERATIONS, weaker_levels
 from harness.checkers.linearizability.check import Engine, check, find_mistake
-from harness.checkers.linearizability.choice import ANY, guess_model, init_of, make_model, settle, strange_transaction
+from harness.checkers.linearizability.choice import (
+    ANY,
+    compare_other_models,
+    guess_model,
+    init_of,
+    make_model,
+    malformed_transaction,
+)
 from harness.checkers.linearizability.history import History, show
 from harness.checkers.linearizability.models import MODELS, CasRegister, Model, MultiRegister, Register
 from harness.checkers.linearizability.outcome import to_check_result
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.search import DEFAULT_CONFIGURATIONS, DEFAULT_STEPS
-from harness.checkers.linearizability.shrink import condensed
+from harness.checkers.linearizability.shrink import shrink_result
 from harness.consistency_levels import LEVELS, WEAK
 from harness.histories import faults
 from harness.histories.events import Fails, Nothing
@@ -155,7 +162,7 @@ def _check_history(
     if result.legal is False and (unified := unify_numbers_and_strings(history)) is not None:
         history, result = unified, options.check(unified, chosen)
     if model == "auto" and chosen.consistency not in WEAK:
-        result = settle(history, name, result)
+        result = compare_other_models(history, name, result)
     if result.legal and stream.task.only_completions and level in (None, MultiRegister.level):
         ordered = "" if stream.task.clients_unordered else " in the order of each client"
         result.sentence = (
@@ -165,7 +172,7 @@ def _check_history(
             result.legal, result.sentence = None, f"{result.sentence}. Record them, or pass --level serializable"
     details: dict[str, Any] = {}
     if result.legal is False:
-        result = condensed(history, chosen, result)
+        result = shrink_result(history, chosen, result)
         result.mistake = find_mistake(history, chosen, result)
         alternatives = legal_interpretations(history, chosen, result, init_given=init is not None)
         if alternatives:
@@ -186,7 +193,7 @@ def _expect_supported(history: History, name: str, model: Model) -> None:
             f"the model {model.name} does not support {', '.join(sorted(unsupported))}; it supports "
             f"{', '.join(sorted(model.functions))}; translate a name with --names NAME=MEANING"
         )
-    if name == "multi-register" and (malformed := strange_transaction(history.ops)) is not None:
+    if name == "multi-register" and (malformed := malformed_transaction(history.ops)) is not None:
         raise ValueError(
             f"operation {malformed.index}: the model multi-register expects the value [[f key value], …] "
             f"with r, w or append as f, found {show(malformed)}"

@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.checkers.linearizability.check import check
-from harness.checkers.linearizability.choice import COUNTS
+from harness.checkers.linearizability.choice import COUNTER_FUNCTIONS
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, freeze, show_value
 from harness.checkers.linearizability.models import Counter, Model, MultiRegister
 from harness.checkers.linearizability.result import Result
@@ -44,7 +44,7 @@ def legal_interpretations(
             return ["an empty read means that the value is unknown (--nothing unknown)"]
     if isinstance(model, MultiRegister) and any(_appends(op) for op in part.ops):
         return []  # lists begin empty
-    if init_given or not model.takes_any_first:
+    if init_given or not model.allows_unknown_init:
         return []
     unknown = type(model)(UNKNOWN)
     if isinstance(model, MultiRegister) and isinstance(unknown, MultiRegister):
@@ -65,7 +65,7 @@ def _appends(op: Op) -> bool:
 
 
 def _returns_number(op: Op) -> bool:
-    return op.f in COUNTS and isinstance(op.result, (int, float))
+    return op.f in COUNTER_FUNCTIONS and isinstance(op.result, (int, float))
 
 
 def _as_fetch_and_add(op: Op) -> Op:

@@ -17,17 +17,10 @@ from typing import Any, BinaryIO
 import msgspec
 
 from harness.checkers.linearizability.history import UNKNOWN, Truth
+from harness.checkers.linearizability.registers import is_transaction
 from harness.histories import edn, records
 from harness.histories.edn_layout import Layout
-from harness.histories.events import (
-    NEMESIS,
-    NEMESIS_NAMES,
-    TYPES,
-    Event,
-    NeedsGeneralReader,
-    decode_utf8,
-    is_transaction,
-)
+from harness.histories.events import NEMESIS, NEMESIS_NAMES, TYPES, Event, NeedsGeneralReader, decode_utf8
 from harness.histories.fields import ROLE_BY_NAME, is_context, normalize_name
 from harness.histories.frozen_types import Frozen
 from harness.histories.pairing import Block, client_events_of, in_blocks

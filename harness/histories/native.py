@@ -18,18 +18,9 @@ from typing import Any, BinaryIO, Literal
 import msgspec
 
 from harness.checkers.linearizability.history import UNKNOWN
+from harness.checkers.linearizability.registers import is_transaction
 from harness.histories import records
-from harness.histories.events import (
-    NEMESIS,
-    NEMESIS_NAMES,
-    TYPES,
-    Event,
-    NeedsGeneralReader,
-    decode_utf8,
-    frozen,
-    is_transaction,
-    tidy,
-)
+from harness.histories.events import NEMESIS, NEMESIS_NAMES, TYPES, Event, NeedsGeneralReader, decode_utf8, frozen, tidy
 from harness.histories.fields import IGNORE, ROLE_BY_NAME, Fields, infer_fields, is_context, note_unused, without_unit
 from harness.histories.flatten import flatten_records
 from harness.histories.frozen_types import Frozen

@@ -6,7 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from harness.checkers.linearizability.history import NEVER, UNKNOWN
-from harness.histories.events import NEMESIS, NEMESIS_NAMES, Event, frozen, is_transaction
+from harness.checkers.linearizability.registers import is_transaction
+from harness.histories.events import NEMESIS, NEMESIS_NAMES, Event, frozen
 from harness.histories.fields import EVENT_TYPES, Fields, infer_fields, normalize_name, note_unused
 from harness.histories.flatten import flatten_records, is_flat
 from harness.histories.outcomes import Outcome, is_flag, present

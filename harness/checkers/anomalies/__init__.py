@@ -1,1 +1,1 @@
-"""From a violation to an explanation: the name of the anomaly, its operations and nodes, and the faults around it."""
+"""Explain a violation: the name of the anomaly, its operations and nodes, and the faults around it."""

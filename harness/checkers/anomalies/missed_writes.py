@@ -1,7 +1,7 @@
-"""Finds the pair of operations behind most consistency violations: a read that missed an earlier write.
+"""Find the pair of operations behind most consistency violations: a read that missed an earlier write.
 
-This only explains a violation that a checker has proved. It needs every value of a key to be written once, as the built-in
-workloads do, and finds nothing otherwise.
+This only explains a violation that a checker has proved. It needs every value of a key to be written once, as in the
+built-in workloads, and finds nothing otherwise.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from harness.checkers.linearizability.history import freeze
 from harness.checkers.recording import Op
 
 GROWS = ("append", "add", "send")
+"""Functions that add one value to a container."""
 _KNOWN = frozenset({"read", "write", "cas", "poll", *GROWS})
 _IN_TRANSACTIONS = {"r": "read", "w": "write", "append": "append"}
 
@@ -26,7 +27,7 @@ class Access(msgspec.Struct, frozen=True):
     key: str
     f: str
     value: Any
-    """What it wrote or saw. A read of a list or set saw a frozenset."""
+    """The value written or seen. A read of a list or set sees a frozenset."""
 
     @property
     def writes(self) -> bool:
@@ -69,32 +70,36 @@ def accesses(op: Op) -> Iterator[Access]:
 
 
 class KeyHistory:
+    """The accesses to one key. They can explain a violation only if ``usable`` is true."""
+
     def __init__(self, found: Iterable[Access]) -> None:
         found = list(found)
         writes = [one for one in found if one.writes]
         self.writes = {one.value: one for one in writes}
-        self.grows = any(one.f in GROWS for one in writes)
+        self.is_container = any(one.f in GROWS for one in writes)
         self.reads = [one for one in found if not one.writes]
         self.usable = len(self.writes) == len(writes) and all(one.f in _KNOWN for one in writes)
-        if self.grows:
+        if self.is_container:
             self.usable &= all(isinstance(one.value, tuple | frozenset | None) for one in self.reads)
         self._answered = [one for one in found if one.op.type == "ok"]
 
     def shows(self, read: Access, value: Any) -> bool:
-        return value in (read.value or ()) if self.grows else bool(read.value == value)
+        return value in (read.value or ()) if self.is_container else bool(read.value == value)
 
     def miss(self, read: Access, write: Op | None = None) -> Miss | None:
-        """What the read missed: the given write, or else the most recent one."""
+        """Find the write that the read missed: the given one, or else the most recent."""
         missed = self._missed_by(read)
         acknowledged = [one for one in missed if one.writes and (write is None or one.op == write)]
         if not (acknowledged or missed):
             return None
         newer = max(acknowledged or missed, key=lambda one: one.op.time_ns)
         value = newer.value
-        if self.grows and not newer.writes:
+        if self.is_container and not newer.writes:
             value = next(one for one in newer.value if not self.shows(read, one))
-        values = {value} if self.grows else {one.value for one in missed}
-        sightings = (one for one in self.reads if (self.shows(one, value) if self.grows else one.value in values))
+        values = {value} if self.is_container else {one.value for one in missed}
+        sightings = (
+            one for one in self.reads if (self.shows(one, value) if self.is_container else one.value in values)
+        )
         last_seen = max(sightings, key=lambda one: one.op.time_ns, default=None)
         return Miss(read, newer, value, self.writes.get(value), last_seen)
 
@@ -104,29 +109,29 @@ class KeyHistory:
         later = (one for one in self.reads if one.op.node == missed.node and one.op.start_ns > missed.start_ns)
         return any(self.shows(one, miss.value) or not self._missed_by(one) for one in later)
 
-    def lacking(self, miss: Miss) -> Iterator[Miss]:
-        """The same miss with each read that lacked the value since it was last seen, in order."""
+    def later_misses(self, miss: Miss) -> Iterator[Miss]:
+        """A copy of the miss for each read that lacked the value since it was last seen, in order."""
         since_ns = max(miss.newer.op.time_ns, miss.last_seen.op.time_ns if miss.last_seen else 0)
         for read in self.reads:
-            lacks = not self.shows(read, miss.value) if self.grows else read.value == miss.read.value
+            lacks = not self.shows(read, miss.value) if self.is_container else read.value == miss.read.value
             if lacks and since_ns < read.op.start_ns:
                 yield msgspec.structs.replace(miss, read=read)
 
     def _missed_by(self, read: Access) -> list[Access]:
         before = [one for one in self._answered if one.op.time_ns < read.op.start_ns]
-        if self.grows:
-            held = frozenset(read.value or ())
-            writes = [one for one in before if one.writes and one.value not in held]
-            return writes or [one for one in before if not one.writes and not held.issuperset(one.value or ())]
+        if self.is_container:
+            contents = frozenset(read.value or ())
+            writes = [one for one in before if one.writes and one.value not in contents]
+            return writes or [one for one in before if not one.writes and not contents.issuperset(one.value or ())]
         others = [one for one in before if one.value is not None and one.value != read.value]
         if read.value is None:
             return others
-        in_place_ns = min(
+        established_ns = min(
             (one.op.time_ns for one in self._answered if one.value == read.value), default=read.op.time_ns
         )
         return [
             one
             for one in others
-            if one.op.start_ns > in_place_ns
+            if one.op.start_ns > established_ns
             or (one.writes and one.op.f == "cas" and freeze(one.op.value[0]) == read.value)
         ]

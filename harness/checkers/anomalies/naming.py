@@ -1,4 +1,4 @@
-"""Rewrites the violations of a black-box run so that each names its anomaly, operations and nodes, and the faults around it.
+"""Rewrite the violations of a black-box run so that each names its anomaly, operations and nodes, and the faults around it.
 
 Rule ids never change here. The checker's own sentence is kept in ``details["proof"]``.
 """
@@ -24,7 +24,7 @@ from nemesis.verification import PASSED
 
 LOST, STALE, DIRTY, DUPLICATE = "Lost write", "Stale read", "Dirty read", "Duplicate"
 DIVERGENCE, SPLIT_BRAIN, GARBAGE = "Divergence", "Split brain", "Garbage read"
-_CERTAIN = {
+_BY_RULE = {
     **dict.fromkeys(("aborted-read", "G1a"), (DIRTY, "a read returned the value of a write that had failed")),
     "G1b": (DIRTY, "a transaction read an intermediate value of another"),
     **dict.fromkeys(("phantom-read", "phantom-source", "phantom"), (GARBAGE, "a value appeared that nobody wrote")),
@@ -40,7 +40,7 @@ _CERTAIN = {
     "G2-item": ("Write skew", "each transaction missed a write of the next"),
 }
 """The last part of a rule id -> the anomaly and its meaning, where the rule alone decides."""
-_OTHERWISE = {
+_FALLBACK = {
     **dict.fromkeys(
         ("forked-lists", "forked-sets", "incompatible-order", "two-values", "two-orders"),
         (DIVERGENCE, "two reads show contents that cannot come from one history"),
@@ -53,11 +53,11 @@ _WITHOUT_OPERATIONS = {
     "recovery/node-ended": "Crash",
     "durability/lost-transfer": LOST,
 }
-_OF_HISTORY = ("durability/", "linearizability/")
+_HISTORY_RULES = ("durability/", "linearizability/")
 _FAILOVER_NOTICED_NS = 1_000_000_000
 _CAUGHT_UP_NS = 1_000_000_000
 """A read this soon after a crash or failover may come from a node that is still catching up."""
-MOST_EVENTS = 16
+MAX_EVENTS = 16
 
 
 class Explanation(msgspec.Struct, frozen=True):
@@ -66,7 +66,7 @@ class Explanation(msgspec.Struct, frozen=True):
     ops: Sequence[Op]
 
 
-def explained(case: Case, checks: Sequence[CheckResult]) -> list[CheckResult]:
+def explain_all(case: Case, checks: Sequence[CheckResult]) -> list[CheckResult]:
     """The same results with explained violations. A lost write also fails `durability`, whichever check found it."""
     explainer = Explainer(case)
     results = []
@@ -96,7 +96,7 @@ class Explainer:
         return msgspec.json.decode(path.read_bytes(), type=Reruns) if path.is_file() else None
 
     def explain(self, violation: Violation) -> Violation:
-        """Never raises: an answer of an unexpected shape must not hide the violation that it caused."""
+        """Never raises: a result of an unexpected shape must not hide the violation that it caused."""
         try:
             return self._explain(violation)
         except Exception as error:
@@ -105,13 +105,15 @@ class Explainer:
     def _explain(self, violation: Violation) -> Violation:
         calls = (self._case.call_of.get((one.get("process", -1), one.get("seq", -1))) for one in violation.operations)
         ops = [self._run.operation(call) for call in calls if call is not None]
-        if ops and violation.rule.startswith(_OF_HISTORY) and violation.rule not in _WITHOUT_OPERATIONS:
-            found = self._of_history(violation, ops)
+        if ops and violation.rule.startswith(_HISTORY_RULES) and violation.rule not in _WITHOUT_OPERATIONS:
+            found = self._explain_operations(violation, ops)
             events = [event_of(op) for op in found.ops]
             details = violation.details | {"proof": violation.sentence}
             nodes = tuple(dict.fromkeys(op.node for op in found.ops if op.node))
             violation = replace(violation, sentence=f"{found.anomaly}: {found.text}", details=details, agents=nodes)
-            violation = replace(violation, anomaly=found.anomaly, time_ns=self._shown_ns(found.ops))
+            violation = replace(
+                violation, anomaly=found.anomaly, time_ns=max(op.time_ns for op in found.ops) + self._case.started_ns
+            )
             violation = replace(violation, because=tuple(map(_in_seconds, violation.because)))
             return self._with_faults(violation, events, min(op.start_ns for op in found.ops))
         if anomaly := _WITHOUT_OPERATIONS.get(violation.rule, ""):
@@ -123,9 +125,6 @@ class Explainer:
         events = [event for event in violation.events if event["kind"] != "fault"]
         events += [event_of(op) for op in ops if not events]
         return self._with_faults(violation, events, min((event["time_ns"] for event in events), default=at_ns), cited)
-
-    def _shown_ns(self, ops: Sequence[Op]) -> int:
-        return max(op.time_ns for op in ops) + self._case.started_ns
 
     def _with_faults(
         self, violation: Violation, events: list[dict[str, Any]], since_ns: int, cited: Collection[int] = ()
@@ -148,28 +147,30 @@ class Explainer:
             for time_ns, node in self._run.leaders
             if first_ns <= time_ns <= until_ns
         ]
-        room = max(0, MOST_EVENTS - len(events))
-        events += sorted(context, key=lambda event: event["time_ns"])[:room]
-        if len(context) > room:
-            violation = replace(violation, details=violation.details | {"events_left_out": len(context) - room})
+        spare = max(0, MAX_EVENTS - len(events))
+        events += sorted(context, key=lambda event: event["time_ns"])[:spare]
+        if len(context) > spare:
+            violation = replace(violation, details=violation.details | {"events_left_out": len(context) - spare})
         events.sort(key=lambda event: event["time_ns"])
         return replace(violation, sentence=f"{violation.sentence.rstrip('.')}. {cause}", events=tuple(events))
 
-    def _of_history(self, violation: Violation, ops: list[Op]) -> Explanation:
+    def _explain_operations(self, violation: Violation, ops: list[Op]) -> Explanation:
         rule = violation.rule.partition("/")[2]
         final = violation.rule.startswith("durability/")
-        if rule not in _CERTAIN:
+        if rule not in _BY_RULE:
             for op in sorted(ops, key=lambda op: op.start_ns):
                 for read in (one for one in accesses(op) if not one.writes):
                     key = self._key(read.key)
                     if key.usable and (miss := key.miss(read, ops[0] if final else None)):
-                        return self._of_miss(key, miss)
+                        return self._explain_miss(key, miss)
         if final:
-            return Explanation(LOST, f"{_did(ops[0])}, but it was missing at the end", ops)
-        anomaly, meaning = _CERTAIN.get(rule) or _OTHERWISE.get(rule) or (_unnamed(violation, ops), violation.sentence)
+            return Explanation(LOST, f"{_describe_op(ops[0])}, but it was missing at the end", ops)
+        anomaly, meaning = (
+            _BY_RULE.get(rule) or _FALLBACK.get(rule) or (_default_anomaly(violation, ops), violation.sentence)
+        )
         ops = sorted(ops, key=lambda op: op.time_ns)
         shown = ops if len(ops) <= 3 else [ops[0], *ops[-2:]]
-        return Explanation(anomaly, f"{meaning.rstrip('.')}: {'; '.join(map(_did, shown))}", ops)
+        return Explanation(anomaly, f"{meaning.rstrip('.')}: {'; '.join(map(_describe_op, shown))}", ops)
 
     def _key(self, key: str) -> KeyHistory:
         if not self._accesses:
@@ -180,62 +181,60 @@ class Explainer:
             self._keys[key] = KeyHistory(self._accesses.get(key, ()))
         return self._keys[key]
 
-    def _of_miss(self, key: KeyHistory, miss: Miss) -> Explanation:
-        """Stale if the missed value shows up again, lost only if there is evidence that it is gone for good."""
+    def _explain_miss(self, key: KeyHistory, miss: Miss) -> Explanation:
+        """It is a stale read if the missed value appears again, and a lost write only with evidence that it is gone."""
         newer, read, seen = miss.newer.op, miss.read.op, miss.last_seen
-        split = self._split(newer, read)
+        split = self._split_brain(newer, read)
         if seen and self._is_final(seen.op) and self._is_final(read) and not key.caught_up(miss):
             if miss.write and miss.write.op.type == "ok":
                 miss = replace(miss, newer=miss.write)
             more = f", while {seen.op.node} had the newer value after all faults were healed"
             ops = [miss.newer.op, read, *([seen.op] if seen.op != miss.newer.op else [])]
             if seen.op.node != read.node:
-                return Explanation(DIVERGENCE, _told(key, miss) + more, ops)
+                return Explanation(DIVERGENCE, _describe_miss(key, miss) + more, ops)
         if seen and seen.op.time_ns >= read.start_ns:
             anomaly, more = (SPLIT_BRAIN, "; both sides of a partition accepted writes") if split else (STALE, "")
         elif self._is_final(read) or (self._could_be_lost(miss) and self._stays_missing(key, miss)):
-            miss = next(filter(self._could_be_lost, key.lacking(miss)), miss)
+            miss = next(filter(self._could_be_lost, key.later_misses(miss)), miss)
             acknowledged = miss.write is not None and miss.write.op.type == "ok"
             more = "; both sides of a partition accepted writes (split brain)" if split else ""
             more += "" if acknowledged else "; that value was never acknowledged and was rolled back"
-            return Explanation(LOST if acknowledged else DIRTY, _told(key, miss) + more, [newer, miss.read.op])
+            return Explanation(LOST if acknowledged else DIRTY, _describe_miss(key, miss) + more, [newer, miss.read.op])
         else:
-            anomaly, more = (
-                STALE,
-                "; the newer value was not read again, so it may also be lost" * self._could_be_lost(miss),
-            )
-        return Explanation(anomaly, _told(key, miss) + more, [newer, read])
+            anomaly = STALE
+            more = "; the newer value was not read again, so it may also be lost" * self._could_be_lost(miss)
+        return Explanation(anomaly, _describe_miss(key, miss) + more, [newer, read])
 
     def _stays_missing(self, key: KeyHistory, miss: Miss) -> bool:
         """Whether the system built on the older value, or still returned it when it had had time to catch up."""
         run, newer_ns = self._run, miss.newer.op.start_ns
-        changes_ns = [one.end_ns for one in run.faults if one.kind in (*causes.CRASHES, *causes.SEPARATES)]
+        changes_ns = [one.end_ns for one in run.faults if one.kind in (*causes.CRASHES, *causes.ISOLATING)]
         changes_ns += [time_ns for time_ns, _ in run.leaders]
-        for read in (one.read.op for one in key.lacking(miss)):
+        for read in (one.read.op for one in key.later_misses(miss)):
             since_ns = max([newer_ns, *(time_ns for time_ns in changes_ns if time_ns <= read.start_ns)])
             if _builds_on(read) or self._is_final(read) or read.start_ns >= since_ns + _CAUGHT_UP_NS:
                 return True
         return False
 
     def _is_final(self, op: Op) -> bool:
-        asked = notes(self._case, "last_questions")
-        return bool(asked) and op.start_ns + self._case.started_ns >= asked[0].time_ns
+        final_reads = notes(self._case, "last_questions")
+        return bool(final_reads) and op.start_ns + self._case.started_ns >= final_reads[0].time_ns
 
     def _could_be_lost(self, miss: Miss) -> bool:
         """A value that nobody read again may just have been overwritten. It counts as lost only after a crash or a failover."""
         run, newer, read = self._run, miss.newer.op, miss.read.op
         if _builds_on(read):
             return True
-        old, new = causes.leader_at(run, newer.start_ns), causes.leader_at(run, read.time_ns + _FAILOVER_NOTICED_NS)
+        old, new = run.leader_at(newer.start_ns), run.leader_at(read.time_ns + _FAILOVER_NOTICED_NS)
         between = [one for one in run.faults if one.start_ns <= read.time_ns and one.end_ns >= newer.start_ns]
         crashes = [one for one in between if one.kind in causes.CRASHES and one.start_ns >= newer.start_ns]
         if any(one.hit(newer.node) or (old and one.hit(old)) for one in crashes):
             return True
         if run.leaders:
             return old != new and (read.node != old or newer.node == old)
-        return any(one.kind in causes.SEPARATES and one.hit(newer.node) and not one.hit(read.node) for one in between)
+        return any(one.kind in causes.ISOLATING and one.hit(newer.node) and not one.hit(read.node) for one in between)
 
-    def _split(self, one: Op, other: Op) -> InjectedFault | None:
+    def _split_brain(self, one: Op, other: Op) -> InjectedFault | None:
         """A partition between the two nodes during which both acknowledged writes and the leader did not stay the same."""
         run = self._run
         for fault in run.faults:
@@ -256,21 +255,22 @@ class Explainer:
 
 
 def _builds_on(read: Op) -> bool:
+    """Whether the read is a compare-and-set that replaced the value that it saw."""
     return read.f == "cas" and any(one.writes for one in accesses(read))
 
 
 def _in_seconds(reason: str) -> str:
-    """The proofs give times in milliseconds, which suits history files; a run's other times are in seconds."""
+    """Convert a proof's times from milliseconds, which suit history files, to the seconds that a run's other times use."""
     return re.sub(r"\b(at|from) (\d+\.\d{3}) ms\b", lambda time: f"{time[1]} {float(time[2]) / 1e3:.6f} s", reason)
 
 
-def _unnamed(violation: Violation, ops: Sequence[Op]) -> str:
+def _default_anomaly(violation: Violation, ops: Sequence[Op]) -> str:
     if "stale read:" in violation.sentence:
         return STALE
     return "Mutual exclusion violation" if any(op.f == "acquire" for op in ops) else "Consistency violation"
 
 
-def _did(op: Op) -> str:
+def _describe_op(op: Op) -> str:
     what = f"`{shortened(str(op), 120)}`"
     if op.type != "ok":
         return f"{what} {'failed' if op.type == 'fail' else 'got no answer'} at {seconds(op.time_ns)}"
@@ -278,13 +278,15 @@ def _did(op: Op) -> str:
     return f"{op.node or 'a node'} {verb} {what} at {seconds(op.time_ns)}"
 
 
-def _told(key: KeyHistory, miss: Miss) -> str:
+def _describe_miss(key: KeyHistory, miss: Miss) -> str:
     read = miss.read
-    if key.grows:
+    if key.is_container:
         found = f"did not contain `{show_value(miss.value)}`"
     elif read.value is None:
         found = "found no value"
     else:
         found = f"{'returned' if read.op.f == 'read' else 'found'} the older `{show_value(read.value)}`"
     kind = {"cas": "compare-and-set on", "txn": "transaction on"}.get(read.op.f, f"{read.op.f} from")
-    return f"{_did(miss.newer.op)}, but a {kind} {read.op.node or 'a node'} at {seconds(read.op.time_ns)} {found}"
+    return (
+        f"{_describe_op(miss.newer.op)}, but a {kind} {read.op.node or 'a node'} at {seconds(read.op.time_ns)} {found}"
+    )

@@ -25,8 +25,7 @@ from harness.record.results import CheckResult, Verdict, Violation
 
 NAME = "assertions"
 ABOUT = "The program's own Antithesis-style assertions hold."
-NAMED = 5
-"""Assertions that the summary names."""
+MAX_NAMED = 5
 
 Seen = tuple[Assertion, str, int, LogLine | None]
 """An assertion with its node and incarnation, and its log line if it was printed instead of written to the file."""
@@ -38,66 +37,73 @@ def check(case: Case) -> CheckResult | None:
         "appending"
         for name in truncated(case.run.directory)
     ]
-    held: dict[str, int] = {}
+    times_held: dict[str, int] = {}
     violations: dict[str, Violation] = {}
     names: set[str] = set()
     for seen in _assertions(case, unreadable):
-        one = seen[0]
-        names.add(one.name)
-        forbidden = one.assert_type == "reachability" and not one.must_hit
-        if one.hit and (forbidden or (one.assert_type == "always" and not one.condition)):
-            if one.name not in violations:
-                violations[one.name] = _violation(case, seen, forbidden)
-        elif one.assert_type == "sometimes":
-            label = f"sometimes: {one.name}"
-            held[label] = held.get(label, 0) + (one.hit and one.condition)
-        elif one.must_hit:
-            label = f"{'reachable' if one.assert_type == 'reachability' else 'always'}: {one.name}"
-            held[label] = held.get(label, 0) + one.hit
+        assertion = seen[0]
+        names.add(assertion.name)
+        forbidden = assertion.assert_type == "reachability" and not assertion.must_hit
+        if assertion.hit and (forbidden or (assertion.assert_type == "always" and not assertion.condition)):
+            if assertion.name not in violations:
+                violations[assertion.name] = _violation(case, seen, forbidden)
+        elif assertion.assert_type == "sometimes":
+            label = f"sometimes: {assertion.name}"
+            times_held[label] = times_held.get(label, 0) + (assertion.hit and assertion.condition)
+        elif assertion.must_hit:
+            label = f"{'reachable' if assertion.assert_type == 'reachability' else 'always'}: {assertion.name}"
+            times_held[label] = times_held.get(label, 0) + assertion.hit
     if not names and not unreadable:
         return None
-    never = [label for label, times in held.items() if not times and label.partition(": ")[2] not in violations]
-    stats = {"assertions": len(names), "never_held": never, "reached": held}
+    never = [label for label, times in times_held.items() if not times and label.partition(": ")[2] not in violations]
+    stats = {"assertions": len(names), "never_held": never, "reached": times_held}
     if unreadable and not violations:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, unreadable[0], (), stats, ABOUT)
     summary = f"none of {len(names):,} failed"
     if never:
-        more = [f"{len(never) - NAMED} more"] if len(never) > NAMED else []
-        summary += f"; never held or reached: {listed([f'`{shortened(label, 80)}`' for label in never[:NAMED]] + more)}"
+        more = [f"{len(never) - MAX_NAMED} more"] if len(never) > MAX_NAMED else []
+        summary += (
+            f"; never held or reached: {listed([f'`{shortened(label, 80)}`' for label in never[:MAX_NAMED]] + more)}"
+        )
     return conclude(NAME, ABOUT, case, (), list(violations.values()), summary, stats)
 
 
 def _assertions(case: Case, unreadable: list[str]) -> Iterator[Seen]:
     for name, incarnation, text in recorded_lines(case.run.directory):
         try:
-            if (one := parse(text)) is not None:
-                yield one, name, incarnation, None
+            if (assertion := parse(text)) is not None:
+                yield assertion, name, incarnation, None
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             if text.endswith(b"\n") and KEY.encode() in text:
                 unreadable.append(f"{FOLDER}/{name}.{incarnation}.jsonl has a line that cannot be read: {error}")
     for line in (line for file in case.logs.files if KEY in file.text for line in file.lines if KEY in line.text):
         try:
-            if (one := parse(line.text[max(0, line.text.find("{")) :])) is not None:
-                yield one, line.source, line.incarnation, line
+            if (assertion := parse(line.text[max(0, line.text.find("{")) :])) is not None:
+                yield assertion, line.source, line.incarnation, line
         except msgspec.DecodeError:
             continue  # any text may mention the key
     for path in sorted((case.run.directory / "logs").glob("clients-*.log")):
         for text in (text for text in path.read_bytes().splitlines() if KEY.encode() in text):
             with suppress(msgspec.DecodeError, UnicodeDecodeError):
-                if (one := parse(text[max(0, text.find(b"{")) :])) is not None:
-                    yield one, path.stem, 1, None
+                if (assertion := parse(text[max(0, text.find(b"{")) :])) is not None:
+                    yield assertion, path.stem, 1, None
 
 
 def _violation(case: Case, seen: Seen, forbidden: bool) -> Violation:
-    one, name, incarnation, line = seen
-    location = one.location or {}
+    assertion, name, incarnation, line = seen
+    location = assertion.location or {}
     where = f" at {location['file']}:{location.get('begin_line', 0)}" if location.get("file") else ""
-    details = f", with {shortened(json.dumps(one.details, ensure_ascii=False), 200)}" if one.details else ""
+    details = f", with {shortened(json.dumps(assertion.details, ensure_ascii=False), 200)}" if assertion.details else ""
     what = "was reached" if forbidden else "was false"
     client = name.startswith("clients-") and name not in case.roster.names
     who = "in a client" if client else f"on {name} (incarnation {incarnation})"
-    text = f"`{shortened(one.name)}`{where} {what} {who}{details}"
+    text = f"`{shortened(assertion.name)}`{where} {what} {who}{details}"
     rule = "assertion/unreachable" if forbidden else "assertion/always"
     violation = Recording(case).violation(text, *([line] if line else []), rule=rule, anomaly="Failed assertion")
-    facts = {"assertion": one.name, "incarnation": incarnation, "location": location, "details": one.details}
+    facts = {
+        "assertion": assertion.name,
+        "incarnation": incarnation,
+        "location": location,
+        "details": assertion.details,
+    }
     return msgspec.structs.replace(violation, agents=() if client else (name,), details=facts)

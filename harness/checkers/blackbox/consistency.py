@@ -1,4 +1,4 @@
-"""Checks the history against the model that its workload names."""
+"""Check the history against the model that its workload names."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.history import NEVER
 from harness.checkers.linearizability.outcome import ABOUT, NAME
 from harness.checkers.linearizability.recorded import history_of
-from harness.checkers.recorded.linearizable import judge_history
+from harness.checkers.recorded.linearizable import check_history
 from harness.record.results import CheckResult, Verdict
 
 
@@ -20,10 +20,10 @@ def check(case: Case) -> CheckResult | None:
         return None
     history = history_of(case.operations)
     history.final_from = final_reads_ns(case)
-    return judge_history(case, history, make_model(workload["model"], workload["init"], workload.get("level")))
+    return check_history(case, history, make_model(workload["model"], workload["init"], workload.get("level")))
 
 
 def final_reads_ns(case: Case) -> int:
     """When the last round of final reads began, on the record's clock; ``NEVER`` if the run ended before."""
-    asked = notes(case, "last_questions")
-    return asked[-1].time_ns if asked else NEVER
+    rounds = notes(case, "last_questions")
+    return rounds[-1].time_ns if rounds else NEVER

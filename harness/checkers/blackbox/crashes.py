@@ -32,7 +32,7 @@ SAME_CRASH_NS = 3_000_000_000
 START_NS = 10_000_000_000
 """A process that exits this soon after its start, and has served no operation, failed to start."""
 _DELIBERATE = (0, -signal.SIGTERM, -signal.SIGKILL, 128 + signal.SIGTERM, 128 + signal.SIGKILL)
-"""A clean shutdown, or the work of somebody else, such as the kernel when memory runs out."""
+"""The exit codes of a clean shutdown, or of a kill from outside, such as by the kernel when memory runs out."""
 _REASON_NS = 1_000_000_000
 _MEMORY_ERRORS = (-signal.SIGSEGV, 128 + signal.SIGSEGV)
 
@@ -49,7 +49,7 @@ def check(case: Case) -> CheckResult:
         found = _failed_restart(case, run, unexplained) or _crash(case, run, unexplained, reported)
         violations += [found] if found else []
         excused += [node] if exits and not found else []
-    violations = sorted([*_first_of_each(reported), *violations], key=lambda one: one.time_ns)
+    violations = sorted([*_first_per_rule_and_node(reported), *violations], key=lambda one: one.time_ns)
     summary = "no panic, failed assertion or crash"
     if excused:
         summary += f"; {listed(excused)} stopped deliberately or for a reason that faults explain"
@@ -57,13 +57,13 @@ def check(case: Case) -> CheckResult:
 
 
 def _reports(case: Case, run: Recording, expected: re.Pattern[str] | None) -> Iterator[Violation]:
-    stopping = notes(case, "disks")
-    until_ns = (stopping[-1].time_ns if stopping else case.ended_ns + SAME_CRASH_NS) - case.started_ns
+    shutdowns = notes(case, "disks")
+    until_ns = (shutdowns[-1].time_ns if shutdowns else case.ended_ns + SAME_CRASH_NS) - case.started_ns
     for file in case.logs.files:
-        for kind, place in runtime_errors.reports(file):
-            line = file.lines[place]
+        for kind, position in runtime_errors.reports(file):
+            line = file.lines[position]
             # Rust prints the message on the next line.
-            lines = file.lines[place : place + (2 if line.text.endswith(":") else 1)]
+            lines = file.lines[position : position + (2 if line.text.endswith(":") else 1)]
             text = " ".join(one.text.strip() for one in lines)
             if line.time_ns > until_ns or (expected and expected.search(text)):
                 continue
@@ -74,21 +74,21 @@ def _reports(case: Case, run: Recording, expected: re.Pattern[str] | None) -> It
             break  # what follows is usually part of the same report
 
 
-def _first_of_each(reported: list[Violation]) -> list[Violation]:
+def _first_per_rule_and_node(reported: list[Violation]) -> list[Violation]:
     latest_first = sorted(reported, key=lambda one: -one.time_ns)
     return list({(one.rule, one.agents): one for one in latest_first}.values())
 
 
-def _excused(case: Case, one: Exit, expected: re.Pattern[str] | None) -> bool:
-    if expected and expected.search(one.output):
+def _excused(case: Case, ended: Exit, expected: re.Pattern[str] | None) -> bool:
+    if expected and expected.search(ended.output):
         return True
-    return one.code not in _MEMORY_ERRORS and may_stop(case, one.node, one.time_ns + case.started_ns)
+    return ended.code not in _MEMORY_ERRORS and may_stop(case, ended.node, ended.time_ns + case.started_ns)
 
 
-def _at_start(case: Case, run: Recording, one: Exit) -> bool:
-    """Whether the process exited during a restart, before it served anybody."""
-    exit_ns, node = one.time_ns + case.started_ns, one.node.partition(".")[0]
-    down_ns, up_ns = max((span for span in restarts(case, one.node) if span[0] < exit_ns), default=(None, None))
+def _exited_while_starting(case: Case, run: Recording, ended: Exit) -> bool:
+    """Whether the process exited during a restart, before it served any client."""
+    exit_ns, node = ended.time_ns + case.started_ns, ended.node.partition(".")[0]
+    down_ns, up_ns = max((span for span in restarts(case, ended.node) if span[0] < exit_ns), default=(None, None))
     if down_ns is None or up_ns is None or exit_ns - up_ns > START_NS:
         return False
     number = run.nodes.index(node) if node in run.nodes else -1
@@ -98,48 +98,49 @@ def _at_start(case: Case, run: Recording, one: Exit) -> bool:
 
 
 def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation | None:
-    """The first of the failed starts with which the node's run ends, if one of them came after the heal."""
+    """If the node's run ends with failed starts, one of them after the heal, report the first of them."""
     failed: list[Exit] = []
     for one in reversed(exits):
-        if not _at_start(case, run, one):
+        if not _exited_while_starting(case, run, one):
             break
         failed.insert(0, one)
     last_down_ns = max((down_ns for down_ns, _ in restarts(case, failed[0].node)), default=0) if failed else 0
     if not failed or case.healed_ns is None or failed[-1].time_ns + case.started_ns < last_down_ns:
         return None
     first = failed[0]
-    cause = [
-        fault for fault in run.faults if fault.kind in ("kill", "power") and fault.hit(first.node.partition(".")[0])
-    ]
-    cause = [fault for fault in cause if fault.start_ns <= first.time_ns][-1:]
+    node = first.node.partition(".")[0]
+    crashes = (fault for fault in run.faults if fault.kind in ("kill", "power") and fault.hit(node))
+    cause = [fault for fault in crashes if fault.start_ns <= first.time_ns][-1:]
     times = "" if len(failed) == 1 else f" ({len(failed)} attempts)"
-    text = f"{first.node} {_how(first)} while starting at {seconds(first.time_ns)}{times}{_reason(case, first)}"
+    text = (
+        f"{first.node} {_describe_exit(first)} while starting at {seconds(first.time_ns)}{times}{_reason(case, first)}"
+    )
     return run.violation(text, *cause, first, rule="crash/cannot-restart", anomaly="Failed restart")
 
 
 def _crash(case: Case, run: Recording, exits: list[Exit], reported: list[Violation]) -> Violation | None:
-    for one in exits:
-        at_ns, node = one.time_ns + case.started_ns, one.node.partition(".")[0]
+    for ended in exits:
+        at_ns, node = ended.time_ns + case.started_ns, ended.node.partition(".")[0]
         if any(node in report.agents and abs(at_ns - report.time_ns) < SAME_CRASH_NS for report in reported):
             continue
-        signalled = one.code is not None and (one.code < 0 or one.code in _MEMORY_ERRORS)
-        if one.code not in _DELIBERATE and (signalled or not _at_start(case, run, one)):
-            text = f"{one.node} {_how(one)} at {seconds(one.time_ns)}{_reason(case, one)}"
-            return run.violation(text, one, rule="crash/unprovoked", anomaly="Crash")
+        signalled = ended.code is not None and (ended.code < 0 or ended.code in _MEMORY_ERRORS)
+        if ended.code not in _DELIBERATE and (signalled or not _exited_while_starting(case, run, ended)):
+            text = f"{ended.node} {_describe_exit(ended)} at {seconds(ended.time_ns)}{_reason(case, ended)}"
+            return run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash")
     return None
 
 
-def _how(one: Exit) -> str:
-    if one.code is not None and -one.code in set(signal.Signals):
-        return f"died of {signal.Signals(-one.code).name}"
-    return f"exited with code {one.code}"
+def _describe_exit(ended: Exit) -> str:
+    if ended.code is not None and -ended.code in set(signal.Signals):
+        return f"died of {signal.Signals(-ended.code).name}"
+    return f"exited with code {ended.code}"
 
 
-def _reason(case: Case, one: Exit) -> str:
+def _reason(case: Case, ended: Exit) -> str:
     recent = [
         line.text
         for line in case.logs.lines
-        if line.source == one.node and -_REASON_NS <= line.time_ns - one.time_ns <= 1_000_000
-    ] or one.output.strip().splitlines()
+        if line.source == ended.node and -_REASON_NS <= line.time_ns - ended.time_ns <= 1_000_000
+    ] or ended.output.strip().splitlines()
     reason = runtime_errors.reason(recent)
     return f" after printing `{shortened(reason, 200)}`" if reason else ""

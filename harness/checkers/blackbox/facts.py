@@ -13,7 +13,7 @@ from nemesis.faults import KINDS
 from nemesis.faults.disks import AFFECTED_CALLS
 from nemesis.faults.verify import VERIFY
 
-LAST_BLOWS = ("power", "kill")
+FINAL_FAULTS = ("power", "kill")
 """The kinds of the fault that ends a run: power loss on all nodes, or a kill where the backend cannot cut the power."""
 LOSES_DATA = ("corrupt", "wipe")
 """Faults that damage what a node had made durable."""
@@ -42,9 +42,9 @@ def declared(case: Case) -> Declared:
     return msgspec.convert(note(case, NOTE), Declared)
 
 
-def last_blow(case: Case) -> tuple[FaultEvent, FaultEvent] | None:
-    """The begin and end of the final power loss."""
-    own = [row for row in case.faults if row.fault == -1 and row.kind in LAST_BLOWS]
+def final_fault(case: Case) -> tuple[FaultEvent, FaultEvent] | None:
+    """The rows that begin and end the fault that ends the run."""
+    own = [row for row in case.faults if row.fault == -1 and row.kind in FINAL_FAULTS]
     begins = [row for row in own if row.edge == "begin"]
     ends = [row for row in own if row.edge == "end"]
     return (begins[0], ends[-1]) if begins and ends else None
@@ -52,15 +52,13 @@ def last_blow(case: Case) -> tuple[FaultEvent, FaultEvent] | None:
 
 def last_reads(case: Case) -> dict[str, Any]:
     """The outcome of the final reads: ``read_back``, and ``last_reads`` by node."""
-    blow = last_blow(case)
-    return note(case, "last_reads") if blow is None else blow[1].evidence
+    fault = final_fault(case)
+    return note(case, "last_reads") if fault is None else fault[1].evidence
 
 
 def _hits(row: FaultEvent, name: str) -> bool:
-    """``name``: a node, or one of its processes."""
-    return any(
-        name == target or name.partition(".")[0] == target or name == target.partition(".")[0] for target in row.targets
-    )
+    """Whether the row targets ``name``, which is a node or one of its processes."""
+    return any(target in (name, name.partition(".")[0]) or name == target.partition(".")[0] for target in row.targets)
 
 
 def restarts(case: Case, name: str) -> list[tuple[int, int]]:
@@ -86,8 +84,8 @@ def restarts(case: Case, name: str) -> list[tuple[int, int]]:
 def may_stop(case: Case, name: str, time_ns: int) -> bool:
     """Whether a disk fault entitles the node to stop at this time of the record's clock.
 
-    A damaged disk does for the rest of the run. An I/O error that the node has met does until the node is next
-    taken down after the fault ended.
+    After disk damage it may stop for the rest of the run. After it has hit an I/O error, it may stop until it is next taken
+    down after the fault ended.
     """
     for begin in case.faults:
         if begin.edge != "begin" or begin.time_ns - _RECORDING_DELAY_NS > time_ns or not _hits(begin, name):

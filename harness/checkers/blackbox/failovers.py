@@ -1,4 +1,4 @@
-"""Counts failovers. It never fails a run, but a PASS without a failover says so.
+"""Count failovers. This check never fails a run, but a PASS without a failover says so.
 
 If the system names no leader, a failover is an outage of one node during which the other nodes first stop accepting writes,
 and then accept them again.
@@ -22,7 +22,7 @@ from nemesis.faults.verify import VERIFY
 
 NAME = "failover"
 ABOUT = "The faults made another node take over from the leader."
-NONE = "no failover happened"
+NO_FAILOVER = "no failover happened"
 OUTAGES = ("kill", "power", "pause", "partition", "terminate")
 STALL_NS = 200_000_000
 
@@ -38,10 +38,10 @@ def check(case: Case) -> CheckResult | None:
         for old, new in pairwise(leaders)
         if new.time_ns > case.started_ns and set(new.targets) - set(old.targets)
     ]
-    times_ns = [took_ns for old, new in changes if (took_ns := _took_ns(case, old, new)) is not None]
+    times_ns = [took_ns for old, new in changes if (took_ns := _failover_ns(case, old, new)) is not None]
     median_ns = int(statistics.median(times_ns)) if times_ns else None
     took = "" if median_ns is None else f", a median of {median_ns / 1e9:.2g} s after the fault"
-    summary = f"{_counted(len(changes))}{took}" if changes else f"{NONE}: {_advice(case, leaders[-1])}"
+    summary = f"{_counted(len(changes))}{took}" if changes else f"{NO_FAILOVER}: {_advice(case, leaders[-1])}"
     return _result(case, summary, len(changes), median_ns)
 
 
@@ -64,9 +64,9 @@ def _without_leader(case: Case) -> CheckResult:
             f"{_counted(len(times_ns))}: writes resumed during an outage, after a median of {median_ns / 1e9:.2g} s"
         )
     elif not outages:
-        summary = f"{NONE}: no fault took a node away from the others; use partition, kill or pause"
+        summary = f"{NO_FAILOVER}: no fault took a node away from the others; use partition, kill or pause"
     elif note(case, "workload").get("failover_s") == 0:
-        summary = f"{NONE}, as the system file expects (failover_s = 0)"
+        summary = f"{NO_FAILOVER}, as the system file expects (failover_s = 0)"
     elif 0 in stalls_ns:
         summary = (
             f"no failover was seen: writes never paused and resumed in an outage (the longest took {longest_s:.3g} s); if "
@@ -74,8 +74,8 @@ def _without_leader(case: Case) -> CheckResult:
         )
     else:
         summary = (
-            f"{NONE}: no write succeeded while a node was away, for up to {longest_s:.3g} s; if the system needs longer, "
-            "lengthen the faults or raise failover_s in its file, and if it never fails over, set failover_s = 0"
+            f"{NO_FAILOVER}: no write succeeded while a node was away, for up to {longest_s:.3g} s; if the system needs "
+            "longer, lengthen the faults or raise failover_s in its file, and if it never fails over, set failover_s = 0"
         )
     return _result(case, summary, len(times_ns), median_ns)
 
@@ -89,15 +89,14 @@ def _stall_ns(run: Recording, fault: InjectedFault, writes: list[Op]) -> int | N
             continue
         inside = [op for op in during if before_ns <= op.start_ns < after_ns]
         slow = any(min(op.time_ns, after_ns) - op.start_ns >= STALL_NS for op in inside)
-        if slow or {op.node for op in inside if op.type != "ok"} >= {
-            op.node for op in during if op.time_ns == after_ns
-        }:
+        resumed_at = {op.node for op in during if op.time_ns == after_ns}
+        if slow or {op.node for op in inside if op.type != "ok"} >= resumed_at:
             return after_ns - fault.start_ns
     return 0 if served_ns else None
 
 
 def mention(checks: Sequence[CheckResult]) -> str:
-    """What the sentence of a PASS adds about failovers."""
+    """The clause about failovers that the sentence of a PASS includes."""
     found = next((one for one in checks if one.name == NAME and "failovers" in one.stats), None)
     if found is None:
         return ""
@@ -108,8 +107,8 @@ def _counted(failovers: int) -> str:
     return f"{failovers} failover{'s' if failovers != 1 else ''}"
 
 
-def _took_ns(case: Case, old: FaultEvent, new: FaultEvent) -> int | None:
-    """From the start of the oldest fault that was still active on the old leader."""
+def _failover_ns(case: Case, old: FaultEvent, new: FaultEvent) -> int | None:
+    """The time to the new leader, from the start of the oldest fault that was still active on the old one."""
     ended = {row.fault for row in case.faults if row.edge == "end" and row.time_ns < new.time_ns}
     begins = (row for row in case.faults if row.edge == "begin" and old.time_ns <= row.time_ns <= new.time_ns)
     cause = next((row for row in begins if row.fault not in ended and set(row.targets) & set(old.targets)), None)

@@ -28,7 +28,7 @@ from harness.systems.declared import groups
 
 NAME = "agreement"
 ABOUT = "Values that nodes log agree or never decrease, and their state digests are equal after healing."
-LONGEST_VALUE = 100
+MAX_VALUE_LENGTH = 100
 
 Claim = tuple[LogLine, str, str | None]
 """A log line with its key and its value. The value is None if the pattern has no value group."""
@@ -53,16 +53,19 @@ def _joined(match: re.Match[str], names: list[str]) -> str:
 
 
 def check(case: Case) -> CheckResult | None:
-    wanted = declared(case)
+    settings = declared(case)
     run = Recording(case)
     violations: list[Violation] = []
     matched: dict[str, int] = {}
     gaps: list[str] = []
-    for name, pattern in wanted.agreement.items():
+    for name, pattern in settings.agreement.items():
         found = claims(case.logs, pattern)
         matched[name] = matched.get(name, 0) + len(found)
         violations += _conflicts(run, name, found)
-    for patterns, across_restarts in ((wanted.never_decreases, True), (wanted.never_decreases_until_restart, False)):
+    for patterns, across_restarts in (
+        (settings.never_decreases, True),
+        (settings.never_decreases_until_restart, False),
+    ):
         for name, pattern in patterns.items():
             found = claims(case.logs, pattern)
             matched[name] = matched.get(name, 0) + len(found)
@@ -70,11 +73,11 @@ def check(case: Case) -> CheckResult | None:
                 violations += _decreases(run, name, found, across_restarts)
             except _NotANumber as error:
                 gaps.append(f"the pattern {name!r} captured {error}, which is not a number")
-    if not matched and not wanted.digest:
+    if not matched and not settings.digest:
         return None
     violations.sort(key=lambda one: one.time_ns)
     parts = [f"{name}: {count:,} matched" for name, count in matched.items()]
-    if wanted.digest:
+    if settings.digest:
         differences, gap, summary = _digests(case)
         violations += differences
         gaps += [gap] if gap else []
@@ -96,14 +99,13 @@ def _conflicts(run: Recording, name: str, found: Iterable[Claim]) -> Iterator[Vi
         if known == value or key in reported:
             continue
         reported.add(key)
-        what, one, two = f"{name} {key}".strip(), shortened(known, LONGEST_VALUE), shortened(value, LONGEST_VALUE)
+        what, one, two = f"{name} {key}".strip(), shortened(known, MAX_VALUE_LENGTH), shortened(value, MAX_VALUE_LENGTH)
         if logged is None:
             text = f"{one} (at {seconds(before.time_ns)}) and {two} (at {seconds(line.time_ns)}) both claimed `{what}`"
             violation = run.violation(text, before, line, rule="agreement/two-claims", anomaly="Split brain")
         else:
-            again = (
-                " after a restart" if line.source == before.source and line.incarnation != before.incarnation else ""
-            )
+            restarted = line.source == before.source and line.incarnation != before.incarnation
+            again = " after a restart" if restarted else ""
             text = (
                 f"{before.source} logged {what} as `{one}` at {seconds(before.time_ns)}, "
                 f"but {line.source} logged it as `{two}` at {seconds(line.time_ns)}{again}"
@@ -150,37 +152,29 @@ def _number(text: str) -> float:
 
 
 def _digests(case: Case) -> tuple[list[Violation], str, str]:
-    """The violations, why the digests prove nothing (if so), and a summary."""
+    """Returns the violations, the reason why the digests prove nothing (or ""), and a summary."""
     compared_early = (row for row in verifications(case) if row.evidence.get("digests"))
     rows = [*(replace(row, evidence=row.evidence["digests"]) for row in compared_early), *notes(case, "digests")]
     if not rows:
         return [], "the run ended before the state digests were compared", ""
     gap, compared = "", 0
     for row in rows:
-        holders: dict[str, list[str]] = {}
+        nodes_by_digest: dict[str, list[str]] = {}
         for node, digest in row.evidence["digests"].items():
-            holders.setdefault(digest, []).append(node)
-        if len(holders) > 1 and row.evidence["stable"]:
-            sides = sorted(holders.items(), key=lambda side: len(side[1]))
-            told = ", ".join(f"`{shortened(digest, LONGEST_VALUE)}` on {listed(nodes)}" for digest, nodes in sides)
+            nodes_by_digest.setdefault(digest, []).append(node)
+        if len(nodes_by_digest) > 1 and row.evidence["stable"]:
+            by_size = sorted(nodes_by_digest.items(), key=lambda side: len(side[1]))
+            described = ", ".join(
+                f"`{shortened(digest, MAX_VALUE_LENGTH)}` on {listed(nodes)}" for digest, nodes in by_size
+            )
             after = "the final reads" if row.kind == "digests" else "the load was held, with no fault active"
-            text = f"Divergence: the state digests still differ {row.evidence['waited_s']:.0f} s after {after}: {told}"
-            values = tuple(shortened(digest, LONGEST_VALUE) for digest, _ in sides)
-            odd = tuple(sides[0][1])
-            return (
-                [
-                    Violation(
-                        "agreement/states-differ", text, row.time_ns, agents=odd, values=values, anomaly="Divergence"
-                    )
-                ],
-                "",
-                "",
-            )
-        if len(holders) > 1 and row is rows[-1]:
-            gap = (
-                "the state digests kept changing after the load stopped; exclude timestamps and similar values from "
-                "digest()"
-            )
+            text = f"Divergence: the state digests still differ {row.evidence['waited_s']:.0f} s after {after}: {described}"
+            values = tuple(shortened(digest, MAX_VALUE_LENGTH) for digest, _ in by_size)
+            rule, minority = "agreement/states-differ", tuple(by_size[0][1])
+            return [Violation(rule, text, row.time_ns, agents=minority, values=values, anomaly="Divergence")], "", ""
+        if len(nodes_by_digest) > 1 and row is rows[-1]:
+            gap = "the state digests kept changing after the load stopped"
+            gap += "; exclude timestamps and similar values from digest()"
         compared = max(compared, len(row.evidence["digests"]))
     if compared < min(2, len(case.roster.names)):
         node, error = next(iter(rows[-1].evidence["errors"].items()), ("", ""))

@@ -1,4 +1,4 @@
-"""Finds values that a queue acknowledged but never delivered, although it was drained at the end.
+"""Find values that a queue acknowledged but never delivered, although it was drained at the end.
 
 A dequeue that got no answer may have removed a value. So values count as lost only if more are missing than there were such
 dequeues.
@@ -25,28 +25,26 @@ def check(case: Case, since_ns: int, name: str, about: str) -> CheckResult:
     acknowledged = sum(call.f == "enqueue" and call.type == "ok" for call in case.calls)
     stats = {"acknowledged_changes": acknowledged, "lost": len(violations)}
     delivered = {str(call.result) for call in case.calls if call.f == "dequeue" and call.type == "ok"}
-    gone = sum(call.f == "enqueue" and call.type == "ok" and str(call.value) not in delivered for call in case.calls)
+    undelivered = sum(
+        call.f == "enqueue" and call.type == "ok" and str(call.value) not in delivered for call in case.calls
+    )
     summary = f"the final drain returned every remaining value ({acknowledged:,} enqueued)"
-    summary += f", except for {gone:,} that dequeues without an answer may have taken" if gone else ""
+    summary += f", except for {undelivered:,} that dequeues without an answer may have taken" if undelivered else ""
     return conclude(name, about, case, ("history", "end"), violations, summary, stats)
 
 
 def _last_dequeue(case: Case, queue: str, since_ns: int) -> Call | None:
-    answered = (
-        call
-        for call in case.calls
-        if call.f == "dequeue" and call.key == queue and call.type == "ok" and call.call_ns >= since_ns
-    )
-    return max(answered, key=lambda call: call.call_ns, default=None)
+    dequeues = (call for call in case.calls if call.f == "dequeue" and call.key == queue and call.type == "ok")
+    return max((call for call in dequeues if call.call_ns >= since_ns), key=lambda call: call.call_ns, default=None)
 
 
 def _lost(case: Case, queue: str, last: Call) -> Iterable[Violation]:
     dequeues = [call for call in case.calls if call.f == "dequeue" and call.key == queue]
-    came_out = {str(call.result) for call in dequeues if call.type == "ok"}
+    delivered = {str(call.result) for call in dequeues if call.type == "ok"}
     missing = [
         call
         for call in case.calls
-        if call.f == "enqueue" and call.key == queue and call.type == "ok" and str(call.value) not in came_out
+        if call.f == "enqueue" and call.key == queue and call.type == "ok" and str(call.value) not in delivered
         if (call.ret_ns or 0) < last.call_ns
     ]
     unanswered = sum(call.type == "info" for call in dequeues)

@@ -1,6 +1,7 @@
-"""Finds transactions that were acknowledged but are missing from every read after the final power cut.
+"""Find transactions that were acknowledged but are missing from every read after the final power loss.
 
-The workloads' own models do not: an empty database is serializable, and a bank that forgets whole transfers keeps its total.
+The workloads' own models miss these: an empty database is serializable, and a bank that forgets whole transfers keeps its
+total.
 """
 
 from __future__ import annotations
@@ -45,13 +46,13 @@ def _lost_transfers(calls: Sequence[Call], final: Sequence[Call]) -> Iterator[Vi
     """From the first read to a final one, each balance must change by the transfers between them."""
     transfers = [call for call in calls if call.f == "transfer" and call.type != "fail"]
     reads = [call for call in calls if call.f == "read" and call.type == "ok"] if transfers else []
-    held = {call.index: found for call in reads if (found := balances(freeze(call.result)))}
-    last = [call for call in final if call.index in held]
+    seen = {call.index: found for call in reads if (found := balances(freeze(call.result)))}
+    last = [call for call in final if call.index in seen]
     if not last or any(len(call.value) != 3 for call in transfers):
         return
-    first = next(call for call in reads if call.index in held)
-    lowest = min(balance for found in held.values() for balance in found.values())
-    changed = any(found != held[first.index] for found in held.values())
+    first = next(call for call in reads if call.index in seen)
+    lowest = min(balance for found in seen.values() for balance in found.values())
+    changed = any(found != seen[first.index] for found in seen.values())
     if changed and 0 <= lowest < 2 * max(call.value[2] for call in transfers):
         return  # the system may have skipped transfers for lack of funds
     certain = [
@@ -61,16 +62,16 @@ def _lost_transfers(calls: Sequence[Call], final: Sequence[Call]) -> Iterator[Vi
         if (call.ret_ns or 0) < last[0].call_ns
     ]
     indexes = {call.index for call in certain}
-    for account, before in held[first.index].items() if certain else ():
+    for account, before in seen[first.index].items() if certain else ():
         moved = [
             (call.value[2] * ((str(call.value[1]) == account) - (str(call.value[0]) == account)), call.index in indexes)
             for call in transfers
         ]
-        low = before + sum(amount for amount, sure in moved if sure or amount < 0)
-        high = before + sum(amount for amount, sure in moved if sure or amount > 0)
-        if not any(low <= held[call.index].get(account, low) <= high for call in last):
+        low = before + sum(amount for amount, is_certain in moved if is_certain or amount < 0)
+        high = before + sum(amount for amount, is_certain in moved if is_certain or amount > 0)
+        if not any(low <= seen[call.index].get(account, low) <= high for call in last):
             text = (
-                f"account {account} holds {held[last[-1].index][account]} in the final read, but the transfers since the "
+                f"account {account} holds {seen[last[-1].index][account]} in the final read, but the transfers since the "
                 f"first read leave it with {low if low == high else f'{low} to {high}'}"
             )
             yield Violation("durability/lost-transfer", text, last[-1].ret_ns or 0, operations=(last[-1].as_dict(),))

@@ -18,8 +18,9 @@ from typing import Any
 
 import msgspec
 
+from harness.checkers.anomalies.missed_writes import GROWS
 from harness.checkers.blackbox import lost_from_queues, lost_transactions
-from harness.checkers.blackbox.facts import last_blow, last_reads, note, notes
+from harness.checkers.blackbox.facts import final_fault, last_reads, note, notes
 from harness.checkers.case import Call, Case, conclude
 from harness.consistency_levels import EVENTUAL, SEQUENTIAL, SESSION
 from harness.record.results import CheckResult, Verdict, Violation
@@ -27,11 +28,9 @@ from harness.record.results import CheckResult, Verdict, Violation
 NAME = "durability"
 ABOUT = "Every acknowledged write is still there when all nodes are read after the final power loss."
 FROM_THE_BEGINNING = 0
-"""Offset of a poll that shows a whole log."""
+"""The offset of a poll that returns a whole log."""
 SHOWN = 5
-"""Values of a container that a sentence names."""
-GROWS = ("append", "add", "send")
-"""Functions that put one more value into a container."""
+"""A message lists a container's values only if there are at most this many."""
 
 
 def check(case: Case) -> CheckResult | None:
@@ -39,9 +38,9 @@ def check(case: Case) -> CheckResult | None:
     if workload.get("model") == "":
         return None
     in_real_time = workload.get("level") not in (SEQUENTIAL, SESSION, EVENTUAL)
-    blow = last_blow(case)
-    asked = notes(case, "last_questions")
-    since_ns = blow[0].time_ns if blow is not None else asked[-1].time_ns if asked else case.healed_ns
+    final = final_fault(case)
+    final_reads = notes(case, "last_questions")
+    since_ns = final[0].time_ns if final is not None else final_reads[-1].time_ns if final_reads else case.healed_ns
     if since_ns is None or not last_reads(case):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, "the run ended before the final reads", about=ABOUT)
     if any(call.f == "enqueue" for call in case.calls):
@@ -49,21 +48,22 @@ def check(case: Case) -> CheckResult | None:
     by_key: dict[str, list[Call]] = {}
     for call in case.calls:
         by_key.setdefault(call.key, []).append(call)
-    last = [call for call in case.calls if call.type == "ok" and call.call_ns >= since_ns]
+    final_ops = [call for call in case.calls if call.type == "ok" and call.call_ns >= since_ns]
     # The verification after the final reads writes again, which must not hide what they found.
-    probed_ns = blow[1].time_ns if blow is not None else case.ended_ns
+    verification_ns = final[1].time_ns if final is not None else case.ended_ns
     reads = list(
-        {(read.node, read.key, call.call_ns > probed_ns): read for call in last for read in as_read(call)}.values()
+        {
+            (read.node, read.key, call.call_ns > verification_ns): read for call in final_ops for read in as_read(call)
+        }.values()
     )
-    lost: dict[int, tuple[Call, Call]] = {}
-    """Index of a change -> the change, and the read that misses it."""
+    lost: dict[int, tuple[Call, Call]] = {}  # index of a change -> the change, and the read that misses it
     for read in reads:
         any_may_win = not in_real_time and not isinstance(read.result, list | tuple | None)
         for change in () if any_may_win else missing(by_key[read.key], read):
             lost.setdefault(change.index, (change, read))
-    violations = [_violation(case, change, read, since_ns, blow is not None) for change, read in lost.values()]
-    transactional = blow is not None and any(call.f in ("txn", "transfer") for call in case.calls) and bool(last)
-    violations += lost_transactions.lost(case.calls, last) if transactional else ()
+    violations = [_violation(case, change, read, since_ns, final is not None) for change, read in lost.values()]
+    transactional = final is not None and any(call.f in ("txn", "transfer") for call in case.calls) and bool(final_ops)
+    violations += lost_transactions.lost(case.calls, final_ops) if transactional else ()
     violations.sort(key=lambda one: -one.time_ns)
     acknowledged = sum(call.type == "ok" and changed_to(call) is not None for call in case.calls)
     stats: dict[str, Any] = {"acknowledged_changes": acknowledged, "last_reads": len(reads), "lost": len(lost)}
@@ -75,7 +75,7 @@ def check(case: Case) -> CheckResult | None:
     counted = {call.key for call in case.calls if call.f == "add" and isinstance(call.value, int)}
     if not any(changed_to(call) for call in case.calls) or (counted and reads and not violations):
         summary = "only the workload's model checks the final reads; see linearizability"
-        summary = summary if last else "the workload writes nothing that can be read back"
+        summary = summary if final_ops else "the workload writes nothing that can be read back"
         return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)
     if not reads:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, "no final read was answered", (), stats, ABOUT)
@@ -85,7 +85,7 @@ def check(case: Case) -> CheckResult | None:
     summary = f"{len(reads)} final reads reflect {share} {acknowledged:,} acknowledged writes"
     if not in_real_time and not any(call.f in GROWS for call in case.calls):
         summary = f"none of {len(reads)} final reads finds a written key empty; this level lets any of its writes win"
-    summary += "" if blow is not None else " (no final power cut)"
+    summary += "" if final is not None else " (no final power cut)"
     return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats)
 
 
@@ -100,7 +100,7 @@ def as_read(call: Call) -> Iterator[Call]:
 
 
 def changed_to(call: Call) -> Any:
-    """The value that the call puts under its key or into its container; None: it changes nothing."""
+    """The value that the call writes to its key or adds to its container; None if it changes nothing."""
     if call.f in ("write", *GROWS):
         return call.value
     if call.f == "cas" and call.applied is not False and isinstance(call.value, (list, tuple)):
@@ -113,15 +113,15 @@ def missing(calls: Sequence[Call], read: Call) -> Iterable[Call]:
     done = [call for call in calls if call.type == "ok" and changed_to(call) is not None and call.ret_ns is not None]
     before = [call for call in done if call.ret_ns is not None and call.ret_ns < read.call_ns]
     if read.f == "poll":
-        held = {str(value) for _, value in read.result or ()}
-        yield from (call for call in before if call.f == "send" and str(call.value) not in held)
+        contents = {str(value) for _, value in read.result or ()}
+        yield from (call for call in before if call.f == "send" and str(call.value) not in contents)
         return
     if any(call.f in GROWS for call in before):
         if all(call.f in ("read", *GROWS) for call in calls):
             if not isinstance(read.result, list | tuple | None):
                 return  # a counter: its model checks the sum
-            held = set(map(str, read.result or ()))
-            yield from (call for call in before if str(call.value) not in held)
+            contents = set(map(str, read.result or ()))
+            yield from (call for call in before if str(call.value) not in contents)
         return
     if any(call.f == "delete" for call in calls):
         return
@@ -133,11 +133,15 @@ def missing(calls: Sequence[Call], read: Call) -> Iterable[Call]:
         yield from (call for call in before if call.call_ns > written.ret_ns)
 
 
-def _violation(case: Case, change: Call, read: Call, since_ns: int, cut: bool) -> Violation:
+def _violation(case: Case, change: Call, read: Call, since_ns: int, after_power_loss: bool) -> Violation:
     assert change.ret_ns is not None
     names = case.roster.names
     node = f" at {names[read.node]}" if 0 <= read.node < len(names) else ""
-    when = f"{(since_ns - change.ret_ns) / 1e9:.3f} s before the final power loss" if cut else "before the end"
+    when = (
+        f"{(since_ns - change.ret_ns) / 1e9:.3f} s before the final power loss"
+        if after_power_loss
+        else "before the end"
+    )
     if since_ns < change.ret_ns:
         when = "at the end"
     found = "nothing" if read.result is None else f"{read.result!r}"

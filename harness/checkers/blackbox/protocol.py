@@ -22,38 +22,37 @@ from harness.record.results import CheckResult, Violation
 
 NAME = "protocol"
 ABOUT = "Nodes follow the Maelstrom protocol."
-WRONG = "BadAnswer"
-"""How the error of an operation begins whose answer a client could not accept."""
-TRIES = 10
-LOOKED_AT = 100
-"""Lines of each node's output."""
-COMPLAINS = re.compile(r"\w(Error|Exception)\b|\b(error|panic|exception)\b")
+BAD_ANSWER = "BadAnswer"
+"""The start of an operation's error if the client rejected the reply."""
+MIN_ATTEMPTS = 10
+LOG_LINES_SEARCHED = 100
+ERROR_LINE = re.compile(r"\w(Error|Exception)\b|\b(error|panic|exception)\b")
 
 
 def check(case: Case) -> CheckResult:
-    asked = Counter(call.f for call in case.calls)
+    attempts = Counter(call.f for call in case.calls)
     succeeded = {call.f for call in case.calls if call.type == "ok"}
-    never = sorted(set(asked) - succeeded)
+    never = sorted(set(attempts) - succeeded)
     violations = [
-        *_ended(case),
+        *_exits(case),
         *_bad_lines(case),
         *_wrong_answers(case),
-        *_never_succeeded(case, [f for f in never if asked[f] >= TRIES or not succeeded]),
+        *_never_succeeded(case, [f for f in never if attempts[f] >= MIN_ATTEMPTS or not succeeded]),
     ]
     summary = f"every kind of request got well-formed replies ({', '.join(sorted(succeeded)) or 'none'})"
     return conclude(NAME, ABOUT, case, ("history",), violations, summary, {"never_succeeded": never})
 
 
-def _ended(case: Case) -> Iterable[Violation]:
+def _exits(case: Case) -> Iterable[Violation]:
     for name, row in {row.targets[0]: row for row in reversed(notes(case, "exit"))}.items():
-        said = str(row.evidence.get("said") or "").strip().splitlines()
-        last = f"; its last output was: {said[-1]}" if said else ""
+        output = str(row.evidence.get("said") or "").strip().splitlines()
+        last = f"; its last output was: {output[-1]}" if output else ""
         text = f"{name} exited with code {row.evidence.get('code')}{last}"
-        yield Violation("protocol/node-ended", text, row.time_ns, agents=(name,), details={"said": said})
+        yield Violation("protocol/node-ended", text, row.time_ns, agents=(name,), details={"said": output})
 
 
 def _bad_lines(case: Case) -> Iterable[Violation]:
-    """One for each kind, whoever wrote it."""
+    """One violation for each kind of bad line, whichever node wrote it."""
     rows = [row for row in notes(case, "mistake") if row.evidence["kind"] in BAD_LINES]
     for row in {row.evidence["kind"]: row for row in reversed(rows)}.values():
         name = row.targets[0]
@@ -61,29 +60,31 @@ def _bad_lines(case: Case) -> Iterable[Violation]:
 
 
 def _wrong_answers(case: Case) -> Iterable[Violation]:
-    """One for each kind of request."""
+    """One violation for each kind of request."""
     wrong: dict[str, list[Call]] = {}
     for call in case.calls:
-        if (call.error or "").startswith(WRONG):
+        if (call.error or "").startswith(BAD_ANSWER):
             wrong.setdefault(call.f, []).append(call)
     for f, calls in wrong.items():
-        said = str(calls[0].error).partition(": ")[2]
-        text = f"{len(calls)} replies to {f} were malformed: {said}"
+        reason = str(calls[0].error).partition(": ")[2]
+        text = f"{len(calls)} replies to {f} were malformed: {reason}"
         yield Violation("protocol/wrong-answer", text, calls[0].call_ns, operations=(calls[0].as_dict(),))
 
 
 def _never_succeeded(case: Case, functions: list[str]) -> Iterable[Violation]:
     for f in functions:
         errors = Counter(call.error or "no answer" for call in case.calls if call.f == f)
-        said, times = errors.most_common(1)[0]
-        text = f"no {f} ever succeeded, in {sum(errors.values())} attempts; {times} times: {said}{_complaint(case)}"
+        error, times = errors.most_common(1)[0]
+        text = (
+            f"no {f} ever succeeded, in {sum(errors.values())} attempts; {times} times: {error}{_last_error_line(case)}"
+        )
         yield Violation("protocol/never-succeeded", text, case.ended_ns)
 
 
-def _complaint(case: Case) -> str:
-    """What a node printed last that looks like the reason."""
+def _last_error_line(case: Case) -> str:
+    """The last line that a node printed that looks like an error."""
     for path in sorted((case.run.directory / "logs").glob("*.[0-9]*.log")):
-        for line in reversed(last_lines(path, LOOKED_AT)):
-            if COMPLAINS.search(line):
+        for line in reversed(last_lines(path, LOG_LINES_SEARCHED)):
+            if ERROR_LINE.search(line):
                 return f"; {path.name.partition('.')[0]} printed: {line.strip()[:200]}"
     return ""

@@ -16,7 +16,15 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Any
 
-from harness.checkers.blackbox.facts import LOSES_DATA, declared, last_blow, last_reads, may_stop, notes, verifications
+from harness.checkers.blackbox.facts import (
+    LOSES_DATA,
+    declared,
+    final_fault,
+    last_reads,
+    may_stop,
+    notes,
+    verifications,
+)
 from harness.checkers.case import Case, conclude
 from harness.checkers.recording import listed, seconds
 from harness.record.availability import kind_of
@@ -26,8 +34,6 @@ from nemesis.verification import FAILED
 
 NAME = "recovery"
 ABOUT = "After the faults, every kind of operation succeeds again and every node is back, within the recovery time."
-LOSES_ITS_DISK = LOSES_DATA
-"""Faults after which a node may refuse to start."""
 
 
 def check(case: Case) -> CheckResult:
@@ -35,7 +41,7 @@ def check(case: Case) -> CheckResult:
         return CheckResult(
             NAME, Verdict.INCONCLUSIVE, "the record does not show when the faults were healed", about=ABOUT
         )
-    if not any(call.type == "ok" for call in case.calls) and not any(_ended(case)):
+    if not any(call.type == "ok" for call in case.calls) and not any(_exits(case)):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, "no operation ever succeeded", about=ABOUT)
     bound_s = case.plan.settle_ns / 1e9
     first_ns = min(
@@ -50,7 +56,7 @@ def check(case: Case) -> CheckResult:
     verified = verifications(case)
     stats["verifications"] = dict(Counter(row.evidence["outcome"] for row in verified))
     stuck = [one for row in verified if row.evidence["outcome"] == FAILED for one in _stuck(case, row)]
-    violations = [*_ended(case), *stuck, *_no_progress(case, bound_s), *_lost_nodes(case, bound_s)]
+    violations = [*_exits(case), *stuck, *_no_progress(case, bound_s), *_lost_nodes(case, bound_s)]
     summary = f"every client was served and every node was back within {bound_s:g} s"
     final = [row.evidence for row in verified if row.fault < 0]
     if skipped := [evidence["why"] for evidence in final if "why" in evidence]:
@@ -61,7 +67,7 @@ def check(case: Case) -> CheckResult:
     return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats)
 
 
-def _ended(case: Case) -> Iterable[Violation]:
+def _exits(case: Case) -> Iterable[Violation]:
     """Nodes that exited after printing the system's ``bug_line``, or after the heal."""
     assert case.healed_ns is not None
     expected = declared(case).expected_errors
@@ -74,16 +80,11 @@ def _ended(case: Case) -> Iterable[Violation]:
         )
         if (bug or row.time_ns > case.healed_ns) and name not in seen and not deliberate:
             seen.add(name)
-            said = str(row.evidence.get("said") or "").strip().splitlines()
-            last = f"; its last line was `{said[-1]}`" if said else ""
+            output = str(row.evidence.get("said") or "").strip().splitlines()
+            last = f"; its last line was `{output[-1]}`" if output else ""
             how = f"after printing `{bug}`" if bug else f"after the last fault{last}"
-            yield Violation(
-                "recovery/node-ended",
-                f"{name} exited with code {row.evidence.get('code')} {how}",
-                row.time_ns,
-                agents=(name,),
-                details={"said": said},
-            )
+            text = f"{name} exited with code {row.evidence.get('code')} {how}"
+            yield Violation("recovery/node-ended", text, row.time_ns, agents=(name,), details={"said": output})
 
 
 def _stuck(case: Case, row: FaultEvent) -> Iterable[Violation]:
@@ -95,9 +96,11 @@ def _stuck(case: Case, row: FaultEvent) -> Iterable[Violation]:
     for kind, node in row.evidence["missing"]:
         missing.setdefault(kind, []).append(node)
     for kind, nodes in missing.items():
-        own = [call for call in calls if kind_of(call.f, call.value) == kind and (call.node in nodes or -1 in nodes)]
-        last = next((call for call in reversed(own) if call.type == "ok" and call.call_ns < began_ns), None)
-        attempts = [call for call in own if call.call_ns >= began_ns]
+        of_kind = [
+            call for call in calls if kind_of(call.f, call.value) == kind and (call.node in nodes or -1 in nodes)
+        ]
+        last = next((call for call in reversed(of_kind) if call.type == "ok" and call.call_ns < began_ns), None)
+        attempts = [call for call in of_kind if call.call_ns >= began_ns]
         names = [case.roster.names[node] for node in nodes if node >= 0]
         errors = Counter(call.error for call in attempts if call.error).most_common(1)
         since = f"since {seconds((last.ret_ns or 0) - case.started_ns)}" if last else "or been declined"
@@ -117,18 +120,15 @@ def _stuck(case: Case, row: FaultEvent) -> Iterable[Violation]:
 
 
 def _may_refuse(case: Case) -> set[str]:
-    """Nodes that lost their disks."""
-    return {name for row in case.faults if row.kind in LOSES_ITS_DISK for name in row.targets}
+    """The nodes that lost their disks, and so may refuse to start."""
+    return {name for row in case.faults if row.kind in LOSES_DATA for name in row.targets}
 
 
 def _no_progress(case: Case, bound_s: float) -> Iterable[Violation]:
     for row in notes(case, "settled"):
         if row.evidence.get("every_client_progressed") is False:
-            yield Violation(
-                "recovery/no-progress",
-                f"some clients had not been served {bound_s:g} s after the last fault ended",
-                row.time_ns,
-            )
+            text = f"some clients had not been served {bound_s:g} s after the last fault ended"
+            yield Violation("recovery/no-progress", text, row.time_ns)
 
 
 def _lost_nodes(case: Case, bound_s: float) -> Iterable[Violation]:
@@ -136,17 +136,13 @@ def _lost_nodes(case: Case, bound_s: float) -> Iterable[Violation]:
     if reads.get("read_back") is not False:
         return
     excused = _may_refuse(case)
-    after = "the final power loss" if last_blow(case) else "the end of the load"
+    after = "the final power loss" if final_fault(case) else "the end of the load"
     states = reads.get("last_reads", {})
-    back = ("answered", "answers")
-    silent = {name: state for name, state in states.items() if state not in back and name not in excused}
-    if any(state in back for state in states.values()):
+    answering = ("answered", "answers")
+    silent = {name: state for name, state in states.items() if state not in answering and name not in excused}
+    if any(state in answering for state in states.values()):
         silent = {name: state for name, state in silent.items() if state != "refuses"}
     for name, state in silent.items():
         why = "no answer" if state == "asked" else state
-        yield Violation(
-            "recovery/node-lost",
-            f"{name} did not answer the final reads within {bound_s:g} s of {after}: {why}",
-            case.ended_ns,
-            agents=(name,),
-        )
+        text = f"{name} did not answer the final reads within {bound_s:g} s of {after}: {why}"
+        yield Violation("recovery/node-lost", text, case.ended_ns, agents=(name,))

@@ -13,11 +13,8 @@ SIGNATURES: tuple[tuple[str, str, str], ...] = (
     (SANITIZER, "Sanitizer", r"(ERROR|WARNING): \w+Sanitizer: (?!ABRT)"),
     (SANITIZER, "runtime error: ", r"^\S+:\d+:\d+: runtime error: "),  # UBSan
     (SANITIZER, "DATA RACE", r"^WARNING: DATA RACE"),  # Go
-    (
-        ASSERTION,
-        "ssertion",
-        r"\bAssertion [`'‘].*['’] failed|^Assertion failed: |\bAssertion failure in ",
-    ),  # libc, InnoDB
+    (ASSERTION, "ssertion", r"\bAssertion [`'‘].*['’] failed|^Assertion failed: "),  # libc
+    (ASSERTION, "ssertion", r"\bAssertion failure in "),  # InnoDB
     (ASSERTION, "ssertion", r"^AssertionError\b|\bjava\.lang\.AssertionError\b"),  # Python, Node.js, JVM
     (ASSERTION, "ASSERTION FAILED", r"=== ASSERTION FAILED"),  # Redis
     (ASSERTION, "Check failed: ", r"\] Check failed: "),  # glog, Abseil
@@ -62,7 +59,7 @@ _REASONS = tuple(
         r"\S",
     )
 )
-"""From the most to the least certain sign that a line says why a program stopped."""
+"""Patterns of a line that says why a program stopped, from the most to the least reliable."""
 
 
 def reports(file: LogFile) -> Iterator[tuple[str, int]]:
@@ -71,31 +68,31 @@ def reports(file: LogFile) -> Iterator[tuple[str, int]]:
     handlers = [text for text in _PYTHON_HANDLERS if text in file.text]
     if not patterns and not handlers:
         return
-    for place, line in enumerate(file.lines):
+    for position, line in enumerate(file.lines):
         if kind := next((kind for kind, pattern in patterns if pattern.search(line.text)), ""):
-            yield kind, place
+            yield kind, position
         elif any(text in line.text for text in handlers):
-            yield from _python_bug(file.lines, place)
+            yield from _python_bug(file.lines, position)
 
 
 def _python_bug(lines: list[LogLine], start: int) -> Iterator[tuple[str, int]]:
     """A thread that dies of a broken connection is ordinary under faults; one that dies of a programming error is not."""
     texts = [line.text for line in lines[start : start + _TRACEBACK_LINES]]
     first = next(
-        (place for place, text in enumerate(texts[:_HEADER_LINES]) if text.startswith("Traceback")), len(texts)
+        (position for position, text in enumerate(texts[:_HEADER_LINES]) if text.startswith("Traceback")), len(texts)
     )
-    for place in range(first, len(texts)):
-        chained = any(text.startswith(_PYTHON_CHAIN) for text in texts[place + 1 : place + 3])
-        if texts[place - 1].startswith(" ") and _PYTHON_EXCEPTION.match(texts[place]) and not chained:
-            if _PYTHON_BUG.match(texts[place]):
-                yield PANIC, start + place
+    for position in range(first, len(texts)):
+        chained = any(text.startswith(_PYTHON_CHAIN) for text in texts[position + 1 : position + 3])
+        if texts[position - 1].startswith(" ") and _PYTHON_EXCEPTION.match(texts[position]) and not chained:
+            if _PYTHON_BUG.match(texts[position]):
+                yield PANIC, start + position
             return
 
 
 def reason(lines: Sequence[str]) -> str:
     """The line that most likely says why a program stopped, with the next one if it ends in a colon."""
     for pattern in _REASONS:
-        for place in reversed(range(len(lines))):
-            if pattern.search(lines[place]):
-                return " ".join(one.strip() for one in lines[place : place + 1 + lines[place].endswith(":")])
+        for position in reversed(range(len(lines))):
+            if pattern.search(lines[position]):
+                return " ".join(one.strip() for one in lines[position : position + 1 + lines[position].endswith(":")])
     return ""

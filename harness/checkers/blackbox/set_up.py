@@ -18,10 +18,10 @@ from nemesis.dates import CERTIFICATE_DATE, certificate_advice
 
 NAME = "set-up"
 ABOUT = "Clients are served, and the program keeps its files in the folder that power cuts affect."
-SURELY = 10
+MIN_FAILURES = 10
 """If this many operations of one function all fail, that is not chance."""
 NO_ANSWER = "the client did not return in time"
-REACH_DISKS = ("power", "corrupt", "wipe", "disk_full", "sync_error", "io_error", "slow_sync")
+DISK_FAULTS = ("power", "corrupt", "wipe", "disk_full", "sync_error", "io_error", "slow_sync")
 
 
 def check(case: Case) -> CheckResult:
@@ -37,7 +37,7 @@ def check(case: Case) -> CheckResult:
     elsewhere = {
         name: disk["writes_elsewhere"] for name, disk in note(case, "disks").items() if disk["writes_elsewhere"]
     }
-    if elsewhere and any(row.kind in REACH_DISKS and row.edge == "begin" for row in case.faults):
+    if elsewhere and any(row.kind in DISK_FAULTS and row.edge == "begin" for row in case.faults):
         name, files = next(iter(elsewhere.items()))
         text = (
             f"{name} writes to {files[0]} but not to node.folder, so power loss cannot affect it; point its data "
@@ -53,13 +53,16 @@ def _never_served(case: Case) -> Iterator[tuple[str, dict[str, int]]]:
     for call in case.calls:
         by_function.setdefault(call.f, []).append(call)
     for function, calls in by_function.items():
-        if len(calls) < (SURELY if function else 1) or any(call.type == "ok" for call in calls):
+        if len(calls) < (MIN_FAILURES if function else 1) or any(call.type == "ok" for call in calls):
             continue
         errors = Counter(NO_ANSWER if call.error == TIMED_OUT else call.error or "no answer" for call in calls)
-        said, times = errors.most_common(1)[0]
-        first = "" if (error := next(iter(errors))) == said else f"; the first with: {error}"
+        commonest, times = errors.most_common(1)[0]
+        first = "" if (error := next(iter(errors))) == commonest else f"; the first with: {error}"
         what = f"operations {function}".rstrip()
-        yield f"all {len(calls):,} {what} failed, {times:,} of them with: {said}{first}", dict(errors.most_common(10))
+        yield (
+            f"all {len(calls):,} {what} failed, {times:,} of them with: {commonest}{first}",
+            dict(errors.most_common(10)),
+        )
 
 
 def _remarks(case: Case) -> Iterable[str]:

@@ -1,4 +1,4 @@
-"""Runs the checkers that a system file lists in ``checkers``. Each one becomes a check of its own in the verdict."""
+"""Run the checkers that a system file lists in ``checkers``. Each one becomes a check of its own in the verdict."""
 
 from __future__ import annotations
 
@@ -50,15 +50,15 @@ def _run(checker: Any, name: str, case: Case) -> CheckResult:
         for found in _as_list(getattr(instance, "check", instance)(Recording(case))):
             violations.append(_as_violation(found, name))  # noqa: PERF401 (keeps those before an exception)
     except AssertionError as error:
-        place = _place(error)
-        message = str(error) or f"`{place.line}` failed"
-        violations.append(_as_violation(f"{message} ({Path(place.filename).name}, line {place.lineno})", name))
+        frame = _checker_frame(error)
+        message = str(error) or f"`{frame.line}` failed"
+        violations.append(_as_violation(f"{message} ({Path(frame.filename).name}, line {frame.lineno})", name))
     except Inconclusive as error:
         if not violations:
             return CheckResult(name, Verdict.INCONCLUSIVE, str(error) or "it found nothing to check", about=about)
     except (Exception, SystemExit) as error:
-        place = _place(error)
-        where = "" if place.filename == __file__ else f" at {place.filename}, line {place.lineno}"
+        frame = _checker_frame(error)
+        where = "" if frame.filename == __file__ else f" at {frame.filename}, line {frame.lineno}"
         summary = f"your checker raised {type(error).__name__}{where}: {error}"
         if not violations:
             return CheckResult(name, Verdict.ERROR, summary, (), {"traceback": traceback.format_exc()}, about)
@@ -82,7 +82,7 @@ def _as_violation(found: object, name: str) -> Violation:
     return found if "/" in found.rule else replace(found, rule=f"{name}/{found.rule or 'violated'}")
 
 
-def _place(error: BaseException) -> traceback.FrameSummary:
+def _checker_frame(error: BaseException) -> traceback.FrameSummary:
     """The innermost frame in the file of the checker, which is the first file that this module called into."""
     frames = traceback.extract_tb(error.__traceback__)
     file = next((frame.filename for frame in frames if frame.filename != __file__), __file__)

@@ -23,7 +23,7 @@ from harness.checkers.consistency.registers import OutOfSteps, RegisterHistory
 from harness.checkers.consistency.sets import SetHistory
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, by_key
 from harness.checkers.linearizability.models import CasRegister, Model, SetModel
-from harness.checkers.linearizability.models.own_check import Broken
+from harness.checkers.linearizability.models.invariant import RuleViolation
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.search import search
 from harness.consistency_levels import EVENTUAL, MODELS, READ_AFTER_WRITE, SEQUENTIAL, SESSION, WEAKER
@@ -44,15 +44,9 @@ def check_consistency(history: History, model: Model, level: str, steps: int) ->
         final_reads += len(final)
         try:
             _check_key(ops, session_of, final, model, level, steps)
-        except Broken as broken:
-            return Result(
-                False,
-                f"{anomaly(broken.rule)}: {broken.why}, so the history is not {_title(level)}",
-                NAME,
-                broken.rule,
-                key,
-                broken.ops,
-            )
+        except RuleViolation as violation:
+            sentence = f"{anomaly(violation.rule)}: {violation.why}, so the history is not {_title(level)}"
+            return Result(False, sentence, NAME, violation.rule, key, violation.ops)
         except OutOfSteps:
             why = "the search used up its budget; write each value only once, or raise --steps"
             undecided = Result(None, f"cannot decide whether key {key} is {_title(level)}: {why}", NAME, "budget", key)
@@ -62,15 +56,17 @@ def check_consistency(history: History, model: Model, level: str, steps: int) ->
     return undecided or Result(True, f"{len(history.ops):,} operations are {_title(level)}{agree}", NAME)
 
 
+_ANOMALIES = {
+    "read-your-writes": "Missed own write",
+    "monotonic-reads": "Non-monotonic read",
+    "causality": "Causality violation",
+    "no-order": "Divergence",
+    "not-converged": "Divergence",
+}
+
+
 def anomaly(rule: str) -> str:
-    special = {
-        "read-your-writes": "Missed own write",
-        "monotonic-reads": "Non-monotonic read",
-        "causality": "Causality violation",
-    }
-    return (special | {"no-order": "Divergence", "not-converged": "Divergence"}).get(
-        rule, rule.replace("-", " ").capitalize()
-    )
+    return _ANOMALIES.get(rule, rule.replace("-", " ").capitalize())
 
 
 def _title(level: str) -> str:
@@ -87,7 +83,7 @@ def _session_names(ops: list[Op], breaks: list[Op]) -> dict[int, tuple[Any, int]
 
 
 def _final_reads(ops: list[Op], since: int | None) -> list[Op]:
-    """If the history does not say when they began: the last read of each client, if it began after the last write ended."""
+    """The reads from ``since`` on. Without it: each client's last read, if it began after the last write ended."""
     reads = [op for op in ops if op.f == "read" and op.result is not UNKNOWN]
     if since is None:
         since = max((op.ret + 1 for op in ops if op.f != "read" and not op.pending), default=-NEVER)
@@ -99,42 +95,48 @@ def _check_key(
     ops: list[Op], session_of: dict[int, tuple[Any, int]], final: list[Op], model: Model, level: str, steps: int
 ) -> None:
     by_name: dict[tuple[Any, int], list[int]] = {}
-    for place, op in enumerate(ops):
-        by_name.setdefault(session_of[id(op)], []).append(place)
+    for position, op in enumerate(ops):
+        by_name.setdefault(session_of[id(op)], []).append(position)
     sessions = list(by_name.values())
     if isinstance(model, SetModel):
-        held = SetHistory(ops, sessions, model.init)
-        held.each_read(fresh=level == READ_AFTER_WRITE)
-        held.converged(final)
-        return held.sequential() if level == SEQUENTIAL else held.session() if level == SESSION else None
+        set_history = SetHistory(ops, sessions, model.init)
+        set_history.check_reads(fresh=level == READ_AFTER_WRITE)
+        set_history.check_converged(final)
+        return (
+            set_history.check_sequential()
+            if level == SEQUENTIAL
+            else set_history.check_sessions()
+            if level == SESSION
+            else None
+        )
     if len({read.result for read in final}) == 1:  # every client would now read this value
         last = ops.index(final[0])
         sessions += [[*(one for one in session if ops[one].ret < final[0].call), last] for session in sessions]
-    first: Broken | None = None
+    first: RuleViolation | None = None
     for init in [model.init] if model.init is not UNKNOWN else _initial_values(ops):
         try:
             return _check_register(RegisterHistory(ops, sessions, init, steps), final, level)
-        except Broken as broken:
-            first = first or broken
+        except RuleViolation as violation:
+            first = first or violation
     assert first is not None
     raise first
 
 
 def _initial_values(ops: list[Op]) -> list[Any]:
-    """What the register may have held at first, if that is not known: a value that was read, or one that nobody saw."""
+    """The candidates for an unknown initial value: each value that was read, or one that nobody saw."""
     read = (op.result if op.f == "read" else op.value[0] for op in ops if op.f in ("read", "cas"))
     found = (op.result[1] for op in ops if op.f == "cas" and op.result is not UNKNOWN and not op.result[0])
     return list(dict.fromkeys([*read, *found, UNKNOWN]))
 
 
 def _check_register(register: RegisterHistory, final: list[Op], level: str) -> None:
-    register.each_read(fresh=level == READ_AFTER_WRITE)
+    register.check_reads(fresh=level == READ_AFTER_WRITE)
     if final:
-        register.converged(final)
+        register.check_converged(final)
     if level in (SEQUENTIAL, SESSION) and not (
         register.is_ambiguous() and search(register.ops, CasRegister(register.init), steps=register.steps // 4).legal
     ):
-        register.search(register.sequential if level == SEQUENTIAL else register.session)
+        register.search(register.check_sequential if level == SEQUENTIAL else register.check_sessions)
 
 
 def weaker_levels(history: History, model: Model) -> dict[str, Any]:
@@ -147,8 +149,8 @@ def weaker_levels(history: History, model: Model) -> dict[str, Any]:
         attempts["apart from its final reads, the history"] = replace(history, final_from=NEVER)
     for subject, tried in attempts.items():
         legal = {level: check_consistency(tried, model, level, HINT_STEPS).legal for level in levels}
-        held = [level for level in levels if legal[level] and (tried is history or level != EVENTUAL)]
-        if held:
-            return {"weaker_levels": f"{subject} satisfies {', '.join(held)}"}
+        satisfied = [level for level in levels if legal[level] and (tried is history or level != EVENTUAL)]
+        if satisfied:
+            return {"weaker_levels": f"{subject} satisfies {', '.join(satisfied)}"}
     undecided = ", ".join(level for level in levels if legal[level] is None)
     return {"weaker_levels": f"the history satisfies none{undecided and f'; undecided: {undecided}'}"}

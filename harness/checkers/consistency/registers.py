@@ -14,7 +14,7 @@ from itertools import accumulate, chain, islice, pairwise
 from typing import Any
 
 from harness.checkers.linearizability.history import UNKNOWN, Op, show
-from harness.checkers.linearizability.models.own_check import Broken
+from harness.checkers.linearizability.models.invariant import RuleViolation
 from harness.checkers.linearizability.registers import Not, tombstone
 
 INITIAL = -1
@@ -28,37 +28,37 @@ class OutOfSteps(Exception):
 
 
 class RegisterHistory:
-    """``ops``: ordered by their calls. ``sessions``: positions in ``ops``. The checks raise Broken or OutOfSteps."""
+    """``ops`` are ordered by their calls, and ``sessions`` hold positions in it. Checks raise RuleViolation or OutOfSteps."""
 
     def __init__(self, ops: list[Op], sessions: list[list[int]], init: Any, steps: int) -> None:
         self.ops, self.sessions, self.init, self.steps = ops, sessions, init, steps
         self.wrote: dict[int, Any] = {INITIAL: init}
         self.read: dict[int, Any] = {}
-        """``Not`` for a failed compare-and-set that did not return the value that it found."""
-        for place, op in enumerate(ops):
+        """Position -> the value read; ``Not`` for a failed compare-and-set that did not return the value that it found."""
+        for position, op in enumerate(ops):
             if op.f == "cas":
                 (expected, new), (applied, found) = op.value, (True, None) if op.result is UNKNOWN else op.result
-                self.read[place] = expected if applied else Not(frozenset({expected})) if found is UNKNOWN else found
-                self.wrote |= {place: new} if applied else {}
+                self.read[position] = expected if applied else Not(frozenset({expected})) if found is UNKNOWN else found
+                self.wrote |= {position: new} if applied else {}
                 if not applied and found == expected:
-                    raise Broken("garbage-read", f"{show(op)} failed although it found the expected value", op)
+                    raise RuleViolation("garbage-read", f"{show(op)} failed although it found the expected value", op)
             elif op.f != "read":
-                self.wrote[place] = op.value if op.f == "write" else tombstone(op.value)
+                self.wrote[position] = op.value if op.f == "write" else tombstone(op.value)
             elif op.result is not UNKNOWN:
-                self.read[place] = op.result
+                self.read[position] = op.result
         self._writes, self._calls = list(self.wrote), [op.call for op in ops]
         self._writers: dict[Any, list[int]] = {}
-        for place, value in self.wrote.items():
-            self._writers.setdefault(value, []).append(place)
-        for place in (place for place, value in self.read.items() if value == () and () not in self._writers):
-            self.read[place] = None  # as the linearizable model reads an empty list
+        for position, value in self.wrote.items():
+            self._writers.setdefault(value, []).append(position)
+        for position in (position for position, value in self.read.items() if value == () and () not in self._writers):
+            self.read[position] = None  # as the linearizable model reads an empty list
 
     def sources(self, read: int) -> Iterator[int]:
         """The writes that match the read: those that began before it ended, latest first, and then the others."""
         value = self.read[read]
         writes = self._writes if isinstance(value, Not) else self._writers.get(value, [])
         split = bisect_left(writes, bisect_right(self._calls, self.ops[read].ret))
-        for write in (writes[place] for place in chain(reversed(range(split)), range(split, len(writes)))):
+        for write in (writes[position] for position in chain(reversed(range(split)), range(split, len(writes)))):
             if write != read and not (isinstance(value, Not) and self.wrote[write] in value.values):
                 yield write
 
@@ -70,18 +70,19 @@ class RegisterHistory:
         if self.steps < 0:
             raise OutOfSteps
 
-    def _garbage(self, read: int) -> Broken:
-        return Broken("garbage-read", f"no write explains {show(self.ops[read])}", self.ops[read])
+    def _garbage(self, read: int) -> RuleViolation:
+        return RuleViolation("garbage-read", f"no write explains {show(self.ops[read])}", self.ops[read])
 
-    def each_read(self, *, fresh: bool) -> None:
-        """Every read has a source. ``fresh``: one that began before the read ended, and that no write had replaced when
-        the read began."""
+    def check_reads(self, *, fresh: bool) -> None:
+        """Check that every read has a source.
+
+        With ``fresh``, the source must have begun before the read ended, and not have been replaced when the read began.
+        """
         ops = self.ops
         done = sorted((ops[one] for one in self._writes[1:] if not ops[one].pending), key=lambda op: op.ret)
         returns = [op.ret for op in done]
-        newest = list(accumulate(((op.call, place) for place, op in enumerate(done)), max))
-        impossible: set[int] = set()
-        """Compare-and-sets with an unknown outcome that cannot have found the expected value."""
+        newest = list(accumulate(((op.call, position) for position, op in enumerate(done)), max))
+        impossible: set[int] = set()  # pending compare-and-sets that cannot have found the expected value
 
         def missed(read: int) -> Op | None:
             ended = bisect_left(returns, ops[read].call)
@@ -103,14 +104,14 @@ class RegisterHistory:
             if write is None:
                 raise self._garbage(read)
             if (newer := missed(read)) is None or (write != INITIAL and ops[write].call > op.ret):
-                raise Broken("future-read", f"{show(op)} ended before {show(ops[write])} began", op, ops[write])
+                raise RuleViolation("future-read", f"{show(op)} ended before {show(ops[write])} began", op, ops[write])
             why = f"{show(op)} began after {show(newer)} had ended, but returned an older value"
-            raise Broken("stale-read", why, *([] if write == INITIAL else [ops[write]]), newer, op)
+            raise RuleViolation("stale-read", why, *([] if write == INITIAL else [ops[write]]), newer, op)
 
     def search(self, test: Callable[[Sources], None]) -> None:
         """Find sources that pass the test, which must hold for every part of a solution."""
         choices: list[Iterator[Sources]] = [iter([{}])]
-        first: Broken | None = None
+        first: RuleViolation | None = None
         while choices:
             if (sources := next(choices[-1], None)) is None:
                 choices.pop()
@@ -118,19 +119,18 @@ class RegisterHistory:
             try:
                 undecided = self._add_forced(sources)
                 test(sources)
-            except Broken as broken:
+            except RuleViolation as violation:
                 if len(choices) == 1:
                     raise
-                first = first or broken
+                first = first or violation
             else:
                 if not undecided:
                     return
                 choices.append(self._choices(sources, min(undecided)))
             self._spend(len(self.ops))
         assert first is not None
-        raise Broken(
-            "no-order", f"every way to match the reads with writes fails; for example, {first.why}", *first.ops
-        )
+        why = f"every way to match the reads with writes fails; for example, {first.why}"
+        raise RuleViolation("no-order", why, *first.ops)
 
     def _add_forced(self, sources: Sources) -> list[int]:
         """Add the reads that match only one write. Returns the other reads that need a source."""
@@ -148,91 +148,93 @@ class RegisterHistory:
         return undecided
 
     def _choices(self, sources: Sources, read: int) -> Iterator[Sources]:
-        """First the write that its client saw or wrote last, since that contradicts nothing."""
+        """The sources with each choice for this read. The write that its client saw or wrote last comes first."""
         session = next(one for one in self.sessions if read in one)
         seen = (one if one in self.wrote else sources.get(one) for one in reversed(session[: session.index(read)]))
         last = next((one for one in seen if one is not None), INITIAL)
         return (sources | {read: write} for write in sorted(self.sources(read), key=lambda one: one != last))
 
     def _sessions(self, sources: Sources) -> list[list[int]]:
-        """Without the reads that have no source yet, and the writes that need not have happened."""
+        """The sessions without the reads that have no source yet, and without the writes that need not have happened."""
         writes = {one for one in self._writes[1:] if not self.ops[one].pending}
         kept = writes.union(sources, sources.values())
         return [[one for one in session if one in kept] for session in self.sessions]
 
-    def _went_back(self, earlier: int, later: int) -> Broken:
+    def _regression(self, earlier: int, later: int) -> RuleViolation:
         first, second = self.ops[earlier], self.ops[later]
         rule = "read-your-writes" if earlier in self.wrote else "monotonic-reads"
         if later in self.wrote and later not in self.read:
-            return Broken("future-read", f"{show(first)} depends on the later {show(second)}", first, second)
-        return Broken(rule, f"{show(second)} saw an older value than the earlier {show(first)}", first, second)
+            return RuleViolation("future-read", f"{show(first)} depends on the later {show(second)}", first, second)
+        return RuleViolation(rule, f"{show(second)} saw an older value than the earlier {show(first)}", first, second)
 
-    def sequential(self, sources: Sources) -> None:
+    def check_sequential(self, sources: Sources) -> None:
         """Compare-and-sets join writes into chains. All sessions must agree on one order of the chains."""
         successor: dict[int, int] = {}
         for swap, write in sources.items():
             if swap in self.wrote and (other := successor.setdefault(write, swap)) != swap:
                 first, second = self.ops[min(other, swap)], self.ops[max(other, swap)]
-                raise Broken("lost-update", f"{show(first)} and {show(second)} replaced the same write", first, second)
+                why = f"{show(first)} and {show(second)} replaced the same write"
+                raise RuleViolation("lost-update", why, first, second)
         rank: dict[int, tuple[int, int]] = {}
         for head in (write for write in self._writes if write not in sources):
             link, length = head, 0
             while link not in rank:
                 rank[link], link, length = (head, length), successor.get(link, link), length + 1
         if circle := [self.ops[swap] for swap in successor.values() if swap not in rank][:6]:
-            raise Broken(
-                "no-order", f"{show(circle[0])} depends on compare-and-sets that depend on each other", *circle
-            )
+            why = f"{show(circle[0])} depends on compare-and-sets that depend on each other"
+            raise RuleViolation("no-order", why, *circle)
         before: dict[int, dict[int, tuple[int, int]]] = {}
         for earlier, later in chain.from_iterable(map(pairwise, self._sessions(sources))):
             one, two = rank[earlier if earlier in self.wrote else sources[earlier]], rank[sources.get(later, later)]
             if one[0] != two[0] != INITIAL:
                 before.setdefault(two[0], {})[one[0]] = (earlier, later)
             elif one[0] != two[0] or one > two or later not in sources:
-                raise self._went_back(earlier, later)
+                raise self._regression(earlier, later)
         if cycle := _cycle(before):
-            pairs = [[self.ops[place] for place in before[two][one]] for one, two in pairwise(cycle)][:3]
+            pairs = [[self.ops[position] for position in before[two][one]] for one, two in pairwise(cycle)][:3]
             orders = "; ".join(f"{show(first)} came before {show(second)}" for first, second in pairs)
-            raise Broken("no-order", f"no single order of the writes fits all clients: {orders}", *chain(*pairs))
+            raise RuleViolation("no-order", f"no single order of the writes fits all clients: {orders}", *chain(*pairs))
 
-    def session(self, sources: Sources) -> None:
+    def check_sessions(self, sources: Sources) -> None:
         """Each session has its own order of the writes. A write enters it as late as possible, after all that it depends on."""
         sessions = self._sessions(sources)
         causes = {read: {write} for read, write in sources.items()}
         for earlier, later in chain.from_iterable(map(pairwise, sessions)):
             causes.setdefault(later, set()).add(earlier)
-        if cycle := [self.ops[place] for place in _cycle(causes)[1:7]]:
-            raise Broken("future-read", f"{show(cycle[0])} depends on itself through {show(cycle[-1])}", *cycle)
+        if cycle := [self.ops[position] for position in _cycle(causes)[1:7]]:
+            raise RuleViolation("future-read", f"{show(cycle[0])} depends on itself through {show(cycle[-1])}", *cycle)
         for session in sessions:
             past, current, previous = {INITIAL}, INITIAL, INITIAL
-            for place in session:
-                if (write := sources.get(place, current)) != current and write in past:
-                    raise self._went_back(previous, place)
+            for position in session:
+                if (write := sources.get(position, current)) != current and write in past:
+                    raise self._regression(previous, position)
                 waiting = {write} - past
                 while waiting:
                     past.add(cause := waiting.pop())
                     waiting |= causes.get(cause, set()) - past
-                past.add(place)
-                current, previous = place if place in self.wrote else write, place
+                past.add(position)
+                current, previous = position if position in self.wrote else write, position
             self._spend(len(past) // 8)
 
-    def converged(self, final: list[Op]) -> None:
-        """The final reads agree, and none returns the initial value after an acknowledged write. A write that was still open
-        may appear between them."""
+    def check_converged(self, final: list[Op]) -> None:
+        """Check that the final reads agree, and that none returns the initial value after an acknowledged write.
+
+        A write that was still in flight may take effect between them.
+        """
         writes, began = [self.ops[one] for one in self._writes[1:]], min(read.call for read in final)
         open_values = {self.wrote[one] for one in self._writes[1:] if self.ops[one].ret >= began}
         reads = {self.read[self.ops.index(read)]: read for read in final}
         done = [write for write in writes if write.ret < began]
         if done and self.init in reads and self._writers[self.init] == [INITIAL]:
-            read = reads[self.init]
-            raise Broken("lost-write", f"{show(done[-1])} is missing from the final {show(read)}", done[-1], read)
+            write, read = done[-1], reads[self.init]
+            raise RuleViolation("lost-write", f"{show(write)} is missing from the final {show(read)}", write, read)
         if len(differing := [read for value, read in reads.items() if value not in open_values]) > 1:
             why = f"the final reads disagree: {show(differing[0])}, but {show(differing[1])}"
-            raise Broken("not-converged", why, *differing[:2])
+            raise RuleViolation("not-converged", why, *differing[:2])
 
 
 def _cycle(predecessors: dict[int, Any]) -> list[int]:
-    """Each element precedes the next, and the last is the first again. Empty if there is no cycle."""
+    """A cycle in which each element precedes the next and the last repeats the first; empty if there is none."""
     try:
         TopologicalSorter(predecessors).prepare()
     except CycleError as error:

@@ -9,12 +9,12 @@ from operator import or_
 from typing import Any
 
 from harness.checkers.linearizability.history import UNKNOWN, Op, show, show_value
-from harness.checkers.linearizability.models.own_check import Broken
+from harness.checkers.linearizability.models.invariant import RuleViolation
 from harness.record.rows import client_name
 
 
 class SetHistory:
-    """``ops``: ordered by their calls. ``sessions``: positions in ``ops``. The checks raise Broken."""
+    """``ops`` are ordered by their calls, and ``sessions`` hold positions in it. The checks raise RuleViolation."""
 
     def __init__(self, ops: list[Op], sessions: list[list[int]], init: frozenset[Any]) -> None:
         self.ops, self.sessions = ops, sessions
@@ -30,10 +30,10 @@ class SetHistory:
         for element in read.result or ():
             if element not in self._number or digits[~self._number[element]] != ord("0"):
                 how = "twice" if element in self._number else "although no add explains it"
-                raise Broken("garbage-read", f"{_short(read)} returned {show_value(element)} {how}", read)
+                raise RuleViolation("garbage-read", f"{_read_name(read)} returned {show_value(element)} {how}", read)
             digits[~self._number[element]] = ord("1")
         if lacking := self._init & ~(content := int(digits, 2)):
-            raise Broken("lost-write", f"{_short(read)} lacks the initial {self._name(lacking)}", read)
+            raise RuleViolation("lost-write", f"{_read_name(read)} lacks the initial {self._name(lacking)}", read)
         return content
 
     def _bit(self, add: Op) -> int:
@@ -42,77 +42,74 @@ class SetHistory:
     def _name(self, elements: int) -> str:
         return show_value(self._elements[elements.bit_length() - 1])
 
-    def _has_acknowledged(self, reads: list[Op], rule: str) -> None:
+    def _expect_acknowledged_adds(self, reads: list[Op], rule: str) -> None:
         done = sorted((add for add in self._adds if not add.pending), key=lambda add: add.ret)
         returns, added = [add.ret for add in done], [0, *accumulate(map(self._bit, done), or_)]
         for read in reads:
             if lacking := added[bisect_left(returns, read.call)] & ~self._read[id(read)]:
                 add = next(add for add in done if self._bit(add) & lacking)
-                raise Broken(
-                    rule, f"{_short(read)} began after {show(add)} had ended, but lacks the element", add, read
-                )
+                why = f"{_read_name(read)} began after {show(add)} had ended, but lacks the element"
+                raise RuleViolation(rule, why, add, read)
 
-    def converged(self, final: list[Op]) -> None:
-        self._has_acknowledged(final, "lost-write")
+    def check_converged(self, final: list[Op]) -> None:
+        self._expect_acknowledged_adds(final, "lost-write")
 
-    def each_read(self, *, fresh: bool) -> None:
-        """``fresh``: a read has every element whose add had ended, and none whose add had not begun."""
-        self._has_acknowledged(self._reads if fresh else [], "stale-read")
-        calls, begun = (
-            [add.call for add in self._adds],
-            list(accumulate(map(self._bit, self._adds), or_, initial=self._init)),
-        )
+    def check_reads(self, *, fresh: bool) -> None:
+        """With ``fresh``, check that a read has every element whose add had ended, and none whose add had not begun."""
+        self._expect_acknowledged_adds(self._reads if fresh else [], "stale-read")
+        calls = [add.call for add in self._adds]
+        begun = list(accumulate(map(self._bit, self._adds), or_, initial=self._init))
         for read in self._reads if fresh else ():
             if early := self._read[id(read)] & ~begun[bisect_right(calls, read.ret)]:
                 add = next(add for add in self._adds if self._bit(add) & early)
-                raise Broken(
-                    "future-read", f"{_short(read)} has the element of {show(add)}, which began later", read, add
-                )
+                why = f"{_read_name(read)} has the element of {show(add)}, which began later"
+                raise RuleViolation("future-read", why, read, add)
 
-    def session(self) -> None:
-        """A read has all that its session has seen or added, and with each element all that the element's add depended on."""
+    def check_sessions(self) -> None:
+        """Check that a read has all that its session has seen or added, and all that the adds of its elements depended on."""
         causes: dict[int, list[tuple[int, Op]]] = {}
-        """Element -> each of its adds, with what that session had seen or added before."""
-        news: list[tuple[Op, int]] = []
-        for session in ([self.ops[place] for place in one] for one in self.sessions):
+        """Element -> each of its adds, with what that add's session had seen or added before."""
+        newly_seen: list[tuple[Op, int]] = []
+        for session in ([self.ops[position] for position in one] for one in self.sessions):
             known = self._init
-            for place, op in enumerate(session):
+            for position, op in enumerate(session):
                 if op.f == "add":
                     causes.setdefault(self._number[op.value], []).append((known, op))
                     known |= self._bit(op)
                 elif (content := self._read.get(id(op))) is not None:
                     if lacking := known & ~content:
-                        self._went_back(op, lacking, session[:place])
-                    news.append((op, content & ~known))
+                        self._raise_regression(op, lacking, session[:position])
+                    newly_seen.append((op, content & ~known))
                     known = content
-        for read, new in news:
+        for read, new in newly_seen:
             content = self._read[id(read)]
             for number in _bits(new):
                 if all(known & ~content or known >> number & 1 for known, _ in causes[number]):
                     known, add = causes[number][0]
                     if known >> number & 1:
-                        raise Broken(
-                            "future-read", f"{show(add)} came after its client had read the element", add, read
-                        )
-                    why = f"{_short(read)} reflects {show(add)}, but lacks {self._name(known & ~content)}"
-                    raise Broken("causality", f"{why}, which that client had added or read before", add, read)
+                        why = f"{show(add)} came after its client had read the element"
+                        raise RuleViolation("future-read", why, add, read)
+                    why = f"{_read_name(read)} reflects {show(add)}, but lacks {self._name(known & ~content)}"
+                    raise RuleViolation("causality", f"{why}, which that client had added or read before", add, read)
 
-    def _went_back(self, read: Op, lacking: int, earlier: list[Op]) -> None:
+    def _raise_regression(self, read: Op, lacking: int, earlier: list[Op]) -> None:
         name = self._name(lacking)
         held = ((op, self._bit(op) if op.f == "add" else self._read.get(id(op), 0)) for op in reversed(earlier))
         proof = next(op for op, elements in held if elements >> lacking.bit_length() - 1 & 1)
         rule, verb = ("read-your-writes", "added") if proof.f == "add" else ("monotonic-reads", "read")
-        raise Broken(rule, f"{_short(read)} lacks {name}, which the same client had {verb} before", proof, read)
+        raise RuleViolation(
+            rule, f"{_read_name(read)} lacks {name}, which the same client had {verb} before", proof, read
+        )
 
-    def sequential(self) -> None:
-        """Beyond the session guarantees, of any two reads one contains the other."""
-        self.session()
+    def check_sequential(self) -> None:
+        """Check the session guarantees, and that of any two reads one contains the other."""
+        self.check_sessions()
         for small, large in pairwise(sorted(self._reads, key=lambda read: self._read[id(read)].bit_count())):
             one, two = self._read[id(small)], self._read[id(large)]
             if one & ~two:
                 first, second = self._name(one & ~two), self._name(two & ~one)
-                why = f"{_short(small)} has {first} but not {second}, and {_short(large)} has {second} but not {first}"
-                raise Broken("no-order", why, small, large)
+                why = f"{_read_name(small)} has {first} but not {second}, and {_read_name(large)} has {second} but not {first}"
+                raise RuleViolation("no-order", why, small, large)
 
 
 def _bits(mask: int) -> Iterator[int]:
@@ -121,6 +118,6 @@ def _bits(mask: int) -> Iterator[int]:
         mask ^= 1 << number
 
 
-def _short(read: Op) -> str:
-    """Without its result, which may be long."""
+def _read_name(read: Op) -> str:
+    """Describe a read without its result, which may be long."""
     return f"a read{'' if read.key is None else f' of {read.key}'} by client {client_name(read.process)}"

@@ -1,20 +1,20 @@
-"""Backtracking for the search: the most promising configurations go first, and the others wait until those have failed.
+"""Backtracking for the search: the most promising configurations go first, and the others are postponed until those fail.
 
-While any are waiting, the configurations tried at each event are remembered, so that none is tried twice.
+While any are postponed, the configurations tried at each event are remembered, so that none is tried twice.
 """
 
 from __future__ import annotations
 
 import msgspec
 
-from harness.checkers.linearizability.configurations import Configs, Path, add, from_paths, owed, paths
-from harness.checkers.linearizability.frontier import Exhausted, Frontier, Structure
+from harness.checkers.linearizability.configurations import Configs, Path, add, debt_count, from_paths, paths
+from harness.checkers.linearizability.frontier import Exhausted, Frontier, Snapshot
 
 
-class Waiting(msgspec.Struct, gc=False):
+class Postponed(msgspec.Struct, gc=False):
     at: int
-    """The event at which they resume."""
-    structure: Structure
+    """The index of the event at which these configurations resume."""
+    structure: Snapshot
     paths: list[Path]
     seen: Configs | None = None
     """At a return: all paths found for it so far, including the postponed ones."""
@@ -23,32 +23,34 @@ class Waiting(msgspec.Struct, gc=False):
 
 
 class Alternatives:
+    """A stack of postponed configurations. It stores at most ``most``, and resumes ``width`` of them at a time."""
+
     def __init__(self, most: int, width: int) -> None:
-        self.most = most
+        self.max_stored = most
         self.width = width
-        self.waiting: list[Waiting] = []
+        self.waiting: list[Postponed] = []
         self.tried: dict[int, Configs] = {}
         """Event -> the configurations already continued after it, while others are postponed."""
         self.stored = 0
-        """Configurations remembered as tried or waiting."""
+        """How many configurations are stored, whether tried or postponed."""
 
     def __bool__(self) -> bool:
         return bool(self.waiting)
 
-    def wait(self, at: int, structure: Structure, later: list[Path], seen: Configs | None = None) -> None:
+    def postpone(self, at: int, structure: Snapshot, later: list[Path], seen: Configs | None = None) -> None:
         """Postpone these paths until the others have failed."""
         size = len(later) + len(seen or ())
-        self.waiting.append(Waiting(at, structure, sorted(later, key=owed), seen, size))
+        self.waiting.append(Postponed(at, structure, sorted(later, key=debt_count), seen, size))
         self.stored += size
-        if self.stored > self.most:
+        if self.stored > self.max_stored:
             self._make_room()
 
     def _make_room(self) -> None:
         """Forget the oldest tried configurations, which only costs time. Postponed ones must be kept."""
-        while self.stored > self.most // 2 and self.tried:
+        while self.stored > self.max_stored // 2 and self.tried:
             oldest = next(iter(self.tried))
             self.stored -= sum(map(len, self.tried.pop(oldest).values()))
-        if self.stored > self.most:
+        if self.stored > self.max_stored:
             raise Exhausted
 
     def only_new(self, at: int, configs: Configs) -> Configs:
@@ -56,29 +58,29 @@ class Alternatives:
         tried = self.tried.setdefault(at, {})
         fresh = [path for path in paths(configs) if add(tried, *path)]
         self.stored += len(fresh)
-        if self.stored > self.most:
+        if self.stored > self.max_stored:
             self._make_room()
         return from_paths(fresh)
 
     def keep_best(self, frontier: Frontier, at: int) -> None:
-        """If there are many configurations, only those with the fewest debts go ahead."""
+        """Keep the ``width`` configurations with the fewest debts, and postpone the others."""
         configs = frontier.configs
         if len(configs) <= self.width and sum(map(len, configs.values())) <= self.width:
             return
-        ordered = sorted(paths(configs), key=owed)
+        ordered = sorted(paths(configs), key=debt_count)
         frontier.take(ordered[: self.width])
-        self.wait(at, frontier.structure(), ordered[self.width :])
+        self.postpone(at, frontier.snapshot(), ordered[self.width :])
 
-    def come_back(self, frontier: Frontier) -> tuple[int, Configs | None]:
+    def backtrack(self, frontier: Frontier) -> tuple[int, Configs | None]:
         """Resume the most recently postponed configurations. Returns their event and their ``seen``."""
-        back = self.waiting[-1]
-        frontier.restore(back.structure)
-        frontier.take(back.paths[: self.width])
-        back.paths = back.paths[self.width :]
-        if not back.paths:
+        latest = self.waiting[-1]
+        frontier.restore(latest.structure)
+        frontier.take(latest.paths[: self.width])
+        latest.paths = latest.paths[self.width :]
+        if not latest.paths:
             self.waiting.pop()
-            self.stored -= back.size
+            self.stored -= latest.size
             if not self.waiting:
                 self.tried.clear()
                 self.stored = 0
-        return back.at, back.seen
+        return latest.at, latest.seen

@@ -11,15 +11,15 @@ therefore dominates another with the same state and changes if its debts are a s
 
 from __future__ import annotations
 
-Extras = int
+Debts = int
 """Debts, as bits."""
-Configs = dict[tuple[int, int], list[Extras]]
-"""(state, changes done) -> the undominated debts"""
-Path = tuple[int, int, Extras]
-"""(state, changes done, debts)"""
+Configs = dict[tuple[int, int], list[Debts]]
+"""(state, changes done) -> the sets of debts that no other set dominates."""
+Path = tuple[int, int, Debts]
+"""One configuration: (state, changes done, debts)."""
 
 
-def add(configs: Configs, state: int, done: int, debts: Extras) -> bool:
+def add(configs: Configs, state: int, done: int, debts: Debts) -> bool:
     """Add a configuration. Returns False if an existing one dominates it."""
     known = configs.get((state, done))
     if known is None:
@@ -40,7 +40,7 @@ def add(configs: Configs, state: int, done: int, debts: Extras) -> bool:
 
 
 def paths(configs: Configs) -> list[Path]:
-    return [(state, done, debts) for (state, done), every in configs.items() for debts in every]
+    return [(state, done, debts) for (state, done), debt_sets in configs.items() for debts in debt_sets]
 
 
 def from_paths(chosen: list[Path]) -> Configs:
@@ -50,6 +50,6 @@ def from_paths(chosen: list[Path]) -> Configs:
     return configs
 
 
-def owed(path: Path) -> int:
-    """The number of debts. Fewer are more promising."""
+def debt_count(path: Path) -> int:
+    """Configurations with fewer debts are more promising."""
     return path[2].bit_count()

@@ -7,17 +7,9 @@ from collections import Counter as Counts
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, ClassVar
 
+from harness.checkers.linearizability import queues
 from harness.checkers.linearizability.counting import check_counter
-from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, by_key, freeze, show, show_value
-from harness.checkers.linearizability.queues import (
-    QueueFinding,
-    check_fifo,
-    check_unordered,
-    expand_drains,
-    fifo_applies,
-    guess_taken,
-    values_are_unique,
-)
+from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, by_key, freeze, show_value
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.sequential import Illegal, Model
 
@@ -28,7 +20,7 @@ class AppendList(Model):
     name = "append-list"
     about = "a list: append, read (all of it)"
     keyed = True
-    asks_who = False
+    uses_process = False
     functions = frozenset({"read", "append"})
 
     def __init__(self, init: Any = ()) -> None:
@@ -48,7 +40,7 @@ class AppendList(Model):
 
     def dead_ends(self, ops: Sequence[Op]) -> Callable[[Any], bool] | None:
         """In an append-only list, every state is a prefix or an extension of the longest read."""
-        longest = max((op.result or () for op in ops if _tells(op)), key=len, default=())
+        longest = max((op.result or () for op in ops if _is_completed_read(op)), key=len, default=())
 
         def dead(state: Any) -> bool:
             shorter = min(len(state), len(longest))
@@ -62,7 +54,7 @@ class SetModel(Model):
 
     name = "set"
     about = "a set: add, read (all of it)"
-    asks_who = False
+    uses_process = False
     functions = frozenset({"read", "add"})
     keyed = True
 
@@ -87,7 +79,7 @@ class SetModel(Model):
 
     def dead_ends(self, ops: Sequence[Op]) -> Callable[[Any], bool] | None:
         """In a grow-only set, every state is a subset or a superset of each read."""
-        reads = sorted({frozenset(op.result or ()) for op in ops if _tells(op)}, key=len)
+        reads = sorted({frozenset(op.result or ()) for op in ops if _is_completed_read(op)}, key=len)
         sizes = [len(read) for read in reads]
 
         def dead(state: Any) -> bool:
@@ -104,7 +96,7 @@ class Counter(Model):
 
     name = "counter"
     about = "a number: add, inc, dec (by a number or one), inc-and-get, dec-and-get, read"
-    asks_who = False
+    uses_process = False
     functions = frozenset({"read", "add", "inc", "dec", "inc-and-get", "dec-and-get"})
     keyed = True
     signs: ClassVar = {"add": 1, "inc": 1, "inc-and-get": 1, "dec": -1, "dec-and-get": -1}
@@ -112,37 +104,31 @@ class Counter(Model):
     def __init__(self, init: Any = 0) -> None:
         self.init = init or 0
 
-    def judge(self, history: History) -> Result | None:
-        """Applies if only reads return values, and the counter is monotonic."""
+    def check_history(self, history: History) -> Result | None:
+        """Use the counting engine, which applies if only reads return values and the counter is monotonic."""
         decided = True
         for key, ops in by_key(history.ops).items():
             changes = [(op, self.signs[op.f] * (1 if op.value is None else op.value)) for op in ops if op.f != "read"]
             amounts = {amount for _, amount in changes}
-            if any(op.result not in (None, UNKNOWN) for op, _ in changes) or (
-                amounts and min(amounts) < 0 < max(amounts)
+            if any(op.result not in (None, UNKNOWN) for op, _ in changes) or min(amounts | {0}) < 0 < max(
+                amounts | {0}
             ):
                 decided = False
                 continue
             decided = decided and len(amounts - {0}) <= 1
             found = check_counter(changes, [op for op in ops if op.f == "read"], self.init)
             if found is not None:
-                where = "" if key is None else f"{key}: "
                 involved = (found.read,) if found.other is None else (found.read, found.other)
-                sentence = f"{where}{found.why} ({show(found.read)})"
-                return Result(False, sentence, "counting", "wrong-count", key, involved, (found.why,))
-        return (
-            Result(True, f"{len(history.ops)} operations have a legal order (counting)", "counting")
-            if decided
-            else None
-        )
+                return Result.violation("counting", "wrong-count", key, found.why, involved)
+        return Result.linearizable(history, "counting") if decided else None
 
     def step(self, state: Any, op: Op) -> Any:
         sign = self.signs.get(op.f)
         if sign is not None:
-            made = state + sign * (1 if op.value is None else op.value)
-            if op.result in (None, UNKNOWN) or op.result == made:
-                return made
-            return Illegal(f"cannot return {op.result!r}: it changes the counter from {state} to {made}")
+            new = state + sign * (1 if op.value is None else op.value)
+            if op.result in (None, UNKNOWN) or op.result == new:
+                return new
+            return Illegal(f"cannot return {op.result!r}: it changes the counter from {state} to {new}")
         if op.f != "read":
             return Illegal(f"a counter does not support the function {op.f!r}")
         if op.result is UNKNOWN or op.result == state:
@@ -156,7 +142,7 @@ class FifoQueue(Model):
     name = "fifo-queue"
     about = "a queue: enqueue, dequeue, drain (until it is empty); first in, first out"
     queries = frozenset()
-    asks_who = False
+    uses_process = False
     functions = frozenset({"enqueue", "dequeue", "drain"})
     keyed = True
 
@@ -180,55 +166,50 @@ class FifoQueue(Model):
             return state[1:]
         return Illegal(f"cannot dequeue {op.result!r}: {state[0]!r} is first in the queue")
 
-    def judge(self, history: History) -> Result | None:
+    def check_history(self, history: History) -> Result | None:
         groups = by_key(history.ops)
         if self.init:
             return None
-        if all(map(fifo_applies, groups.values())):
-            return _of_queues(history, groups, check_fifo)
-        guessed = {key: guess_taken(ops) for key, ops in groups.items()}
-        if all(map(fifo_applies, guessed.values())):
-            result = _of_queues(history, guessed, check_fifo)
+        if all(map(queues.fifo_applies, groups.values())):
+            return _check_queues(history, groups, queues.check_fifo)
+        guessed = {key: queues.guess_dequeued(ops) for key, ops in groups.items()}
+        if all(map(queues.fifo_applies, guessed.values())):
+            result = _check_queues(history, guessed, queues.check_fifo)
             return result if result.legal else None
         return None
 
     def prepare(self, ops: list[Op]) -> list[Op]:
-        return expand_drains(ops, only_shared=True)
+        return queues.expand_drains(ops, only_shared=True)
 
     def dead_ends(self, ops: Sequence[Op]) -> Callable[[Any], bool] | None:
-        """A value cannot be ahead of one that was dequeued before the first was even enqueued."""
-        came = Counts(op.value for op in ops if op.f == "enqueue")
-        left = [op for op in ops if op.f == "dequeue" and op.result is not UNKNOWN]
-        left_by = {op.result: op for op in left if came[op.result] == 1}
-        if len(left_by) < len({id(op) for op in left if op.result is not None}):
+        """A value cannot be ahead of one whose dequeue returned before its own dequeue was called."""
+        enqueued = Counts(op.value for op in ops if op.f == "enqueue")
+        dequeues = [op for op in ops if op.f == "dequeue" and op.result is not UNKNOWN]
+        dequeue_of = {op.result: op for op in dequeues if enqueued[op.result] == 1}
+        if len(dequeue_of) < len({id(op) for op in dequeues if op.result is not None}):
             return None  # duplicate values
-        stays = NEVER if not any(op.f == "dequeue" and op.pending for op in ops) else -NEVER
+        call_if_never_dequeued = NEVER if not any(op.f == "dequeue" and op.pending for op in ops) else -NEVER
 
         def dead(state: Any) -> bool:
             latest = -NEVER
             for value in state:
-                op = left_by.get(value)
+                op = dequeue_of.get(value)
                 if op is not None and op.ret < latest:
                     return True
-                latest = max(latest, stays if op is None else op.call)
+                latest = max(latest, call_if_never_dequeued if op is None else op.call)
             return False
 
         return dead
 
 
-def _of_queues(
-    history: History,
-    groups: dict[Any, list[Op]],
-    check: Callable[[list[Op], list[Op]], QueueFinding | None],
+def _check_queues(
+    history: History, groups: dict[Any, list[Op]], check: Callable[[list[Op], list[Op]], queues.QueueFinding | None]
 ) -> Result:
     """Check queues whose values are each enqueued once."""
     for key, ops in groups.items():
-        found = check(ops, [op for op in history.failed if op.key == key])
-        if found is not None:
-            where = "" if key is None else f"{key}: "
-            sentence = f"{where}{found.why} ({show(found.ops[0])})"
-            return Result(False, sentence, "values", found.rule, key, found.ops, (found.why,))
-    return Result(True, f"{len(history.ops)} operations have a legal order (values)", "values")
+        if found := check(ops, [op for op in history.failed if op.key == key]):
+            return Result.violation("values", found.rule, key, found.why, found.ops)
+    return Result.linearizable(history, "values")
 
 
 class UnorderedQueue(Model):
@@ -240,27 +221,24 @@ class UnorderedQueue(Model):
     name = "unordered-queue"
     about = "a queue: enqueue, dequeue, drain (until it is empty); in any order, each value once"
     queries = frozenset()
-    asks_who = False
+    uses_process = False
     functions = frozenset({"enqueue", "dequeue", "drain"})
     keyed = True
 
     init: frozenset[tuple[Any, int]]
 
     def __init__(self, init: Any = ()) -> None:
-        counts: dict[Any, int] = {}
-        for value in freeze(init) if init is not None else ():
-            counts[value] = counts.get(value, 0) + 1
-        self.init = frozenset(counts.items())
+        self.init = frozenset(Counts(freeze(init) if init is not None else ()).items())
 
     def prepare(self, ops: list[Op]) -> list[Op]:
-        return expand_drains(ops)
+        return queues.expand_drains(ops)
 
-    def judge(self, history: History) -> Result | None:
+    def check_history(self, history: History) -> Result | None:
         groups = by_key(history.ops)
-        if any(count > 1 for _, count in self.init) or not all(map(values_are_unique, groups.values())):
+        if any(count > 1 for _, count in self.init) or not all(map(queues.values_are_unique, groups.values())):
             return None
-        first = frozenset(value for value, _ in self.init)
-        return _of_queues(history, groups, lambda ops, failed: check_unordered(ops, failed, first))
+        initial = frozenset(value for value, _ in self.init)
+        return _check_queues(history, groups, lambda ops, failed: queues.check_unordered(ops, failed, initial))
 
     def is_query(self, op: Op) -> bool:
         return op.f == "dequeue" and op.result in (None, UNKNOWN)
@@ -276,15 +254,15 @@ class UnorderedQueue(Model):
         elif counts.get(op.result):
             counts[op.result] -= 1
         else:
-            return Illegal(f"cannot dequeue {op.result!r}: the queue holds {_few(value for value, _ in state)}")
+            return Illegal(f"cannot dequeue {op.result!r}: the queue holds {_show_some(value for value, _ in state)}")
         return frozenset(item for item in counts.items() if item[1])
 
 
-def _tells(op: Op) -> bool:
+def _is_completed_read(op: Op) -> bool:
     return op.f == "read" and op.result is not UNKNOWN
 
 
-def _few(values: Iterable[Any]) -> str:
+def _show_some(values: Iterable[Any]) -> str:
     shown = sorted(map(repr, values))
     return (", ".join(shown[:5]) + (", …" if len(shown) > 5 else "")) or "nothing"
 
@@ -295,10 +273,10 @@ class Mutex(Model):
     name = "mutex"
     about = "a lock: acquire, release"
     queries = frozenset()
-    asks_who = False
+    uses_process = False
     functions = frozenset({"acquire", "release"})
     keyed = True
-    takes_any_first = True
+    allows_unknown_init = True
 
     def __init__(self, init: Any = False) -> None:
         self.init = UNKNOWN if init is UNKNOWN else bool(init)

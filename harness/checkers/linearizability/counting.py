@@ -31,69 +31,59 @@ class CounterFinding(msgspec.Struct):
 
 
 def check_counter(changes: Sequence[tuple[Op, Any]], reads: Sequence[Op], first: Any) -> CounterFinding | None:
-    """``changes``: (operation, amount), all of one sign. Returns None if every read has a possible time."""
+    """Returns None if every read has a possible time.
+
+    ``changes``: (operation, amount), all of one sign. ``first``: the initial value.
+    """
     sign = -1 if any(amount < 0 for _, amount in changes) else 1
     by_call = sorted((op.call, sign * amount) for op, amount in changes)
     by_return = sorted((op.ret, sign * amount) for op, amount in changes if not op.pending)
-    most = list(accumulate((amount for _, amount in by_call), initial=0))
-    """Number of calls -> the most that can have been added."""
-    least = list(accumulate((amount for _, amount in by_return), initial=0))
+    upper = list(accumulate((amount for _, amount in by_call), initial=0))  # number of calls -> the most that was added
+    lower = list(accumulate((amount for _, amount in by_return), initial=0))
     answered = [(sign * (op.result - first), op) for op in reads if op.result is not UNKNOWN and not op.pending]
     sizes = {abs(amount) for _, amount in changes if amount}
-    moment = -1
+    time = -1
     latest: Op | None = None
     for number, read in sorted(answered, key=lambda one: (one[0], one[1].call)):
-        called = bisect.bisect_left(most, number)
-        if number < 0 or called == len(most):
-            return CounterFinding(
-                read,
-                None,
-                "a read returned a value that the counter could never have reached" if number > 0 else "it only grew",
-            )
+        called = bisect.bisect_left(upper, number)
+        if number < 0 or called == len(upper):
+            why = "a read returned a value that the counter could never have reached" if number > 0 else "it only grew"
+            return CounterFinding(read, None, why)
         if len(sizes) == 1 and number % min(sizes):
-            return CounterFinding(
-                read,
-                None,
-                f"a read returned a value that cannot be reached in steps of {min(sizes)}, the size of every change",
-            )
+            why = f"a read returned a value that cannot be reached in steps of {min(sizes)}, the size of every change"
+            return CounterFinding(read, None, why)
         earliest = by_call[called - 1][0] if called else -1
-        returned = bisect.bisect_right(least, number)
-        last = by_return[returned - 1][0] if returned < len(least) else NEVER
+        returned = bisect.bisect_right(lower, number)
+        last = by_return[returned - 1][0] if returned < len(lower) else NEVER
         if earliest > read.ret:
-            return CounterFinding(
-                read, None, "a read counted more changes than had been invoked by the time it returned"
-            )
+            why = "a read counted more changes than had been invoked by the time it returned"
+            return CounterFinding(read, None, why)
         if last < read.call:
             return CounterFinding(read, None, "a read missed changes that were acknowledged before it was invoked")
-        if read.call > moment:
-            moment, latest = read.call, read
-        if earliest > moment:
-            moment, latest = earliest, read
-        if moment > min(last, read.ret):
-            return CounterFinding(
-                read, latest, "a read returned too early to follow another read that counted fewer changes"
-            )
+        if max(read.call, earliest) > time:
+            time, latest = max(read.call, earliest), read
+        if time > min(last, read.ret):
+            why = "a read returned too early to follow another read that counted fewer changes"
+            return CounterFinding(read, latest, why)
     if len(sizes) != 1:
         return None
     (size,) = sizes
-    return _give_out([op for op, amount in changes if amount], [(number // size, read) for number, read in answered])
+    return _schedule_changes(
+        [op for op, amount in changes if amount], [(number // size, read) for number, read in answered]
+    )
 
 
-def _give_out(changes: list[Op], reads: list[tuple[int, Op]]) -> CounterFinding | None:
+def _schedule_changes(changes: list[Op], reads: list[tuple[int, Op]]) -> CounterFinding | None:
     """The exact pass, for unit changes and the counts that were read. No count exceeds the number of changes."""
     reads.sort(key=lambda one: one[0])
-    returned_first: list[Op] = []
+    returned_first: list[Op] = []  # suffix minima: the last entry covers all reads, the one before all but the first
     for _, read in reversed(reads):
         returned_first.append(min(read, returned_first[-1], key=lambda op: op.ret) if returned_first else read)
-    """Suffix minima: the last entry covers all reads, the one before it all but the smallest count, and so on."""
     changes.sort(key=lambda op: op.call)
-    called: list[tuple[int, int]] = []
-    """(return time, index) of each change that may be next."""
+    called: list[tuple[int, int]] = []  # (return time, index) of each change that may be next
     at = passed = 0
-    before: Op | None = None
-    """The last called of the reads that counted less than ``number``."""
-    earlier: Op | None = None
-    """The first returned of the reads that counted the previous number."""
+    before: Op | None = None  # the read called last, among those that counted less than `number`
+    earlier: Op | None = None  # the read that returned first, among those that counted the previous number
     for number in range(1, len(changes) + 1):
         while passed < len(reads) and reads[passed][0] < number:
             read = reads[passed][1]
@@ -105,18 +95,11 @@ def _give_out(changes: list[Op], reads: list[tuple[int, Op]]) -> CounterFinding 
             at += 1
         if not called:
             assert after is not None  # otherwise all changes were called
-            return CounterFinding(
-                after,
-                before,
-                "a read counted more changes than could have taken effect before it returned, given what another "
-                "read saw",
-            )
+            why = "a read counted more changes than could have taken effect before it returned"
+            return CounterFinding(after, before, f"{why}, given what another read saw")
         if before is not None and called[0][0] < before.call:
-            return CounterFinding(
-                before,
-                earlier,
-                "a read missed changes that must have taken effect before it was invoked, given what another read saw",
-            )
+            why = "a read missed changes that must have taken effect before it was invoked"
+            return CounterFinding(before, earlier, f"{why}, given what another read saw")
         heapq.heappop(called)
         earlier = after
     return None

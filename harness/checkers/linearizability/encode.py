@@ -27,7 +27,7 @@ from harness.checkers.linearizability.zones import CAS, NEVER, READ, WRITE, Colu
 from harness.checkers.model import LIST_BOUND
 
 
-class Direct(msgspec.Struct):
+class EncodingViolation(msgspec.Struct):
     """A violation found during encoding, which no order can explain."""
 
     rule: str
@@ -46,7 +46,7 @@ class Encoded(msgspec.Struct, eq=False):
     """Cluster -> its value (a length, for lists)."""
     unsuitable: dict[Any, str]
     """Keys left to the search, and why."""
-    findings: list[Direct]
+    findings: list[EncodingViolation]
     settled: set[Any]
     """Keys whose unknown initial value must be one that was read but never written."""
 
@@ -55,10 +55,10 @@ class _Unsuitable(Exception):
     pass
 
 
-class _Broken(Exception):
+class _Violation(Exception):
     def __init__(self, rule: str, detail: str, *ops: Op) -> None:
         super().__init__(detail)
-        self.finding = Direct(rule, ops[0].key, ops, detail)
+        self.finding = EncodingViolation(rule, ops[0].key, ops, detail)
 
 
 class _Encoder:
@@ -84,8 +84,12 @@ class _Encoder:
             self.values.append(value)
         return number
 
+    def emit(self, op: Op, kind: int, cluster: int, source: int = -1) -> None:
+        self.rows.append((kind, cluster, source, op.call, op.ret))
+        self.ops.append(op)
+
     def add(self, key: Any, ops: list[Op]) -> None:
-        """Encode all of a key's operations, or raise _Unsuitable or _Broken and encode none."""
+        """Encode all of a key's operations, or raise _Unsuitable or _Violation and encode none."""
         rows, clusters = len(self.rows), len(self.key_of)
         self.keys.append(key)
         try:
@@ -95,7 +99,7 @@ class _Encoder:
                 self.add_list(ops)
             else:
                 self.add_register(ops)
-        except (_Unsuitable, _Broken):
+        except (_Unsuitable, _Violation):
             self.keys.pop()
             del self.rows[rows:], self.ops[rows:]
             del self.key_of[clusters:], self.initial[clusters:], self.values[clusters:]
@@ -134,7 +138,7 @@ class _Encoder:
         if found is UNKNOWN:
             raise _Unsuitable("a failed compare-and-set does not report what it found")
         if found == expected:
-            raise _Broken("failed-on-a-match", "the compare-and-set failed although it found the expected value", op)
+            raise _Violation("failed-on-a-match", "the compare-and-set failed although it found the expected value", op)
         return READ, self.cluster(known, found), -1, op.call, op.ret
 
     def guess_initial(self, ops: list[Op], known: dict[Any, int]) -> None:
@@ -172,16 +176,13 @@ class _Encoder:
             raise _Unsuitable("the list is not initially empty")
         if len(appends) > self.list_bound:
             raise _Unsuitable(f"a list may have grown beyond the {self.list_bound} values that are kept")
-        place = self.places(reads, appends)
+        positions = self.list_positions(reads, appends)
         known: dict[Any, int] = {}
         self.cluster(known, 0, initial=True)
         for op, content in reads:
-            self.rows.append((READ, self.cluster(known, len(content)), -1, op.call, op.ret))
-            self.ops.append(op)
-        for value, at in place.items():
-            op = appends[value]
-            self.rows.append((CAS, self.cluster(known, at), self.cluster(known, at - 1), op.call, op.ret))
-            self.ops.append(op)
+            self.emit(op, READ, self.cluster(known, len(content)))
+        for value, at in positions.items():
+            self.emit(appends[value], CAS, self.cluster(known, at), self.cluster(known, at - 1))
 
     def add_text(self, ops: list[Op]) -> None:
         if self.init != "":
@@ -205,80 +206,73 @@ class _Encoder:
                 continue
             text = op.result or ""
             if text not in last_of:
-                last_of[text] = follow(op, text, pieces, lengths, before)
-            self.rows.append((READ, self.cluster(known, last_of[text]), -1, op.call, op.ret))
-            self.ops.append(op)
+                last_of[text] = split_text(op, text, pieces, lengths, before)
+            self.emit(op, READ, self.cluster(known, last_of[text]))
         for piece, op in pieces.items():
             if op.f == "append" and piece in before:
-                row = (CAS, self.cluster(known, piece), self.cluster(known, before[piece]), op.call, op.ret)
+                self.emit(op, CAS, self.cluster(known, piece), self.cluster(known, before[piece]))
             else:
-                row = (WRITE, self.cluster(known, piece), -1, op.call, op.ret)
-            self.rows.append(row)
-            self.ops.append(op)
+                self.emit(op, WRITE, self.cluster(known, piece))
 
-    def places(self, reads: list[tuple[Op, tuple[Any, ...]]], appends: dict[Any, Op]) -> dict[Any, int]:
+    def list_positions(self, reads: list[tuple[Op, tuple[Any, ...]]], appends: dict[Any, Op]) -> dict[Any, int]:
         """Value -> its position in the list, from 1."""
         longest_read, longest = max(reads, key=lambda read: len(read[1]), default=(None, ()))
         for op, content in reads:
             if content != longest[: len(content)]:
                 assert longest_read is not None
-                raise _Broken("forked-lists", "neither list is a prefix of the other", op, longest_read)
-        place: dict[Any, int] = {}
+                raise _Violation("forked-lists", "neither list is a prefix of the other", op, longest_read)
+        positions: dict[Any, int] = {}
         for at, value in enumerate(longest, 1):
             assert longest_read is not None
             if value not in appends:
-                raise _Broken("phantom-read", f"nobody appended {value!r}", longest_read)
-            if value in place:
-                raise _Broken("appended-twice", f"{value!r} appears twice in the list", appends[value], longest_read)
-            place[value] = at
-        taken = {at: value for value, at in place.items()}
-        floating: list[Op] = []
+                raise _Violation("phantom-read", f"nobody appended {value!r}", longest_read)
+            if value in positions:
+                raise _Violation("appended-twice", f"{value!r} appears twice in the list", appends[value], longest_read)
+            positions[value] = at
+        taken = {at: value for value, at in positions.items()}
+        unplaced: list[Op] = []
         for value, op in appends.items():
             if op.result in (UNKNOWN, None):
-                if value not in place:
+                if value not in positions:
                     if not op.pending:
                         raise _Unsuitable("an append does not report the length, and nobody read its value")
-                    floating.append(op)
+                    unplaced.append(op)
                 continue
-            if place.get(value, op.result) != op.result:
+            if positions.get(value, op.result) != op.result:
                 assert longest_read is not None
-                raise _Broken("append-place", f"it appears at position {place[value]}", op, longest_read)
+                raise _Violation("append-place", f"it appears at position {positions[value]}", op, longest_read)
             if taken.setdefault(op.result, value) != value:
-                raise _Broken("append-place", "another value is at that position", op, appends[taken[op.result]])
-            place[value] = op.result
-        floating.sort(key=lambda op: op.call, reverse=True)
+                raise _Violation("append-place", "another value is at that position", op, appends[taken[op.result]])
+            positions[value] = op.result
+        unplaced.sort(key=lambda op: op.call, reverse=True)
         for at in range(1, max(taken, default=0)):
             if at not in taken:
-                if not floating:
-                    raise _Broken(
+                if not unplaced:
+                    raise _Violation(
                         "missing-append", f"no append can account for position {at}", appends[taken[max(taken)]]
                     )
-                place[floating.pop().value] = at
-        return place
+                positions[unplaced.pop().value] = at
+        return positions
 
 
-def follow(read: Op, text: str, pieces: dict[str, Op], lengths: list[int], before: dict[str, str]) -> str:
+def split_text(read: Op, text: str, pieces: dict[str, Op], lengths: list[int], before: dict[str, str]) -> str:
     """Split a text into its pieces, and return the last. Records each appended piece's predecessor in ``before``."""
     last = ""
     at = 0
     while at < len(text):
         piece = next((text[at : at + length] for length in lengths if text[at : at + length] in pieces), None)
         if piece is None:
-            raise _Broken(
+            raise _Violation(
                 "phantom-read", f"nobody wrote or appended the part that starts with {text[at : at + 40]!r}", read
             )
         op = pieces[piece]
         if op.f == "append":
             if before.setdefault(piece, last) != last:
                 detail = f"{piece!r}, appended once, follows {last!r} here but {before[piece]!r} elsewhere"
-                raise _Broken("forked-lists", detail, read, op)
+                raise _Violation("forked-lists", detail, read, op)
         elif at:
-            raise _Broken(
-                "forked-lists",
-                f"{piece!r} follows {last!r} in a read, but it came from a write, which replaces the whole value",
-                read,
-                op,
-            )
+            detail = f"{piece!r} follows {last!r} in a read, but it came from a write, which replaces the whole value"
+            raise _Violation("forked-lists", detail, read, op)
         last = piece
         at += len(piece)
     return last
@@ -306,7 +300,7 @@ def encode(
         plain = plain_columns(ops, init)
         if plain is not None and not len(ambiguous(plain.columns)):
             return Encoded(*plain, {}, [], set())
-    findings: list[Direct] = []
+    findings: list[EncodingViolation] = []
     for key, part in by_key(ops).items():
         if key in doubtful:
             unsuitable[key] = "its initial value may equal one that was written later"
@@ -315,13 +309,15 @@ def encode(
             encoder.add(key, part)
         except _Unsuitable as reason:
             unsuitable[key] = str(reason)
-        except _Broken as broken:
-            findings.append(broken.finding)
+        except _Violation as violation:
+            findings.append(violation.finding)
     columns = _columns(encoder)
-    twice = ambiguous(columns)
-    if len(twice):
-        unsuitable |= {encoder.keys[number]: "a value was produced more than once" for number in twice.tolist()}
-        columns, kept = _without(columns, twice)
+    duplicate_keys = ambiguous(columns)
+    if len(duplicate_keys):
+        unsuitable |= {
+            encoder.keys[number]: "a value was produced more than once" for number in duplicate_keys.tolist()
+        }
+        columns, kept = _without(columns, duplicate_keys)
         encoder.ops = [encoder.ops[at] for at in kept.tolist()]
     return Encoded(columns, encoder.ops, encoder.keys, encoder.values, unsuitable, findings, encoder.settled)
 
@@ -343,17 +339,7 @@ def _columns(encoder: _Encoder) -> Columns:
 
 
 def _without(columns: Columns, keys: np.typing.NDArray[np.int64]) -> tuple[Columns, np.typing.NDArray[np.int64]]:
-    """The columns without the operations of those keys, and the positions that are left."""
+    """The columns without the operations of those keys, and the positions that remain."""
     kept = np.flatnonzero(~np.isin(columns.key_of[columns.cluster], keys))
-    return (
-        Columns(
-            columns.kind[kept],
-            columns.cluster[kept],
-            columns.source[kept],
-            columns.call[kept],
-            columns.ret[kept],
-            columns.key_of,
-            columns.initial,
-        ),
-        kept,
-    )
+    per_operation = {name: getattr(columns, name)[kept] for name in ("kind", "cluster", "source", "call", "ret")}
+    return msgspec.structs.replace(columns, **per_operation), kept

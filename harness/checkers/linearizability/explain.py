@@ -7,13 +7,13 @@ from typing import Any
 
 import numpy as np
 
-from harness.checkers.linearizability.encode import Direct, Encoded
-from harness.checkers.linearizability.history import NEVER, Op, show, show_value
+from harness.checkers.linearizability.encode import Encoded, EncodingViolation
+from harness.checkers.linearizability.history import NEVER, Op, key_prefix, show, show_value
 from harness.checkers.linearizability.search import SearchResult
 from harness.checkers.linearizability.zones import Finding
 
-MOST_OPERATIONS = 6
-DATES = 10**18
+MAX_OPERATIONS = 6
+DATES_FROM_NS = 10**18
 """Times from this many nanoseconds on (the year 2001) are shown as dates."""
 
 RULES = {
@@ -40,26 +40,26 @@ RULES = {
 }
 
 
-def at(time: int, in_ns: bool) -> str:
+def format_time(time: int, in_ns: bool) -> str:
     """Format a time as milliseconds, a date or an event position."""
     if time >= NEVER:
         return "never"
     if not in_ns:
         return f"event {time}"
-    if time >= DATES:
+    if time >= DATES_FROM_NS:
         return f"{np.datetime_as_string(np.datetime64(time // 1000, 'us')).replace('T', ' ')} UTC"
     return f"{time} ns" if time < 100_000 and time % 1000 else f"{time / 1e6:.3f} ms"
 
 
 def edge(earlier: Op | None, later: Op | None, how: str, in_ns: bool) -> str:
-    """One edge in prose. None is the initial value."""
+    """Describe why one operation precedes another. None stands for the initial value."""
     one = "the initial value" if earlier is None else show(earlier)
     two = "the initial value" if later is None else show(later)
     if how == "real time":
         if earlier is None:
             return f"{one} comes before {two}: it was there from the start"
-        end = at(earlier.ret, in_ns)
-        begin = "the start" if later is None else at(later.call, in_ns)
+        end = format_time(earlier.ret, in_ns)
+        begin = "the start" if later is None else format_time(later.call, in_ns)
         return f"{one} comes before {two}: the first returned at {end}, the second was called at {begin}"
     if how == "shown":
         return f"{one} comes before {two}: a read returned the values in this order"
@@ -71,13 +71,15 @@ def edge(earlier: Op | None, later: Op | None, how: str, in_ns: bool) -> str:
     return f"{one} comes before {two}: the second saw the value that the first produced"
 
 
-def of_finding(finding: Finding, encoded: Encoded, in_ns: bool) -> tuple[str, tuple[Op, ...], tuple[str, ...], str]:
+def zones_violation(
+    finding: Finding, encoded: Encoded, in_ns: bool
+) -> tuple[str, tuple[Op, ...], tuple[str, ...], str]:
     """(rule, operations, edges in prose, sentence) of a violation that the zones found."""
 
     def op_of(position: int) -> Op | None:
         return encoded.ops[position] if position >= 0 else None
 
-    ops = tuple(encoded.ops[position] for position in finding.operations)[:MOST_OPERATIONS]
+    ops = tuple(encoded.ops[position] for position in finding.operations)[:MAX_OPERATIONS]
     rule = finding.rule
     edges = finding.edges
     if rule == "chain-order" and any(op.f == "append" for op in ops):
@@ -94,7 +96,7 @@ def of_finding(finding: Finding, encoded: Encoded, in_ns: bool) -> tuple[str, tu
         because.append(f"but the chain of compare-and-sets leads from {one} back to before {two}: impossible")
     elif rule in ("phantom-read", "phantom-source"):
         because.append(f"nobody wrote {values[0]}, and it is not the initial value (failed writes do not count)")
-        because += _of_other_type(finding.clusters[0], encoded)
+        because += _type_mismatch_hint(finding.clusters[0], encoded)
     elif rule == "consumed-twice":
         because.append(f"both replaced {values[0]}, which was written only once")
     return rule, ops, tuple(because), sentence(rule, encoded.keys[finding.key], ops)
@@ -118,7 +120,7 @@ def _two_values(finding: Finding, encoded: Encoded, in_ns: bool) -> list[str]:
     return [*because, f"so {one} comes before {two}, and {two} before {one}: impossible"]
 
 
-def _of_other_type(cluster: int, encoded: Encoded) -> list[str]:
+def _type_mismatch_hint(cluster: int, encoded: Encoded) -> list[str]:
     """A hint if the same value was written as a number and read as a string or keyword, or the reverse."""
     value, key_of = encoded.values[cluster], encoded.columns.key_of
     plain = str(value).removeprefix(":")
@@ -131,7 +133,7 @@ def _of_other_type(cluster: int, encoded: Encoded) -> list[str]:
 def assumed(ops: Iterable[Op], in_ns: bool) -> tuple[str, ...]:
     """The assumptions made about pending operations."""
     return tuple(
-        f"{show(op)}: it may have taken effect at any time after {at(op.call, in_ns)}, or never"
+        f"{show(op)}: it may have taken effect at any time after {format_time(op.call, in_ns)}, or never"
         for op in ops
         if op.pending
     )
@@ -144,26 +146,26 @@ def add_witnesses(
     if illegal(ops):
         return ops, ()
     values = [value for value in map(_produces, ops) if value is not None]
-    told: list[str] = []
+    reasons: list[str] = []
     for value in values:  # grows by the values of pending compare-and-sets that must have happened
         op = _witness(value, every)
         if op is None or op in ops:
             continue
-        if len(ops) >= MOST_OPERATIONS or illegal(ops):
+        if len(ops) >= MAX_OPERATIONS or illegal(ops):
             break
         ops = (*ops, op)
         if op.pending:
             values.append(op.value[1])
-        told.append(f"{show(op)} shows that {show_value(value)} took effect, and fixes its place in the order")
-    return ops, tuple(told)
+        reasons.append(f"{show(op)} shows that {show_value(value)} took effect, and fixes its place in the order")
+    return ops, tuple(reasons)
 
 
-def _witness(value: Any, every: Sequence[Op]) -> Op | None:
+def _witness(value: Any, ops: Sequence[Op]) -> Op | None:
     """The smallest result that contains the value, or else a pending compare-and-set that expects it."""
-    shown = [(size, at) for at, op in enumerate(every) if not op.pending and (size := _shown_with(op, value))]
+    shown = [(size, at) for at, op in enumerate(ops) if not op.pending and (size := _size_of_result_with(op, value))]
     if shown:
-        return every[min(shown)[1]]
-    return next((op for op in every if op.f == "cas" and op.pending and op.value[0] == value), None)
+        return ops[min(shown)[1]]
+    return next((op for op in ops if op.f == "cas" and op.pending and op.value[0] == value), None)
 
 
 def _produces(op: Op) -> Any:
@@ -173,7 +175,7 @@ def _produces(op: Op) -> Any:
     return None if op.f == "read" else op.value
 
 
-def _shown_with(op: Op, value: Any) -> int:
+def _size_of_result_with(op: Op, value: Any) -> int:
     """The number of values in the operation's result if it contains this one; otherwise 0."""
     if op.f == "cas":
         return int((op.value[0] if op.result[0] else op.result[1]) == value)
@@ -186,21 +188,19 @@ def _shown_with(op: Op, value: Any) -> int:
     return 0
 
 
-def of_direct(finding: Direct) -> tuple[tuple[Op, ...], tuple[str, ...], str]:
-    ops = finding.ops[:MOST_OPERATIONS]
+def encoding_violation(finding: EncodingViolation) -> tuple[tuple[Op, ...], tuple[str, ...], str]:
+    ops = finding.ops[:MAX_OPERATIONS]
     return ops, (finding.detail,), sentence(finding.rule, finding.key, ops)
 
 
 def sentence(rule: str, key: Any, ops: Sequence[Op]) -> str:
-    where = "" if key is None else f"key {key}: "
-    involved = "; ".join(show(op) for op in ops[:2])
-    return f"{where}{RULES[rule]} ({involved})"
+    return f"{key_prefix(key)}{RULES[rule]} ({'; '.join(map(show, ops[:2]))})"
 
 
-def of_search(
+def search_violation(
     result: SearchResult, key: Any, describe_state: Callable[[Any], str] = repr
 ) -> tuple[tuple[str, ...], str]:
-    """(why each possible state fails, sentence) of an event at which no configuration was left."""
+    """Explain a return that no configuration survived: (why each possible state fails, sentence)."""
     assert result.op is not None
     because = [
         f"if the state before is {describe_state(state)}: {reason}"
@@ -212,5 +212,4 @@ def of_search(
         )
     if result.used_pending:
         because.append(f"up to {result.used_pending} operations without a reply were assumed to have taken effect")
-    where = "" if key is None else f"key {key}: "
-    return tuple(because), f"{where}{RULES['no-state-left']}: {show(result.op)}"
+    return tuple(because), f"{key_prefix(key)}{RULES['no-state-left']}: {show(result.op)}"

@@ -3,13 +3,13 @@
 An operation must take effect before it returns. At each return, every configuration in which it has not is extended with
 other operations in flight until it has. Each path stops there, because anything else can still happen later.
 
-These prunings never lose a solution:
+``configurations`` defines *debts*, and ``transitions`` the *kind* of an operation. These prunings never lose a solution:
 1. *Queries* in flight take effect as soon as they fit.
 2. *Hidden overwrites*: an overwrite in flight can always go directly before the next one, or where its value is already
    current, and nobody sees it there. After that it may still take effect visibly, but need not.
 3. *Demand*: an overwrite (or pending operation) takes effect visibly only at its own return, or if another operation in
    flight fits after it. That holds even if it leaves the state unchanged, since others can hide before it.
-4. *Twins*: of operations with the same request and result, the one that must return first takes effect first.
+4. *Symmetry*: of operations with the same request and result, the one that must return first takes effect first.
 5. *Dominance*: a configuration is dropped if another can do everything it can (see ``configurations``).
 """
 
@@ -39,7 +39,9 @@ class InFlight(msgspec.Struct):
     """Its debt bit, and for a change also its bit in ``done``. An overwrite uses the next bit too, for "it was seen"."""
 
 
-class Structure(msgspec.Struct, frozen=True):
+class Snapshot(msgspec.Struct, frozen=True):
+    """The operations that are in flight or pending at one event, kept for backtracking."""
+
     queries: tuple[InFlight, ...]
     overwrites: tuple[InFlight, ...]
     changes: tuple[InFlight, ...]
@@ -48,17 +50,15 @@ class Structure(msgspec.Struct, frozen=True):
     next_bit: int
 
 
-class _Reach(msgspec.Struct):
+class _Enabled(msgspec.Struct):
     """Which operations in flight fit a state, as bits."""
 
-    answers: int
-    """Queries that fit."""
+    fitting_queries: int
     hides: int
-    """Overwrites that would not change it."""
-    lets: int
-    """Changes that can take effect in it."""
-    goes_on: bool
-    """Whether a pending operation could change it."""
+    """Overwrites that would not change the state."""
+    fitting_changes: int
+    pending_can_change: bool
+    """Whether a pending operation could change the state."""
 
 
 class Frontier:
@@ -68,7 +68,7 @@ class Frontier:
         self.transitions = Transitions(model, ops)
         self.steps_total = steps
         self.moves = 0
-        self.room = 0
+        self.max_configurations = 0
         """The most configurations examined for one return."""
         self.peak = 1
         self.queries: list[InFlight] = []
@@ -79,14 +79,14 @@ class Frontier:
         """Kind -> bits of its pending operations."""
         self.free_bits: list[int] = []
         self.next_bit = 0
-        self.first_unknown = model.init is UNKNOWN
-        """If so, a query may reveal the initial state, and so changes what is known."""
+        self.init_unknown = model.init is UNKNOWN
+        """If so, a query may reveal the initial state, which changes what is known."""
         self.configs: Configs = {(self.transitions.state(model.init), 0): [0]}
-        self._reach: dict[int, _Reach] = {}
+        self._enabled: dict[int, _Enabled] = {}
 
     @property
     def steps(self) -> int:
-        return self.moves + self.transitions.asked
+        return self.moves + self.transitions.model_calls
 
     def spend(self, moves: int) -> None:
         self.moves += moves
@@ -94,7 +94,7 @@ class Frontier:
             raise Exhausted
 
     @property
-    def is_quiet(self) -> bool:
+    def is_idle(self) -> bool:
         return not (self.queries or self.overwrites or self.changes or self.pending)
 
     def in_flight(self) -> Iterator[InFlight]:
@@ -102,8 +102,8 @@ class Frontier:
         yield from self.overwrites
         yield from self.changes
 
-    def structure(self) -> Structure:
-        return Structure(
+    def snapshot(self) -> Snapshot:
+        return Snapshot(
             tuple(self.queries),
             tuple(self.overwrites),
             tuple(self.changes),
@@ -112,17 +112,17 @@ class Frontier:
             self.next_bit,
         )
 
-    def restore(self, then: Structure) -> None:
+    def restore(self, then: Snapshot) -> None:
         """Restore the operations that were in flight and pending then."""
         self.queries, self.overwrites, self.changes = list(then.queries), list(then.overwrites), list(then.changes)
         self.pending = {kind: list(bits) for kind, bits in then.pending}
         self.free_bits, self.next_bit = list(then.free_bits), then.next_bit
-        self._reach.clear()
+        self._enabled.clear()
 
     def take(self, chosen: list[Path]) -> None:
         self.configs = from_paths(chosen)
 
-    def alone(self, position: int) -> bool:
+    def apply_isolated(self, position: int) -> bool:
         """Process an operation that overlaps no other. Returns False, and changes nothing, if no configuration survives."""
         after = {self.transitions.take(self.ops[position], state) for state, _ in self.configs} - {ILLEGAL}
         self.spend(0)
@@ -134,7 +134,7 @@ class Frontier:
         """Free the state table while nothing is in flight, or a growing list would fill the memory."""
         states = self.transitions.forget([state for state, _ in self.configs])
         self.configs = {(state, 0): [0] for state in states}
-        self._reach.clear()
+        self._enabled.clear()
 
     def call(self, position: int) -> None:
         op = self.ops[position]
@@ -145,7 +145,7 @@ class Frontier:
         bit = self.free_bits.pop() if self.free_bits else 1 << self.next_bit
         if bit == 1 << self.next_bit:
             self.next_bit += 2
-        self._reach.clear()
+        self._enabled.clear()
         if op.pending:
             self.pending.setdefault(kind, []).append(bit)
             return
@@ -156,12 +156,12 @@ class Frontier:
         if query or overwrite:
             after = self.transitions.after
             changed: Configs = {}
-            for (state, done), every in self.configs.items():
-                owes = 0 if after(kind, state) == state else bit
-                changed[state, done] = [debts | owes for debts in every]
+            for (state, done), debt_sets in self.configs.items():
+                new_debts = 0 if after(kind, state) == state else bit
+                changed[state, done] = [debts | new_debts for debts in debt_sets]
             self.configs = changed
-        if self.transitions.checks_hope:
-            hopeful = [path for path in paths(self.configs) if not self._hopeless(*path)]
+        if self.transitions.prunes_hopeless:
+            hopeful = [path for path in paths(self.configs) if not self._is_dead_end(*path)]
             if hopeful:  # if none is left, the operation's return reports it
                 self.configs = from_paths(hopeful)
 
@@ -174,20 +174,20 @@ class Frontier:
         kept: Configs = {}
         todo = paths(self.configs) if resumed else []
         for path in [] if resumed else paths(self.configs):
-            if self._arrived(path, target, group):
+            if self._took_effect(path, target, group):
                 self._keep(path, target, group, kept)
                 if group is not self.overwrites or path[2] & 2 * target.bit:
                     continue  # the last chance of an unseen overwrite: continue from it too
             if add(seen, *path):
                 todo.append(path)
-        later = self._continue(todo, target, group, kept, seen, width) if todo else []
+        later = self._extend(todo, target, group, kept, seen, width) if todo else []
         self.spend(1)
         if not kept:
             return None
         self.configs = kept
         group.remove(target)
         self.free_bits.append(target.bit)
-        self._reach.clear()
+        self._enabled.clear()
         self.peak = max(self.peak, len(kept))
         return later
 
@@ -198,7 +198,7 @@ class Frontier:
                     return group, one
         raise AssertionError("an operation returned that was not in flight")
 
-    def _arrived(self, path: Path, target: InFlight, group: list[InFlight]) -> bool:
+    def _took_effect(self, path: Path, target: InFlight, group: list[InFlight]) -> bool:
         return bool(path[1] & target.bit) if group is self.changes else not path[2] & target.bit
 
     def _keep(self, path: Path, target: InFlight, group: list[InFlight], kept: Configs) -> None:
@@ -208,102 +208,103 @@ class Frontier:
         else:
             add(kept, state, done, debts & ~(3 * target.bit))
 
-    def _continue(
+    def _extend(
         self, fresh: list[Path], target: InFlight, group: list[InFlight], kept: Configs, seen: Configs, width: int
     ) -> list[Path]:
         """Apply other operations until the target has taken effect. Returns the paths postponed because enough succeeded."""
         after = self.transitions.after
-        hiding = 0
-        """All overwrites in flight, which the next overwrite hides."""
-        for one in self.overwrites:
-            hiding |= one.bit
+        hiding = sum(one.bit for one in self.overwrites)  # the next overwrite hides all those in flight
         overwrites = [(one, after(one.kind, fresh[0][0])) for one in self.overwrites]
         pending = [
             (kind, bits, self.transitions.kinds[kind].f in self.model.overwrites) for kind, bits in self.pending.items()
         ]
-        telling = self.queries if self.first_unknown else []
+        revealing = self.queries if self.init_unknown else []
         seen_bit = 2 * target.bit if group is self.overwrites else 0
         while fresh:
             if len(kept) >= width:
                 return fresh
-            if len(kept) + len(seen) > self.room:
+            if len(kept) + len(seen) > self.max_configurations:
                 raise Exhausted
             following: list[Path] = []
             for state, done, debts in fresh:
                 moves: list[Path] = []
                 tried: set[int] = set()
-                for one, made in overwrites:
+                for one, new_state in overwrites:
                     if debts & 2 * one.bit or one.kind in tried:
                         continue
                     tried.add(one.kind)
-                    owes = debts & ~hiding | 2 * one.bit
-                    if one.kind == target.kind or self._wanted(made, done, debts):
-                        moves.append((made, done, owes))
+                    new_debts = debts & ~hiding | 2 * one.bit
+                    if one.kind == target.kind or self._is_useful(new_state, done, debts):
+                        moves.append((new_state, done, new_debts))
                 for one in self.changes:
                     if done & one.bit or one.kind in tried:
                         continue
                     tried.add(one.kind)
-                    made = after(one.kind, state)
-                    if made != ILLEGAL:
-                        moves.append((made, done | one.bit, debts))
-                for one in telling:
-                    made = after(one.kind, state)
-                    if debts & one.bit and made not in (ILLEGAL, state):
-                        moves.append((made, done, debts & ~one.bit))
+                    new_state = after(one.kind, state)
+                    if new_state != ILLEGAL:
+                        moves.append((new_state, done | one.bit, debts))
+                for one in revealing:
+                    new_state = after(one.kind, state)
+                    if debts & one.bit and new_state not in (ILLEGAL, state):
+                        moves.append((new_state, done, debts & ~one.bit))
                 for kind, bits, overwrites_all in pending:
-                    made = after(kind, state)
+                    new_state = after(kind, state)
                     hides = overwrites_all and debts & hiding
-                    if made == ILLEGAL or (made == state and not hides) or not self._wanted(made, done, debts):
+                    if (
+                        new_state == ILLEGAL
+                        or (new_state == state and not hides)
+                        or not self._is_useful(new_state, done, debts)
+                    ):
                         continue
                     bit = next((bit for bit in bits if not debts & bit), 0)
                     if bit:
-                        moves.append((made, done, (debts & ~hiding if overwrites_all else debts) | bit))
+                        moves.append((new_state, done, (debts & ~hiding if overwrites_all else debts) | bit))
                 self.spend(len(moves) + 1)
-                for made, now, owes in moves:
-                    reach = self._reached(made)
-                    path = made, now, owes & ~(reach.answers | reach.hides)
-                    if self.transitions.checks_hope and self._hopeless(*path):
+                for new_state, new_done, new_debts in moves:
+                    enabled = self._enabled_in(new_state)
+                    path = new_state, new_done, new_debts & ~(enabled.fitting_queries | enabled.hides)
+                    if self.transitions.prunes_hopeless and self._is_dead_end(*path):
                         continue
                     # A hidden overwrite could also take effect itself now, and the other one later.
-                    if path[2] & seen_bit if seen_bit else self._arrived(path, target, group):
+                    if path[2] & seen_bit if seen_bit else self._took_effect(path, target, group):
                         self._keep(path, target, group, kept)
                     elif add(seen, *path):
                         following.append(path)
             fresh = following
         return []
 
-    def _wanted(self, state: int, done: int, debts: int) -> bool:
+    def _is_useful(self, state: int, done: int, debts: int) -> bool:
         """Whether any operation in flight or pending can use this state."""
-        reach = self._reached(state)
-        return reach.goes_on or bool(reach.answers & debts or reach.lets & ~done)
+        enabled = self._enabled_in(state)
+        return enabled.pending_can_change or bool(enabled.fitting_queries & debts or enabled.fitting_changes & ~done)
 
-    def _reached(self, state: int) -> _Reach:
-        reach = self._reach.get(state)
-        if reach is not None:
-            return reach
+    def _enabled_in(self, state: int) -> _Enabled:
+        enabled = self._enabled.get(state)
+        if enabled is not None:
+            return enabled
         after = self.transitions.after
-        answers = hides = lets = 0
+        fitting_queries = hides = fitting_changes = 0
         for one in self.queries:
             if after(one.kind, state) == state:
-                answers |= one.bit
+                fitting_queries |= one.bit
         for one in self.overwrites:
             if after(one.kind, state) == state:
                 hides |= one.bit
         for one in self.changes:
             if after(one.kind, state) != ILLEGAL:
-                lets |= one.bit
-        goes_on = False
-        if self.first_unknown:
+                fitting_changes |= one.bit
+        pending_can_change = False
+        if self.init_unknown:
             for one in self.queries:
-                goes_on = goes_on or after(one.kind, state) != ILLEGAL
+                pending_can_change = pending_can_change or after(one.kind, state) != ILLEGAL
         chained = (kind for kind in self.pending if self.transitions.kinds[kind].f not in self.model.overwrites)
-        goes_on = goes_on or any(after(kind, state) not in (ILLEGAL, state) for kind in chained)
-        reach = self._reach[state] = _Reach(answers, hides, lets, goes_on)
-        return reach
+        pending_can_change = pending_can_change or any(after(kind, state) not in (ILLEGAL, state) for kind in chained)
+        enabled = self._enabled[state] = _Enabled(fitting_queries, hides, fitting_changes, pending_can_change)
+        return enabled
 
-    def _hopeless(self, state: int, done: int, debts: int) -> bool:
+    def _is_dead_end(self, state: int, done: int, debts: int) -> bool:
         """Whether an operation in flight that has not taken effect never can."""
-        no_hope = self.transitions.no_hope
-        return any(not done & one.bit and no_hope(one.kind, state) for one in self.changes) or any(
-            debts & one.bit and no_hope(one.kind, state) for one in self.queries
+        is_hopeless = self.transitions.is_hopeless
+        return any(not done & one.bit and is_hopeless(one.kind, state) for one in self.changes) or any(
+            debts & one.bit and is_hopeless(one.kind, state) for one in self.queries
         )

@@ -34,8 +34,7 @@ class Unknown(Enum):
         return "unknown"
 
 
-MOST_SHOWN = 200
-"""The most characters of a value shown in a message."""
+MAX_CHARACTERS_SHOWN = 200
 
 UNKNOWN: Final = Unknown.UNKNOWN
 
@@ -66,15 +65,15 @@ class History(msgspec.Struct):
     times_are_ns: bool = False
     """Whether ``call`` and ``ret`` are nanoseconds (else positions of events)."""
     notes: list[str] = []
-    """What the reader left out or had to assume."""
+    """What the file's reader skipped or had to assume."""
     faults: list[tuple[int, int, str]] = []
     """(begin, end, name) of each fault, on the clock of ``call`` and ``ret``."""
     told_model: str = ""
-    """The model that the name of a function tells, if it does: a broadcast may come late."""
+    """The model that a function's name implies, if any: ``broadcast`` implies ``stale-set``."""
     final_from: int | None = None
     """When the final reads began, if that is known. The system has had time to converge by then."""
     reconnects: bool = False
-    """Clients may reconnect after a failure, which ends their session."""
+    """Whether clients may reconnect after a failure, which ends their session."""
 
     def only(self, key: Any) -> History:
         ops, failed = ([op for op in some if op.key == key] for some in (self.ops, self.failed))
@@ -82,7 +81,7 @@ class History(msgspec.Struct):
 
 
 class Truth(Enum):
-    """A frozen ``true`` or ``false``: Python's would equal 1 and 0."""
+    """A frozen ``true`` or ``false``. Python's booleans would equal 1 and 0."""
 
     FALSE = False
     TRUE = True
@@ -97,7 +96,7 @@ class Truth(Enum):
 
 
 def freeze(value: Any) -> Any:
-    """A hashable stand-in that is equal exactly for equal values."""
+    """Convert a value to a hashable one, so that two results are equal exactly if the values are."""
     if isinstance(value, (list, tuple)):
         return tuple(freeze(item) for item in value)
     if isinstance(value, dict):
@@ -114,19 +113,23 @@ def by_key(ops: Iterable[Op]) -> dict[Any, list[Op]]:
     return found
 
 
+def key_prefix(key: Any) -> str:
+    return "" if key is None else f"key {key}: "
+
+
 def show(op: Op) -> str:
-    """``read x -> 3 by client 2``; without its times."""
+    """Format an operation without its times: ``read x -> 3 by client 2``."""
     key = "" if op.key is None else f" {op.key}"
-    asked = "" if op.value is None else f" {show_value(op.value)}"
+    argument = "" if op.value is None else f" {show_value(op.value)}"
     if op.f == "cas" and isinstance(op.value, tuple) and len(op.value) == 2:
-        asked = f" {show_value(op.value[0])} to {show_value(op.value[1])}"
+        argument = f" {show_value(op.value[0])} to {show_value(op.value[1])}"
     if op.pending:
-        answer = " (no answer)"
+        result = " (no answer)"
     elif op.f == "cas" and isinstance(op.result, tuple):
-        answer = "" if op.result[0] else f" (failed, found {show_value(op.result[1])})"
+        result = "" if op.result[0] else f" (failed, found {show_value(op.result[1])})"
     else:
-        answer = "" if op.result in (None, UNKNOWN) and op.f != "read" else f" -> {show_value(op.result)}"
-    return f"{op.f}{key}{asked}{answer} by client {client_name(op.process)}"
+        result = "" if op.result in (None, UNKNOWN) and op.f != "read" else f" -> {show_value(op.result)}"
+    return f"{op.f}{key}{argument}{result} by client {client_name(op.process)}"
 
 
 def show_value(value: Any) -> str:
@@ -136,11 +139,11 @@ def show_value(value: Any) -> str:
     if value is UNKNOWN:
         return "unknown"
     text = _text(value)
-    return text if len(text) <= MOST_SHOWN else f"{text[:MOST_SHOWN]}… ({len(text)} characters)"
+    return text if len(text) <= MAX_CHARACTERS_SHOWN else f"{text[:MAX_CHARACTERS_SHOWN]}… ({len(text)} characters)"
 
 
 def _text(value: Any) -> str:
-    """Lists as ``[1 2]``, sets as ``{1 2}``, as histories write them."""
+    """Format lists as ``[1 2]`` and sets as ``{1 2}``."""
     if isinstance(value, tuple):
         return f"[{' '.join(map(_text, value))}]"
     if isinstance(value, frozenset):

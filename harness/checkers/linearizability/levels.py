@@ -53,7 +53,7 @@ def check_set(ops: Iterable[Op], init: frozenset[Any]) -> SetFinding | None:
     numbered: list[tuple[int, Op]] = []
     for read in reads:
         if not chain[-1] <= content[id(read)]:
-            return _no_chain(read, chain[-1], numbered, content)
+            return _explain_fork(read, chain[-1], numbered, content)
         if len(chain[-1]) < len(content[id(read)]):
             chain.append(content[id(read)])
         numbered.append((len(chain) - 1, read))
@@ -65,7 +65,7 @@ def check_set(ops: Iterable[Op], init: frozenset[Any]) -> SetFinding | None:
         element = min(phantom, key=repr)
         read = next(read for read in reads if element in content[id(read)])
         return SetFinding("phantom-read", (read,), (f"nobody added {show_value(element)}",))
-    return _spans(_levels(numbered, adds, level_of, len(chain)), content)
+    return _check_intervals(_levels(numbered, adds, level_of, len(chain)), content)
 
 
 def _levels(numbered: list[tuple[int, Op]], adds: list[Op], level_of: dict[Any, int], count: int) -> list[_Level]:
@@ -91,7 +91,7 @@ def _levels(numbered: list[tuple[int, Op]], adds: list[Op], level_of: dict[Any, 
     return levels
 
 
-def _spans(levels: list[_Level], content: dict[int, frozenset[Any]]) -> SetFinding | None:
+def _check_intervals(levels: list[_Level], content: dict[int, frozenset[Any]]) -> SetFinding | None:
     """Give each interval the earliest position that its bounds allow."""
     latest: Op | None = None
     for level in levels:
@@ -120,9 +120,8 @@ def _explain(early: Op | None, late: Op | None, levels: list[_Level], content: d
     assert late is not None
     if late.f == "read" and early.f == "add":
         missing = show_value(early.value)
-        return SetFinding(
-            "lost-element", (early, late), (f"{missing} was added before the read began, but the read lacks it",)
-        )
+        why = f"{missing} was added before the read began, but the read lacks it"
+        return SetFinding("lost-element", (early, late), (why,))
     if late.f == "read":
         missing = _one_of(content[id(early)] - content[id(late)])
         return SetFinding(
@@ -139,14 +138,14 @@ def _explain(early: Op | None, late: Op | None, levels: list[_Level], content: d
         and late.value in content[id(level.returned_first)]
         and early.value not in content[id(level.returned_first)]
     )
-    told = (
+    reason = (
         f"a read contains {show_value(late.value)} but not {show_value(early.value)}, whose add had completed before "
         "the other add began"
     )
-    return SetFinding("lost-element", (early, late, between), (told,))
+    return SetFinding("lost-element", (early, late, between), (reason,))
 
 
-def _no_chain(
+def _explain_fork(
     read: Op, below: frozenset[Any], numbered: list[tuple[int, Op]], content: dict[int, frozenset[Any]]
 ) -> SetFinding:
     missing = _one_of(below - content[id(read)])
@@ -155,11 +154,8 @@ def _no_chain(
     other = next(other for _, other in reversed(numbered) if not content[id(other)] <= content[id(read)])
     more = _one_of(content[id(read)] - content[id(other)])
     missing = _one_of(content[id(other)] - content[id(read)])
-    return SetFinding(
-        "forked-sets",
-        (other, read),
-        (f"the first read contains {missing} but not {more}; the second contains {more} but not {missing}",),
-    )
+    why = f"the first read contains {missing} but not {more}; the second contains {more} but not {missing}"
+    return SetFinding("forked-sets", (other, read), (why,))
 
 
 def _one_of(elements: frozenset[Any]) -> str:

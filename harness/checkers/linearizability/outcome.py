@@ -75,7 +75,7 @@ def op_dict(op: Op) -> dict[str, Any]:
 
 
 def plain(value: Any) -> Any:
-    """A frozen value as JSON can hold it."""
+    """Convert a frozen value to one that JSON can hold."""
     if isinstance(value, (tuple, frozenset)):
         return [plain(item) for item in (sorted(value, key=repr) if isinstance(value, frozenset) else value)]
     if value is UNKNOWN:

@@ -29,30 +29,30 @@ def plain_columns(ops: Sequence[Op], init: Any) -> PlainColumns | None:
     """None if there are operations other than reads and writes. ``init``: every key's initial value."""
     if not ops or not {op.f for op in ops} <= PLAIN:
         return None
-    told = [op for op in ops if op.result is not UNKNOWN or op.f == "write"]  # a pending read proves nothing
+    checked = [op for op in ops if op.result is not UNKNOWN or op.f == "write"]  # a pending read proves nothing
     keys = list(dict.fromkeys([op.key for op in ops]))
     clusters: dict[tuple[Any, Any], int] = {(key, init): number for number, key in enumerate(keys)}
     number = clusters.setdefault
     cluster = [
         # An empty list was read where nothing was appended.
         number((op.key, op.value if op.f == "write" else None if op.result == () else op.result), len(clusters))
-        for op in told
+        for op in checked
     ]
-    count = len(told)
-    place = {key: at for at, key in enumerate(keys)}
+    count = len(checked)
+    key_number = {key: at for at, key in enumerate(keys)}
     initial = np.zeros(len(clusters), np.bool_)
     initial[: len(keys)] = True
-    call = np.fromiter([op.call for op in told], np.int64, count)
-    ret = np.fromiter([op.ret for op in told], np.int64, count)
+    call = np.fromiter([op.call for op in checked], np.int64, count)
+    ret = np.fromiter([op.ret for op in checked], np.int64, count)
     base = int(call.min()) if count else 0
     ret[ret < NEVER] -= base
     columns = Columns(
-        kind=np.where(np.fromiter([op.f == "read" for op in told], np.bool_, count), READ, WRITE).astype(np.int8),
+        kind=np.where(np.fromiter([op.f == "read" for op in checked], np.bool_, count), READ, WRITE).astype(np.int8),
         cluster=np.array(cluster, dtype=np.int64),
         source=np.full(count, -1, np.int64),
         call=call - base,
         ret=ret,
-        key_of=np.fromiter([place[key] for key, _ in clusters], np.int64, len(clusters)),
+        key_of=np.fromiter([key_number[key] for key, _ in clusters], np.int64, len(clusters)),
         initial=initial,
     )
-    return PlainColumns(columns, told, keys, [value for _, value in clusters])
+    return PlainColumns(columns, checked, keys, [value for _, value in clusters])

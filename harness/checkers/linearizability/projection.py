@@ -17,16 +17,16 @@ def projections(history: History, model: MultiRegister) -> tuple[History, Histor
     ops, failed = list(_steps(history.ops)), list(_steps(history.failed))
     written = {op.key for op in ops if op.f == "write"}
     appended = {op.key for op in ops if op.f == "append"}
-    begun = {key for key, _ in model.init}
-    odd = {op.key for op in ops if op.f == "read" and op.result is not None and not isinstance(op.result, tuple)}
-    lists, plain = appended - written - begun - odd, written - appended - begun
+    initialized = {key for key, _ in model.init}
+    not_lists = {op.key for op in ops if op.f == "read" and op.result is not None and not isinstance(op.result, tuple)}
+    lists, registers = appended - written - initialized - not_lists, written - appended - initialized
 
     def only(keys: set[object]) -> History:
         return History(
             [op for op in ops if op.key in keys], [op for op in failed if op.key in keys], history.times_are_ns
         )
 
-    return only(lists), only(plain)
+    return only(lists), only(registers)
 
 
 def _unread(history: History) -> set[int]:
@@ -36,16 +36,16 @@ def _unread(history: History) -> set[int]:
 
 
 def without_unread(history: History) -> History:
-    gone = _unread(history)
-    return History([op for op in history.ops if id(op) not in gone], history.failed, history.times_are_ns)
+    unread = _unread(history)
+    return History([op for op in history.ops if id(op) not in unread], history.failed, history.times_are_ns)
 
 
 def lost_append(history: History) -> tuple[Op, Op] | None:
     """An append that no read shows, and a read that was called after it had returned."""
-    gone = _unread(history)
+    unread = _unread(history)
     first: dict[object, Op] = {}
     for op in history.ops:
-        if id(op) in gone and not op.pending and (op.key not in first or op.ret < first[op.key].ret):
+        if id(op) in unread and not op.pending and (op.key not in first or op.ret < first[op.key].ret):
             first[op.key] = op
     for op in history.ops:
         append = first.get(op.key)
@@ -57,12 +57,12 @@ def lost_append(history: History) -> tuple[Op, Op] | None:
 def _steps(transactions: Iterable[Op]) -> Iterable[Op]:
     for op in transactions:
         answered = op.result not in (None, UNKNOWN)
-        for f, key, *told in (op.result if answered else op.value) or ():
+        for f, key, *values in (op.result if answered else op.value) or ():
             kind = str(f).removeprefix(":")
             if kind in STEPS_THAT_READ:
-                if answered and told and told[0] is not UNKNOWN:
-                    yield Op(op.index, op.process, "read", key, None, told[0], op.call, op.ret)
+                if answered and values and values[0] is not UNKNOWN:
+                    yield Op(op.index, op.process, "read", key, None, values[0], op.call, op.ret)
             else:
                 kind = "write" if kind in STEPS_THAT_WRITE else kind
                 result = UNKNOWN if op.pending else None
-                yield Op(op.index, op.process, kind, key, told[0] if told else None, result, op.call, op.ret)
+                yield Op(op.index, op.process, kind, key, values[0] if values else None, result, op.call, op.ret)

@@ -8,7 +8,7 @@ from typing import Any
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, freeze
 from harness.record.rows import Operation
 
-ANSWERS_NOTHING = frozenset({"write", "append", "add", "enqueue", "delete"})
+WITHOUT_RESULT = frozenset({"write", "append", "add", "enqueue", "delete"})
 """Functions whose result is not checked."""
 
 
@@ -30,8 +30,8 @@ def history_of(rows: Iterable[Operation]) -> History:
             history.failed.append(found)
         else:
             found.result = _answer(row)
-    gone = {id(op) for op in history.failed}
-    history.ops = [op for op in history.ops if id(op) not in gone]
+    failed = {id(op) for op in history.failed}
+    history.ops = [op for op in history.ops if id(op) not in failed]
     return history
 
 
@@ -40,4 +40,4 @@ def _answer(row: Operation) -> Any:
         if isinstance(row.value, (list, tuple)):
             return bool(row.value[0]), None if row.value[0] else freeze(row.value[1])
         return (True, None) if row.value else (False, UNKNOWN)
-    return None if row.f in ANSWERS_NOTHING else freeze(row.value)
+    return None if row.f in WITHOUT_RESULT else freeze(row.value)

@@ -28,15 +28,15 @@ def may_be(state: Any, value: Any) -> bool:
 
 
 class CasRegister(Model):
-    """A register of one value: read, write, compare-and-set; delete writes the tombstone it carries, or nothing."""
+    """A register with read, write and compare-and-set. A delete writes the tombstone that it carries, or nil."""
 
     name = "cas-register"
     about = "a register: read, write, cas [expected new]; delete writes a tombstone"
     keyed = True
     overwrites = frozenset({"write", "delete"})
-    asks_who = False
+    uses_process = False
     functions = frozenset({"read", "write", "cas", "delete"})
-    takes_any_first = True
+    allows_unknown_init = True
 
     def __init__(self, init: Any = None) -> None:
         self.init = freeze(init)
@@ -114,7 +114,7 @@ class VersionedRegister(Model):
     name = "versioned-register"
     about = "a register with a version: read [version value], write [version value], cas [version [expected new]]"
     keyed = True
-    asks_who = False
+    uses_process = False
     functions = frozenset({"read", "write", "cas"})
     init = (0, None)
 
@@ -131,9 +131,9 @@ class VersionedRegister(Model):
             if seen in (None, version) and found in (None, value):
                 return state
             return Illegal(f"cannot read {op.result!r} from a register that holds {state!r}")
-        told, new = op.value
-        if told not in (None, version + 1):
-            return Illegal(f"cannot write version {told}: the register is at version {version}")
+        written_version, new = op.value
+        if written_version not in (None, version + 1):
+            return Illegal(f"cannot write version {written_version}: the register is at version {version}")
         if op.f == "write":
             return version + 1, new
         if op.f != "cas":
@@ -145,8 +145,8 @@ class VersionedRegister(Model):
 
     def hopeless(self, state: Any, op: Op) -> bool:
         if op.f == "read":
-            told = op.result[0] if isinstance(op.result, tuple) else None
-            return told is not None and bool(state[0] > told)
+            version = op.result[0] if isinstance(op.result, tuple) else None
+            return version is not None and bool(state[0] > version)
         return op.value[0] is not None and bool(state[0] >= op.value[0])
 
 
@@ -157,7 +157,7 @@ class Text(Model):
     about = "a text: read (all of it), write, append; initially empty"
     keyed = True
     overwrites = frozenset({"write"})
-    asks_who = False
+    uses_process = False
     functions = frozenset({"read", "write", "append"})
 
     def __init__(self, init: Any = None) -> None:
@@ -176,23 +176,23 @@ class Text(Model):
 
 
 class MultiRegister(Model):
-    """Registers that transactions read, write and append to together: the value of an operation is ``[[f, key, value], …]``.
+    """Registers that transactions read, write and append to. An operation's value is ``[[f, key, value], …]``.
 
-    ``f`` of the operation is ``read``, ``write`` or ``txn``; the reads inside give what was read in the answer.
+    The operation's own ``f`` is ``read``, ``write`` or ``txn``. In its result, the read steps carry the values read.
     """
 
     name = "multi-register"
     about = "transactions over several registers: txn [[r x 1] [w y 2] [append z 3]]"
-    asks_who = False
+    uses_process = False
     functions = frozenset({"read", "write", "txn"})
-    takes_any_first = True
+    allows_unknown_init = True
     init: frozenset[tuple[Any, Any]]
     level = "strict-serializable"
     """The requested isolation level. Weaker ones ignore real time (``transactions.levels``)."""
 
     def __init__(self, init: Any = None) -> None:
         """``init``: a map of initial values. Other registers begin as None."""
-        self.any_first = init is UNKNOWN
+        self.init_unknown = init is UNKNOWN
         items = init.items() if isinstance(init, dict) else ()
         self.init = frozenset((freeze(k), freeze(v)) for k, v in items if v is not None)
 
@@ -201,7 +201,7 @@ class MultiRegister(Model):
         return ", ".join(shown) or "nothing in any register"
 
     def is_query(self, op: Op) -> bool:
-        if self.any_first:
+        if self.init_unknown:
             return False  # a read may reveal the initial value
         steps = op.value if op.result in (None, UNKNOWN) else op.result
         return all(str(step[0]).removeprefix(":") in STEPS_THAT_READ for step in steps or ())
@@ -209,32 +209,32 @@ class MultiRegister(Model):
     def dead_ends(self, ops: Sequence[Op]) -> Callable[[Any], bool] | None:
         """An append-only register must be a prefix or an extension of its longest read."""
         longest: dict[Any, tuple[Any, ...]] = {}
-        other: set[Any] = set()
+        overwritten: set[Any] = set()
         for op in ops:
-            for f, key, *told in (op.value if op.result in (None, UNKNOWN) else op.result) or ():
+            for f, key, *value in (op.value if op.result in (None, UNKNOWN) else op.result) or ():
                 kind = str(f).removeprefix(":")
                 if kind not in STEPS_THAT_READ:
                     if kind != "append":
-                        other.add(key)
-                elif op.result not in (None, UNKNOWN) and told and isinstance(told[0], tuple):
-                    longest[key] = max(longest.get(key, ()), told[0], key=len)
-        if self.any_first:
+                        overwritten.add(key)
+                elif op.result not in (None, UNKNOWN) and value and isinstance(value[0], tuple):
+                    longest[key] = max(longest.get(key, ()), value[0], key=len)
+        if self.init_unknown:
             return None
-        grows = {key: values for key, values in longest.items() if values and key not in other}
-        if not grows:
+        append_only = {key: values for key, values in longest.items() if values and key not in overwritten}
+        if not append_only:
             return None
 
-        fine: set[Any] = set()  # already checked
+        checked: set[Any] = set()
 
         def dead(state: Any) -> bool:
-            fresh = state - fine
+            fresh = state - checked
             for key, held in fresh:
-                seen = grows.get(key)
+                seen = append_only.get(key)
                 if seen is not None and isinstance(held, tuple):
                     shorter = min(len(held), len(seen))
                     if held[:shorter] != seen[:shorter]:
                         return True
-            fine.update(fresh)
+            checked.update(fresh)
             return False
 
         return dead
@@ -244,13 +244,13 @@ class MultiRegister(Model):
         before = dict(state)
         registers = before.copy()
         changed: set[Any] = set()
-        for f, key, *told in op.result if answered else op.value:
+        for f, key, *values in op.result if answered else op.value:
             kind = str(f).removeprefix(":")
-            value = told[0] if told else UNKNOWN
+            value = values[0] if values else UNKNOWN
             if kind in STEPS_THAT_READ:
                 if not answered or value is UNKNOWN:
                     continue
-                if self.any_first and key not in registers:
+                if self.init_unknown and key not in registers:
                     registers[key] = value
                     changed.add(key)
                 elif registers.get(key) != value and not (value == () and registers.get(key) is None):
@@ -259,7 +259,7 @@ class MultiRegister(Model):
                 registers[key] = value
                 changed.add(key)
             elif kind == "append":
-                if self.any_first and key not in registers:
+                if self.init_unknown and key not in registers:
                     return Illegal(f"cannot append to register {key}: its initial value is unknown")
                 held = registers.get(key) or ()
                 if not isinstance(held, tuple):
@@ -271,13 +271,27 @@ class MultiRegister(Model):
         if not changed:
             return state
         # Do not hash the unchanged lists again: they may be long and many.
-        gone = {(key, before[key]) for key in changed if key in before}
-        new = {(key, registers[key]) for key in changed if registers[key] is not None or self.any_first}
-        return (state - gone) | new
+        old = {(key, before[key]) for key in changed if key in before}
+        new = {(key, registers[key]) for key in changed if registers[key] is not None or self.init_unknown}
+        return (state - old) | new
 
 
 STEPS_THAT_READ = frozenset({"read", "r"})
 STEPS_THAT_WRITE = frozenset({"write", "w"})
+READS = frozenset({":read", ":r", "read", "r"})
+STEPS = READS | {":w", ":write", ":append", "w", "write", "append"}
+"""The functions of a transaction's steps, with and without a keyword's colon."""
+
+
+def is_transaction(value: Any) -> bool:
+    """Whether this is ``[[f key value], …]``; a read may leave its value out."""
+    return isinstance(value, tuple) and all(
+        isinstance(step, tuple)
+        and (len(step) == 3 or (len(step) == 2 and step[0] in READS))
+        and isinstance(step[0], str)
+        and step[0] in STEPS
+        for step in value
+    )
 
 
 def is_list(state: Any) -> bool:
@@ -286,7 +300,5 @@ def is_list(state: Any) -> bool:
 
 
 def tombstone(identity: Any) -> Any:
-    """What a delete leaves, frozen; one without an identity leaves nothing."""
-    if identity is None:
-        return None
-    return freeze({"tombstone": identity})
+    """The frozen value that a delete leaves; None for a delete without an identity."""
+    return None if identity is None else freeze({"tombstone": identity})

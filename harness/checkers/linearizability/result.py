@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from harness.checkers.linearizability.history import Op
+from harness.checkers.linearizability.history import History, Op, show
 
 
 class Result(msgspec.Struct):
@@ -22,9 +22,18 @@ class Result(msgspec.Struct):
     because: tuple[str, ...] = ()
     in_flight: tuple[Op, ...] = ()
     states: tuple[str, ...] = ()
-    """What the object may have held just before."""
+    """The states that were possible just before the violation."""
     certificate: list[Op] | None = None
     """If requested: a legal order, per key, of the operations that took effect."""
     mistake: str = ""
     """Set if the history is legal once failures count as unknown: which operation was probably a timeout."""
     stats: dict[str, Any] = {}
+
+    @staticmethod
+    def linearizable(history: History, engine: str) -> Result:
+        return Result(True, f"{len(history.ops)} operations have a legal order ({engine})", engine)
+
+    @staticmethod
+    def violation(engine: str, rule: str, key: Any, why: str, ops: tuple[Op, ...]) -> Result:
+        where = "" if key is None else f"{key}: "
+        return Result(False, f"{where}{why} ({show(ops[0])})", engine, rule, key, ops, (why,))

@@ -27,13 +27,16 @@ class Model:
     name: ClassVar[str] = ""
     about: ClassVar[str] = ""
     keyed: ClassVar[bool] = False
+    """Whether each key is a separate object that is checked alone."""
     queries: ClassVar[frozenset[str]] = frozenset({"read"})
+    """Functions that never change the state. The search applies them as soon as they fit."""
     overwrites: ClassVar[frozenset[str]] = frozenset()
+    """Functions, such as a write, that are legal in every state and whose effect does not depend on it."""
     functions: ClassVar[frozenset[str]] = frozenset()
     """The supported functions; empty means any."""
-    takes_any_first: ClassVar[bool] = False
+    allows_unknown_init: ClassVar[bool] = False
     """Whether ``init`` may be UNKNOWN, so that the first results reveal it."""
-    asks_who: ClassVar[bool] = True
+    uses_process: ClassVar[bool] = True
     """Whether ``step`` may use ``op.process``. If not, the search treats equal operations of different clients as one."""
     init: State = None
     consistency: str = LINEARIZABLE
@@ -46,8 +49,8 @@ class Model:
     def step(self, state: Any, op: Op) -> Any:
         raise NotImplementedError
 
-    def judge(self, history: History) -> Result | None:
-        """The model's own check of a whole history; None leaves it to the search."""
+    def check_history(self, history: History) -> Result | None:
+        """Check a whole history directly, if the property is not about one order or has a fast test. None means: search."""
         return None
 
     def prepare(self, ops: list[Op]) -> list[Op]:
@@ -55,7 +58,7 @@ class Model:
         return ops
 
     def is_query(self, op: Op) -> bool:
-        """Whether this operation, with the answer it got, never changes the state."""
+        """Whether this operation, with its result, never changes the state."""
         return op.f in self.queries
 
     def describe(self, state: Any) -> str:
@@ -66,4 +69,5 @@ class Model:
         return None
 
     def hopeless(self, state: Any, op: Op) -> bool:
+        """An optimization: whether no further operations can lead from ``state`` to one in which ``op`` is legal."""
         return False

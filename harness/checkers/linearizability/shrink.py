@@ -18,16 +18,15 @@ from collections.abc import Callable
 from typing import Any
 
 from harness.checkers.linearizability.check import Engine, check
-from harness.checkers.linearizability.explain import MOST_OPERATIONS
+from harness.checkers.linearizability.explain import MAX_OPERATIONS
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, show
 from harness.checkers.linearizability.models import CasRegister, Model
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.windows import from_write, pending
 
-MOST_LISTED = 20
+MAX_LISTED = 20
 """The most operations named in one line, when there are too many to explain individually."""
-Judge = Callable[[list[Op]], bool]
-"""Whether the operations are (still) illegal."""
+IsIllegal = Callable[[list[Op]], bool]
 Removable = Callable[[list[Op]], set[int]]
 """The indexes of the operations that a rule may drop."""
 
@@ -39,44 +38,44 @@ def shrink(history: History, model: Model, result: Result, *, checks: int = 400,
     """
     if result.legal is not False:
         raise ValueError("only an illegal history can be shrunk: check it first")
-    return _demote(*_reduced(history, model, result, checks, steps)[:2])
+    return _make_pending(*_reduced(history, model, result, checks, steps)[:2])
 
 
 def _reduced(
     history: History, model: Model, result: Result, checks: int, steps: int
-) -> tuple[list[Op], Judge, Op | None]:
+) -> tuple[list[Op], IsIllegal, Op | None]:
     """Apply steps 1 to 5. Returns (remaining operations, test for further removals, starting write)."""
-    left = checks
+    checks_left = checks
 
     def still_illegal(ops: list[Op]) -> bool:
-        nonlocal left
-        if left <= 0:
+        nonlocal checks_left
+        if checks_left <= 0:
             return False
-        left -= 1
+        checks_left -= 1
         return check(History(ops), model, steps=steps).legal is False
 
     ops = [op for op in history.ops if op.key == result.key] if model.keyed else list(history.ops)
     shorter = _cut(ops, result)
-    after, replacing = _forget(shorter, model, still_illegal)
-    if replacing is not None:
+    after, starting_write = _drop_prefix(shorter, model, still_illegal)
+    if starting_write is not None:
         ops = after
     elif still_illegal(shorter):
         ops = shorter
     elif not still_illegal(ops):
         return ops, lambda _: False, None
     before = -1
-    while before != len(ops) and left > 0:
+    while before != len(ops) and checks_left > 0:
         before = len(ops)
-        unseen = _unseen_sets(ops, model)
+        unseen = _unobserved_cas_chains(ops, model)
         smaller = [op for op in ops if op.index not in unseen]
         if unseen and still_illegal(smaller):
             ops = smaller
-        for removable in (_queries(model), _never_applied(model), _blind_changes(model)):
-            ops = _remove(ops, removable, still_illegal, keep=replacing)
-    return ops, still_illegal, replacing
+        for removable in (_queries(model), _never_applied(model), _unobserved_changes(model)):
+            ops = _remove(ops, removable, still_illegal, keep=starting_write)
+    return ops, still_illegal, starting_write
 
 
-def condensed(history: History, model: Model, result: Result) -> Result:
+def shrink_result(history: History, model: Model, result: Result) -> Result:
     """The same verdict, with as few operations as can be found quickly.
 
     Only the search's results need shrinking. Up to six operations are explained; more are only named.
@@ -84,23 +83,23 @@ def condensed(history: History, model: Model, result: Result) -> Result:
     if result.engine != "search":
         return result
     originals = {op.index: op for op in history.ops}
-    ops, _, replacing = _reduced(history, model, result, 150, 20_000)
+    ops, _, starting_write = _reduced(history, model, result, 150, 20_000)
     replaced: tuple[str, ...] = ()
-    if replacing is not None:
+    if starting_write is not None:
         replaced = (
-            f"operations that ended before {show(replacing)} was called do not matter, because that operation "
+            f"operations that ended before {show(starting_write)} was called do not matter, because that operation "
             "overwrote their effects",
         )
-    if len(ops) > MOST_OPERATIONS:
-        if len(ops) <= MOST_LISTED:
+    if len(ops) > MAX_OPERATIONS:
+        if len(ops) <= MAX_LISTED:
             listed = "; ".join(show(op) for op in sorted(ops, key=lambda op: op.call))
             result.because += (f"these {len(ops)} operations together prove the violation: {listed}", *replaced)
         return result
     # Show the recorded results even where the violation does not need them, except for operations that overlap the starting
     # write: their results may come from a state that was dropped.
-    small = [op if replacing is not None and op.call <= replacing.ret else originals[op.index] for op in ops]
+    small = [op if starting_write is not None and op.call <= starting_write.ret else originals[op.index] for op in ops]
     # The zones would report phantom values where their writers were dropped.
-    engine: Engine = "auto" if replacing is None else "search"
+    engine: Engine = "auto" if starting_write is None else "search"
     again = check(History(small, [], history.times_are_ns), model, engine=engine)
     if again.legal is not False:
         return result
@@ -117,17 +116,17 @@ def _cut(ops: list[Op], result: Result) -> list[Op]:
     return [pending(op) if op.ret > last else op for op in ops if op.call <= last]
 
 
-def _forget(ops: list[Op], model: Model, still_illegal: Judge) -> tuple[list[Op], Op | None]:
+def _drop_prefix(ops: list[Op], model: Model, still_illegal: IsIllegal) -> tuple[list[Op], Op | None]:
     """Drop everything before the latest suitable write, found in a few checks. Also returns that write."""
     writes = [op for op in sorted(ops, key=lambda op: op.call) if op.f in model.overwrites and not op.pending]
 
-    def will_do(position: int) -> bool:
+    def is_illegal_from(position: int) -> bool:
         return still_illegal(from_write(writes[position], ops, model))
 
     found, too_late, stride = -1, len(writes), 1
     while found < 0 < too_late:
         position = max(too_late - stride, 0)
-        if will_do(position):
+        if is_illegal_from(position):
             found = position
         else:
             too_late, stride = position, stride * 2
@@ -135,7 +134,7 @@ def _forget(ops: list[Op], model: Model, still_illegal: Judge) -> tuple[list[Op]
         return ops, None
     while too_late - found > 1:
         position = (found + too_late) // 2
-        if will_do(position):
+        if is_illegal_from(position):
             found = position
         else:
             too_late = position
@@ -155,70 +154,74 @@ def _never_applied(model: Model) -> Removable:
     """Indexes of the pending compare-and-sets that expect a value which was never there."""
 
     def find(ops: list[Op]) -> set[int]:
-        if not isinstance(model, CasRegister) or model.init is UNKNOWN or any(op.f not in _PLAIN for op in ops):
+        if (
+            not isinstance(model, CasRegister)
+            or model.init is UNKNOWN
+            or any(op.f not in _REGISTER_FUNCTIONS for op in ops)
+        ):
             return set()
-        there = {model.init, *(op.value for op in ops if op.f == "write")}
-        sets = [op for op in ops if op.f == "cas"]
+        reachable = {model.init, *(op.value for op in ops if op.f == "write")}
+        cas_ops = [op for op in ops if op.f == "cas"]
         before = -1
-        while before != len(there):
-            before = len(there)
-            there.update(op.value[1] for op in sets if op.value[0] in there)
-        return {op.index for op in sets if op.pending and op.value[0] not in there}
+        while before != len(reachable):
+            before = len(reachable)
+            reachable.update(op.value[1] for op in cas_ops if op.value[0] in reachable)
+        return {op.index for op in cas_ops if op.pending and op.value[0] not in reachable}
 
     return find
 
 
-_PLAIN = frozenset({"read", "write", "cas"})
+_REGISTER_FUNCTIONS = frozenset({"read", "write", "cas"})
 
 
-def _blind_changes(model: Model) -> Removable:
+def _unobserved_changes(model: Model) -> Removable:
     """Indexes of the writes and compare-and-sets whose new values nothing can have observed."""
 
     def find(ops: list[Op]) -> set[int]:
-        looked = _looked_at(ops, model)
-        if looked is None:
+        observed = _observed_values(ops, model)
+        if observed is None:
             return set()
-        looked |= {op.value[0] for op in ops if op.f == "cas"}
-        return {op.index for op in ops if op.f in ("write", "cas") and _new_value(op) not in looked}
+        observed |= {op.value[0] for op in ops if op.f == "cas"}
+        return {op.index for op in ops if op.f in ("write", "cas") and _new_value(op) not in observed}
 
     return find
 
 
-def _unseen_sets(ops: list[Op], model: Model) -> set[int]:
+def _unobserved_cas_chains(ops: list[Op], model: Model) -> set[int]:
     """Indexes of the compare-and-sets that lead to no observed value. They may form a chain, so all or none go."""
-    looked = _looked_at(ops, model)
-    if looked is None:
+    observed = _observed_values(ops, model)
+    if observed is None:
         return set()
-    sets = [op for op in ops if op.f == "cas"]
+    cas_ops = [op for op in ops if op.f == "cas"]
     before = -1
-    while before != len(looked):
-        before = len(looked)
-        looked.update(op.value[0] for op in sets if op.value[1] in looked)
-    return {op.index for op in sets if op.value[1] not in looked}
+    while before != len(observed):
+        before = len(observed)
+        observed.update(op.value[0] for op in cas_ops if op.value[1] in observed)
+    return {op.index for op in cas_ops if op.value[1] not in observed}
 
 
-def _looked_at(ops: list[Op], model: Model) -> set[Any] | None:
+def _observed_values(ops: list[Op], model: Model) -> set[Any] | None:
     """The values that were read, or found by a failed compare-and-set; None if unknown."""
     if not isinstance(model, CasRegister) or any(op.f == "append" for op in ops):
         return None
-    looked: set[Any] = set()
+    observed: set[Any] = set()
     for op in ops:
         if op.f == "read":
-            looked.add(None if op.result == () else op.result)
+            observed.add(None if op.result == () else op.result)
         elif op.f == "cas" and (op.result is UNKNOWN or not op.result[0]):
             found = op.result if op.result is UNKNOWN else op.result[1]
             if found is not UNKNOWN:
-                looked.add(found)
+                observed.add(found)
             elif not op.pending:
                 return None
-    return looked
+    return observed
 
 
 def _new_value(op: Op) -> Any:
     return op.value[1] if op.f == "cas" else op.value
 
 
-def _remove(ops: list[Op], removable: Removable, still_illegal: Judge, *, keep: Op | None) -> list[Op]:
+def _remove(ops: list[Op], removable: Removable, still_illegal: IsIllegal, *, keep: Op | None) -> list[Op]:
     """Delta debugging over the removable operations, except ``keep``."""
     kept = set() if keep is None else {keep.index}
     size = len(removable(ops) - kept)
@@ -226,8 +229,8 @@ def _remove(ops: list[Op], removable: Removable, still_illegal: Judge, *, keep: 
         candidates = sorted(removable(ops) - kept)
         position = 0
         while position < len(candidates):
-            out = set(candidates[position : position + size])
-            smaller = [op for op in ops if op.index not in out]
+            dropped = set(candidates[position : position + size])
+            smaller = [op for op in ops if op.index not in dropped]
             if still_illegal(smaller):
                 ops = smaller
             position += size
@@ -235,7 +238,7 @@ def _remove(ops: list[Op], removable: Removable, still_illegal: Judge, *, keep: 
     return ops
 
 
-def _demote(ops: list[Op], still_illegal: Judge) -> list[Op]:
+def _make_pending(ops: list[Op], still_illegal: IsIllegal) -> list[Op]:
     """Make completed writes pending where the violation does not need their completion."""
     for number, op in enumerate(ops):
         if op.pending or op.f == "read":

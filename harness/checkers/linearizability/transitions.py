@@ -17,8 +17,7 @@ ILLEGAL = -1
 class Transitions:
     def __init__(self, model: Model, ops: Sequence[Op]) -> None:
         self.model = model
-        self.asked = 0
-        """The number of calls to the model."""
+        self.model_calls = 0
         self.state_id: dict[Any, int] = {}
         self.states: list[Any] = []
         self.kind_id: dict[Any, int] = {}
@@ -28,7 +27,7 @@ class Transitions:
         """Kind -> state -> next state."""
         self._hopeless: list[dict[int, bool]] = []
         self._dead = model.dead_ends(ops)
-        self.checks_hope = type(model).hopeless is not Model.hopeless
+        self.prunes_hopeless = type(model).hopeless is not Model.hopeless
 
     def state(self, state: Any) -> int:
         known = self.state_id.get(state)
@@ -38,7 +37,7 @@ class Transitions:
         return known
 
     def kind(self, op: Op) -> int:
-        who = op.process if self.model.asks_who else None
+        who = op.process if self.model.uses_process else None
         identity = (op.f, op.key, op.value, op.result, who)
         known = self.kind_id.get(identity)
         if known is None:
@@ -58,13 +57,13 @@ class Transitions:
 
     def take(self, op: Op, state: int) -> int:
         """Like ``after``, without the cache."""
-        self.asked += 1
+        self.model_calls += 1
         result = self.model.step(self.states[state], op)
         if isinstance(result, Illegal) or (self._dead is not None and self._dead(result)):
             return ILLEGAL
         return self.state(result)
 
-    def no_hope(self, kind: int, state: int) -> bool:
+    def is_hopeless(self, kind: int, state: int) -> bool:
         """Whether an operation of this kind can never fit any more."""
         known = self._hopeless[kind].get(state)
         if known is None:

@@ -8,13 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from msgspec.structs import replace
+
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, Op
 from harness.checkers.linearizability.sequential import Model
 
 
 def pending(op: Op) -> Op:
     """A copy that may have happened at any time after its call, or never."""
-    return op if op.pending else Op(op.index, op.process, op.f, op.key, op.value, UNKNOWN, op.call, NEVER)
+    return op if op.pending else replace(op, result=UNKNOWN, ret=NEVER)
 
 
 def from_write(write: Op, ops: Iterable[Op], model: Model) -> list[Op]:
@@ -30,9 +32,9 @@ def from_write(write: Op, ops: Iterable[Op], model: Model) -> list[Op]:
 
 def ending_at(time: int, ops: list[Op], model: Model) -> Iterator[list[Op]]:
     """Ever longer suffixes of the operations, in call order, that end at this time."""
-    begun = [op if op.ret <= time else pending(op) for op in ops if op.call <= time]
-    writes = [op for op in begun if op.f in model.overwrites and not op.pending]
+    called = [op if op.ret <= time else pending(op) for op in ops if op.call <= time]
+    writes = [op for op in called if op.f in model.overwrites and not op.pending]
     back = 1
     while back <= len(writes):
-        yield from_write(writes[-back], begun, model)
+        yield from_write(writes[-back], called, model)
         back *= 4

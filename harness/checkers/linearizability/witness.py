@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 import msgspec
 import numpy as np
 
-from harness.checkers.linearizability.zones import CAS, NEVER, READ, Columns
+from harness.checkers.linearizability.zones import CAS, NEVER, READ, WRITE, Columns
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray
@@ -124,7 +124,7 @@ def _replay(columns: Columns, order: Ints, key: Ints) -> Ints:
 def _wrong_answers(columns: Columns, order: Ints, before: Ints, done: NDArray[np.bool_]) -> WitnessFinding | None:
     kind = columns.kind[order]
     seen = np.where(kind == CAS, columns.source[order], columns.cluster[order])
-    wrong = done[order] & (kind != 1) & (seen != before)
+    wrong = done[order] & (kind != WRITE) & (seen != before)
     if not wrong.any():
         return None
     at = int(np.argmax(wrong))
@@ -140,7 +140,7 @@ def _place_local(columns: Columns, place: Ints, order: Ints, before: Ints, local
     by_call = logged[np.argsort(columns.call[logged], kind="stable")]
     calls = columns.call[by_call]
     lowest = np.minimum.accumulate(place[by_call][::-1])[::-1] if len(by_call) else by_call
-    spans = _spans(columns, place, order, before)
+    spans = _current_ranges(columns, place, order, before)
     todo = local[np.argsort(columns.call[local], kind="stable")]
     ends = sorted((int(columns.ret[at]), int(at)) for at in todo)
     given: dict[int, int] = {}
@@ -162,7 +162,7 @@ def _place_local(columns: Columns, place: Ints, order: Ints, before: Ints, local
     return None
 
 
-def _spans(columns: Columns, place: Ints, order: Ints, before: Ints) -> dict[int, list[tuple[int, int]]]:
+def _current_ranges(columns: Columns, place: Ints, order: Ints, before: Ints) -> dict[int, list[tuple[int, int]]]:
     """Cluster -> the ranges of log positions after which its value is current."""
     spans: dict[int, list[tuple[int, int]]] = {}
     opened: dict[int, tuple[int, int]] = {

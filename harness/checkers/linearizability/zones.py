@@ -1,18 +1,19 @@
-"""Zones: linearizability of registers in O(n log n), if each value of a key is produced at most once.
+"""The zones engine: linearizability of registers in O(n log n), if each value of a key is produced at most once.
 
-Theory (Gibbons and Korach, SIAM J. Comput. 26(4), 1997; here with pending operations and chains of compare-and-sets)
-* The *cluster* of a value is its producer (a write, a delete, a successful compare-and-set) with all reads of it; the
-  first value has a virtual producer before everything. Operations of a cluster are adjacent in every legal order.
-* A compare-and-set a -> b must come directly after the cluster of a, so clusters linked by them form a *chain*, which is
-  one cluster for what follows; a value is consumed at most once.
-* ``f`` = earliest return, ``s`` = latest call of a cluster. A must come before B iff f(A) < s(B). A *forward* zone (f < s)
-  is [f, s]; a *backward* one [s, f].
-* Linearizable iff no two forward zones of a key overlap, and no backward zone lies within a forward one: every cycle of
-  "must come before" contains a cycle of two, and those are exactly the two cases.
-* A pending write or compare-and-set whose value nobody read or consumed is left out (it may never have happened, and
-  leaving it out removes constraints); one whose value was read took effect.
+The method is by Gibbons and Korach (SIAM J. Comput. 26(4), 1997), extended here to pending operations and compare-and-set:
 
-All keys in one pass over columns. Times are non-negative integers; ``a`` precedes ``b`` iff ``a.ret < b.call``.
+* The *cluster* of a value is its producer (a write, a delete or a successful compare-and-set) and all reads of it. The
+  initial value has a virtual producer before everything. A cluster's operations are adjacent in every legal order.
+* A compare-and-set a -> b must directly follow the cluster of a. Clusters that are linked in this way form a *chain*, which
+  then counts as one cluster. A value is consumed at most once.
+* Let ``f`` be a cluster's earliest return and ``s`` its latest call. A must precede B iff f(A) < s(B). The cluster has the
+  *forward* zone [f, s] if f < s, and otherwise the *backward* zone [s, f].
+* The history is linearizable iff no two forward zones of a key overlap, and no backward zone lies within a forward one.
+  Every cycle of "must precede" contains a cycle of two, and these are the only two cases.
+* A pending write or compare-and-set took effect if its value was read or consumed. Otherwise it is left out, which only
+  removes constraints.
+
+All keys are checked in one pass over columns. Times are non-negative integers; ``a`` precedes ``b`` iff ``a.ret < b.call``.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ if TYPE_CHECKING:
 
 READ, WRITE, CAS = 0, 1, 2
 NEVER = 1 << 62
-RULE_ONE_IN = 64
+LINKS_PER_RULER = 64
 
 
 class Columns(msgspec.Struct, eq=False):
@@ -73,17 +74,17 @@ class Zones(msgspec.Struct, eq=False):
     chain: Ints | None = None
     """Cluster -> the cluster at the start of its chain."""
     depth: Ints | None = None
-    """Cluster -> its place in the chain."""
+    """Cluster -> its position in the chain."""
     first: Ints | None = None
     """Chain -> earliest return."""
     last: Ints | None = None
     """Chain -> latest call."""
 
     def order(self) -> Ints:
-        """Positions of the operations that take effect, in a legal order (each key's part is legal by itself).
+        """Positions of the operations that take effect, in an order that is legal for each key.
 
-        Chains by min(f, s), backward ones first among equals; within, clusters by place; in a cluster the producer, then
-        the reads by call.
+        Chains are sorted by min(f, s), backward ones first among equals. Within a chain, clusters are sorted by depth.
+        Within a cluster, the producer comes first and then the reads by call.
         """
         columns = self.columns
         assert self.kept is not None and self.chain is not None and self.depth is not None
@@ -92,18 +93,9 @@ class Zones(msgspec.Struct, eq=False):
         cluster = columns.cluster[positions]
         chain = self.chain[cluster]
         first, last = self.first[chain], self.last[chain]
-        return positions[
-            np.lexsort(
-                (
-                    columns.call[positions],
-                    columns.kind[positions] == READ,
-                    self.depth[cluster],
-                    chain,
-                    first < last,
-                    np.minimum(first, last),
-                )
-            )
-        ]
+        is_read = columns.kind[positions] == READ
+        keys = (np.minimum(first, last), first < last, chain, self.depth[cluster], is_read, columns.call[positions])
+        return positions[np.lexsort(keys[::-1])]
 
 
 def ambiguous(columns: Columns) -> Ints:
@@ -131,7 +123,7 @@ def check_columns(columns: Columns) -> Zones:
         at = _earliest(reading_at[orphan], ret)
         return Zones(_finding(columns, "phantom-read", (at,), clusters=(int(cluster[at]),)), columns)
 
-    # What takes effect.
+    # Find the operations that take effect.
     done = ret < NEVER
     alive = columns.initial.copy()
     alive[read_cluster] = True
@@ -139,20 +131,20 @@ def check_columns(columns: Columns) -> Zones:
     cas_at = np.flatnonzero(kind == CAS)
     if len(cas_at):
         frontier = cas_at[alive[cluster[cas_at]]]
-        asker = np.empty(clusters, np.int64)
+        last_index = np.empty(clusters, np.int64)
         while len(frontier):
             sources = columns.source[frontier]
             sources = sources[~alive[sources]]
-            asker[sources] = np.arange(len(sources))
-            fresh = sources[asker[sources] == np.arange(len(sources))]  # each once
+            last_index[sources] = np.arange(len(sources))
+            fresh = sources[last_index[sources] == np.arange(len(sources))]  # each once
             alive[fresh] = True
-            behind = producer[fresh]
-            behind = behind[behind >= 0]
-            frontier = behind[kind[behind] == CAS]
+            producers = producer[fresh]
+            producers = producers[producers >= 0]
+            frontier = producers[kind[producers] == CAS]
     kept = alive[cluster]
     result = Zones(None, columns, kept)
 
-    # Producers before their reads.
+    # Each producer must be called before its reads return.
     produced_at = producer[read_cluster]
     early = (produced_at >= 0) & (ret[reading_at] < call[produced_at])
     if early.any():
@@ -163,15 +155,15 @@ def check_columns(columns: Columns) -> Zones:
         )
         return result
 
-    # Earliest return and latest call of each cluster; the first value was written before everything.
+    # The earliest return and latest call of each cluster. The initial value was written before everything.
     first = np.full(clusters, NEVER, np.int64)
     last = np.full(clusters, -1, np.int64)
     first[columns.initial] = -1
     np.minimum.at(first, read_cluster, ret[reading_at])
     np.maximum.at(last, read_cluster, call[reading_at])
-    acting = np.flatnonzero(kept & producing)
-    np.minimum.at(first, cluster[acting], ret[acting])
-    np.maximum.at(last, cluster[acting], call[acting])
+    effective = np.flatnonzero(kept & producing)
+    np.minimum.at(first, cluster[effective], ret[effective])
+    np.maximum.at(last, cluster[effective], call[effective])
 
     chain = np.arange(clusters)
     depth = np.zeros(clusters, np.int64)
@@ -217,104 +209,102 @@ def _chains(
         twice = int(np.argmax(consumers > 1))
         pair = cas_at[source == twice][:2]
         return _finding(columns, "consumed-twice", (int(pair[0]), int(pair[1]), int(producer[twice])), (), (twice,))
-    linked, fresh = _lined_up(source, target, chain, depth)
-    if len(linked) < len(target) + np.count_nonzero(fresh):
+    linked, is_start = _rank_chains(source, target, chain, depth)
+    if len(linked) < len(target) + np.count_nonzero(is_start):
         reached = np.zeros(len(columns.key_of), np.bool_)
         reached[linked] = True
         at = int(cas_at[np.argmin(reached[target])])
-        maker = int(producer[columns.source[at]])
-        return _finding(columns, "source-cycle", (at, maker), ((maker, at, "value"),))
+        source_producer = int(producer[columns.source[at]])
+        return _finding(columns, "source-cycle", (at, source_producer), ((source_producer, at, "value"),))
 
-    number = np.cumsum(fresh) - 1
+    number = np.cumsum(is_start) - 1
     span = int(last[linked].max()) + 2
     latest = np.maximum.accumulate(number * span + last[linked] + 1) - number * span - 1
     before = np.concatenate(([-1], latest[:-1]))
-    broken = ~fresh & (first[linked] < before)
+    broken = ~is_start & (first[linked] < before)
     if broken.any():
-        return _broken_chain(result, producer, first, last, linked, int(np.argmax(broken)), number)
-    heads = linked[fresh]
-    bounds = np.flatnonzero(fresh)
+        return _chain_order_finding(result, producer, first, last, linked, int(np.argmax(broken)), number)
+    heads = linked[is_start]
+    bounds = np.flatnonzero(is_start)
     first[heads] = np.minimum.reduceat(first[linked], bounds)
     last[heads] = np.maximum.reduceat(last[linked], bounds)
     return None
 
 
-def _lined_up(source: Ints, target: Ints, chain: Ints, depth: Ints) -> tuple[Ints, Flags]:
+def _rank_chains(source: Ints, target: Ints, chain: Ints, depth: Ints) -> tuple[Ints, Flags]:
     """The clusters of all chains in order, and flags for where each chain starts. Sets ``chain`` and ``depth``; omits
     cycles.
 
     List ranking by a sparse set of rulers (Reid-Miller, ACM SPAA 1994), in linear time: the starts and some random links
     walk in parallel until each meets the next ruler, and then only the rulers are ranked, by pointer doubling.
     """
-    behind = np.full(len(chain), -1, np.int64)
-    behind[source] = target
-    starts = source[_missing(source, target, len(chain))]
-    rules = np.zeros(len(chain), np.bool_)
-    rules[starts] = True
-    rules[target[np.random.default_rng(0).random(len(target)) < 1 / RULE_ONE_IN]] = True
-    rulers = np.flatnonzero(rules)
-    number = np.full(len(chain), -1, np.int64)
-    """Cluster -> the ruler that reached it."""
+    successor = np.full(len(chain), -1, np.int64)
+    successor[source] = target
+    starts = source[_is_chain_start(source, target, len(chain))]
+    is_ruler = np.zeros(len(chain), np.bool_)
+    is_ruler[starts] = True
+    is_ruler[target[np.random.default_rng(0).random(len(target)) < 1 / LINKS_PER_RULER]] = True
+    rulers = np.flatnonzero(is_ruler)
+    number = np.full(len(chain), -1, np.int64)  # cluster -> the ruler that reached it
     number[rulers] = np.arange(len(rulers))
     depth[rulers] = 0
-    heir = np.full(len(rulers), -1, np.int64)
-    """Ruler -> the next one of its chain."""
+    next_ruler = np.full(len(rulers), -1, np.int64)
     steps = np.zeros(len(rulers), np.int64)
     walking, at = np.arange(len(rulers)), rulers
     for step in range(1, len(chain) + 1):
-        at = behind[at]
-        on = at >= 0
-        met = on & rules[at]
-        heir[walking[met]] = number[at[met]]
+        at = successor[at]
+        continues = at >= 0
+        met = continues & is_ruler[at]
+        next_ruler[walking[met]] = number[at[met]]
         steps[walking[met]] = step
-        on &= ~met
-        walking, at = walking[on], at[on]
+        continues &= ~met
+        walking, at = walking[continues], at[continues]
         if not len(at):
             break
         number[at] = walking
         depth[at] = step
-    root, offset = _ranked_rulers(heir, steps, number[starts])
+    root, offset = _ranked_rulers(next_ruler, steps, number[starts])
     placed = number >= 0
     placed[placed] = root[number[placed]] >= 0
     clusters = np.flatnonzero(placed)
     ruler = number[clusters]
     depth[clusters] += offset[ruler]
     chain[clusters] = rulers[root[ruler]]
-    # Chain after chain, by its start: each cluster's place follows from the lengths of the chains before.
+    # Lay the chains end to end: a cluster's position follows from the lengths of the chains before its own.
     length = np.bincount(root[ruler], minlength=len(rulers))
     begins = np.cumsum(length) - length
     linked = np.empty(len(clusters), np.int64)
     linked[begins[root[ruler]] + depth[clusters]] = clusters
-    fresh = np.zeros(len(clusters), np.bool_)
-    fresh[begins[length > 0]] = True
-    return linked, fresh
+    is_start = np.zeros(len(clusters), np.bool_)
+    is_start[begins[length > 0]] = True
+    return linked, is_start
 
 
-def _missing(source: Ints, target: Ints, clusters: int) -> Flags:
+def _is_chain_start(source: Ints, target: Ints, clusters: int) -> Flags:
     made = np.zeros(clusters, np.bool_)
     made[target] = True
     return ~made[source]
 
 
-def _ranked_rulers(heir: Ints, steps: Ints, starts: Ints) -> tuple[Ints, Ints]:
+def _ranked_rulers(next_ruler: Ints, steps: Ints, starts: Ints) -> tuple[Ints, Ints]:
     """Ruler -> the start of its chain (-1 in a cycle), and its distance from there."""
-    above = np.arange(len(heir))
-    offset = np.zeros(len(heir), np.int64)
-    followed = np.flatnonzero(heir >= 0)
-    above[heir[followed]] = followed
-    offset[heir[followed]] = steps[followed]
-    for _ in range(len(heir).bit_length() + 1):  # each pass doubles the distance covered
-        further = above[above]
-        offset += offset[above]
-        if (further == above).all():
+    ancestor = np.arange(len(next_ruler))
+    offset = np.zeros(len(next_ruler), np.int64)
+    followed = np.flatnonzero(next_ruler >= 0)
+    ancestor[next_ruler[followed]] = followed
+    offset[next_ruler[followed]] = steps[followed]
+    for _ in range(len(next_ruler).bit_length() + 1):  # each pass doubles the distance covered
+        further = ancestor[ancestor]
+        offset += offset[ancestor]
+        if (further == ancestor).all():
             break
-        above = further
-    begins = np.zeros(len(heir), np.bool_)
+        ancestor = further
+    begins = np.zeros(len(next_ruler), np.bool_)
     begins[starts] = True
-    return np.where(begins[above], above, -1), offset
+    return np.where(begins[ancestor], ancestor, -1), offset
 
 
-def _broken_chain(
+def _chain_order_finding(
     result: Zones, producer: Ints, first: Ints, last: Ints, linked: Ints, at: int, number: Ints
 ) -> Finding:
     columns = result.columns
@@ -323,18 +313,13 @@ def _broken_chain(
     early = max(same, key=lambda one: int(last[one]))
     returned = _with_return(result, late, int(first[late]))
     called = _with_call(result, early, int(last[early]))
-    makes_early, makes_late = int(producer[early]), int(producer[late])
-    return _finding(
-        columns,
-        "chain-order",
-        (returned, called, makes_late, makes_early),
-        ((returned, called, "real time"), (called, returned, "chain")),
-        (early, late),
-    )
+    early_producer, late_producer = int(producer[early]), int(producer[late])
+    edges = ((returned, called, "real time"), (called, returned, "chain"))
+    return _finding(columns, "chain-order", (returned, called, late_producer, early_producer), edges, (early, late))
 
 
 def _with_return(result: Zones, chain: int, time: int) -> int:
-    """The operation of a cluster or chain that returned at that time; -1: the virtual first write."""
+    """The operation of a cluster or chain that returned at that time; -1 for the virtual initial write."""
     return _locate(result, chain, result.columns.ret, time)
 
 
@@ -351,7 +336,7 @@ def _locate(result: Zones, chain: int, times: Ints, time: int) -> int:
 
 
 def _overlap(result: Zones, heads: Flags, producer: Ints) -> Finding | None:
-    """The two forbidden pairs of zones."""
+    """Look for overlapping forward zones, and for a backward zone within a forward one."""
     columns = result.columns
     assert result.first is not None and result.last is not None
     zones = np.flatnonzero(heads)
@@ -373,7 +358,9 @@ def _overlap(result: Zones, heads: Flags, producer: Ints) -> Finding | None:
         clash = low[at[1:]] < high[at[:-1]]
         if clash.any():
             one = int(np.argmax(clash))
-            return _pair(result, producer, int(zones[at[one]]), int(zones[at[one + 1]]), "overlapping-values")
+            return _mutual_precedence(
+                result, producer, int(zones[at[one]]), int(zones[at[one + 1]]), "overlapping-values"
+            )
     back = np.flatnonzero(~forward)
     if len(at) and len(back):
         before = np.searchsorted(low[at], high[back], side="left") - 1
@@ -382,7 +369,7 @@ def _overlap(result: Zones, heads: Flags, producer: Ints) -> Finding | None:
         clash = possible & (low[back] < high[around])
         if clash.any():
             one = int(np.argmax(clash))
-            return _pair(result, producer, int(zones[around[one]]), int(zones[back[one]]), "stale-value")
+            return _mutual_precedence(result, producer, int(zones[around[one]]), int(zones[back[one]]), "stale-value")
     return None
 
 
@@ -392,7 +379,7 @@ def _ranked(first: Ints, last: Ints) -> tuple[Ints, Ints, int]:
     return np.searchsorted(times, first), np.searchsorted(times, last), len(times) + 3
 
 
-def _pair(result: Zones, producer: Ints, one: int, two: int, rule: str) -> Finding:
+def _mutual_precedence(result: Zones, producer: Ints, one: int, two: int, rule: str) -> Finding:
     """The finding for two chains that must each precede the other."""
     assert result.first is not None and result.last is not None
     ends_one = _with_return(result, one, int(result.first[one]))

@@ -14,29 +14,21 @@ NOT_SIMULATED = "it gives numbers and no verdict"
 
 
 def availability_of(case: Case) -> Availability:
-    """Measured up to the final heal. An operation that never ended counts as waiting until the end."""
+    """The availability up to the final heal. An operation that never ended counts as waiting until the end."""
     began, ended, healed = case.started_ns, case.ended_ns, case.healed_ns
-    return availability(
-        (
-            (call.intended_ns - began, (ended if call.ret_ns is None else call.ret_ns) - began, call.type == "ok")
-            for call in case.calls
-        ),
-        ended - began,
-        window_width_ns(ended - began),
-        None if healed is None else healed - began,
+    operations = (
+        (call.intended_ns - began, (ended if call.ret_ns is None else call.ret_ns) - began, call.type == "ok")
+        for call in case.calls
     )
+    until_ns = None if healed is None else healed - began
+    return availability(operations, ended - began, window_width_ns(ended - began), until_ns)
 
 
 def check(case: Case) -> CheckResult:
     began, ended, healed = case.started_ns, case.ended_ns, case.healed_ns
     operations = (
-        (
-            call.intended_ns - began,
-            (call.ret_ns or ended) - began,
-            call.type == "ok",
-            kind_of(call.f, call.value) in READS,
-        )
-        for call in case.calls
+        (op.intended_ns - began, (op.ret_ns or ended) - began, op.type == "ok", kind_of(op.f, op.value) in READS)
+        for op in case.calls
     )
     kinds = by_kind(operations, ended - began, None if healed is None else healed - began)
     parts = [

@@ -31,9 +31,9 @@ from nemesis.triggers import FORESEEN, parse_trigger
 NAME = "evidence"
 ABOUT = "Every planned fault took effect, and operations succeeded while faults were active."
 
-LEAST_WINDOW_NS = 50_000_000
+MIN_WINDOW_NS = 50_000_000
 """A fault undone at once (a kill with an immediate restart) has at least this window."""
-KEEPS_AWAY = frozenset(kind.name for kind in KINDS.values() if kind.leaves != "running")
+DISABLING_KINDS = frozenset(kind.name for kind in KINDS.values() if kind.leaves != "running")
 
 
 def fault_results(case: Case) -> tuple[FaultResult, ...]:
@@ -46,16 +46,16 @@ def fault_results(case: Case) -> tuple[FaultResult, ...]:
     results = [
         _result(case, index, fault, events.get(index, []), ok, unknown) for index, fault in enumerate(case.plan.faults)
     ]
-    return tuple(_overshadowed(result, results) if not result.landed else result for result in results)
+    return tuple(_mark_overshadowed(result, results) if not result.landed else result for result in results)
 
 
-def _overshadowed(result: FaultResult, results: list[FaultResult]) -> FaultResult:
-    """With ``overshadowed_by`` in its evidence if others kept all its targets away, or took all its messages."""
+def _mark_overshadowed(result: FaultResult, results: list[FaultResult]) -> FaultResult:
+    """Add ``overshadowed_by`` to the evidence if other faults had disabled all its targets or dropped all its messages."""
     if result.begin_ns is None or any(key in result.evidence for key in NOT_LANDED):
         return result
-    takers = result.evidence.get("taken_by")
-    if takers and result.evidence.get("messages") == 0:
-        return replace(result, evidence=result.evidence | {"overshadowed_by": takers})
+    dropped_by = result.evidence.get("taken_by")
+    if dropped_by and result.evidence.get("messages") == 0:
+        return replace(result, evidence=result.evidence | {"overshadowed_by": dropped_by})
     if not result.targets:
         return result
     by: set[int] = set()
@@ -68,7 +68,7 @@ def _overshadowed(result: FaultResult, results: list[FaultResult]) -> FaultResul
 
 
 def _covers(other: FaultResult, result: FaultResult) -> bool:
-    if other.kind not in KEEPS_AWAY or other.begin_ns is None or result.begin_ns is None:
+    if other.kind not in DISABLING_KINDS or other.begin_ns is None or result.begin_ns is None:
         return False
     end_ns = result.end_ns if KINDS[result.kind].device == "link" else result.begin_ns
     return other.begin_ns <= result.begin_ns and (
@@ -89,7 +89,7 @@ def _result(
     end_ns = None if end is None else end.time_ns
     if not events:
         evidence["not_begun"] = "the record has no event of this fault"
-    window = (0, 0) if begin_ns is None else (begin_ns, max(end_ns or case.ended_ns, begin_ns + LEAST_WINDOW_NS))
+    window = (0, 0) if begin_ns is None else (begin_ns, max(end_ns or case.ended_ns, begin_ns + MIN_WINDOW_NS))
     return FaultResult(
         index=index,
         kind=fault.kind,
@@ -117,7 +117,7 @@ def _first_after(times: list[int], at: int | None) -> int | None:
     return times[position] - at if position < len(times) else None
 
 
-def _why_not(fault: FaultResult) -> str:
+def _why_no_effect(fault: FaultResult) -> str:
     known = next((f"{key}: {fault.evidence[key]}" for key in NOT_LANDED if key in fault.evidence), "")
     if not known and KINDS[fault.kind].device == "link":
         return str(fault.evidence.get("untouched", "the record does not show its effect"))
@@ -126,12 +126,12 @@ def _why_not(fault: FaultResult) -> str:
     return known or "touched nothing"
 
 
-def _foresees(fault: Fault) -> bool:
+def _fires_only_on_bug(fault: Fault) -> bool:
     return fault.trigger is not None and parse_trigger(fault.trigger).kind in FORESEEN
 
 
-def _may_miss(fault: Fault, result: FaultResult) -> bool:
-    """A generated scenario tries more than can hit: a trigger may not come, and a link may be idle."""
+def _may_have_no_effect(fault: Fault, result: FaultResult) -> bool:
+    """A generated scenario includes faults that may not hit: a trigger may never fire, and a link may be idle."""
     return bool(fault.scenario) and not {"unsupported", "error"} & result.evidence.keys()
 
 
@@ -139,7 +139,7 @@ def _by_role(run: Recording) -> dict[str, int]:
     """``kind role`` -> how many faults took effect on nodes that had this role when the fault began."""
     counts: Counter[str] = Counter()
     for fault in run.faults:
-        leader = next((node for since_ns, node in reversed(run.leaders) if since_ns <= fault.start_ns), None)
+        leader = run.leader_at(fault.start_ns)
         hit = [node for node in run.nodes if fault.hit(node)]
         role = "node" if leader is None else "leader" if leader in hit else "follower"
         counts[f"{fault.kind} {'all' if len(hit) == len(run.nodes) else role}"] += fault.index >= 0
@@ -154,25 +154,22 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     }
     if not plugin_for(case.plan).traces_protocol:
         stats["by_role"] = _by_role(Recording(case))
-    waits = [fault for fault in faults if fault.begin_ns is None and _foresees(case.plan.faults[fault.index])]
-    faults = tuple(fault for fault in faults if fault not in waits)
+    never_triggered = [
+        fault for fault in faults if fault.begin_ns is None and _fires_only_on_bug(case.plan.faults[fault.index])
+    ]
+    faults = tuple(fault for fault in faults if fault not in never_triggered)
     if not faults:
-        text = (
-            "the plan's only faults wait for a trigger that needs a bug in the system to fire"
-            if waits
-            else "the plan has no faults"
-        )
+        text = "the plan has no faults"
+        if never_triggered:
+            text = "the plan's only faults wait for a trigger that needs a bug in the system to fire"
         return CheckResult(NAME, Verdict.PASS, text, (), stats, ABOUT)
     missing = [fault for fault in faults if not fault.landed and "overshadowed_by" not in fault.evidence]
     if stats["landed"]:
-        missing = [fault for fault in missing if not _may_miss(case.plan.faults[fault.index], fault)]
+        missing = [fault for fault in missing if not _may_have_no_effect(case.plan.faults[fault.index], fault)]
     if missing:
         first = missing[0]
-        why = _why_not(first)
-        text = (
-            f"{len(missing)} of {len(faults)} planned faults had no effect; fault {first.index} ({first.kind}): {why}"
-        )
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats, ABOUT)
+        text = f"{len(missing)} of {len(faults)} planned faults had no effect; fault {first.index} ({first.kind})"
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, f"{text}: {_why_no_effect(first)}", (), stats, ABOUT)
     if not stats["ok_inside"] and len(case.roster.names) > 1:  # a single node cannot serve while it is down
         return CheckResult(
             NAME, Verdict.INCONCLUSIVE, "no operation succeeded while a fault was active", (), stats, ABOUT

@@ -13,11 +13,11 @@ from harness.workloads.guarded import GUARDED
 
 
 class Guarded(Model):
-    """The key of an operation is its group of keys, and a state is their entries as JSON."""
+    """An operation's key is its group of keys, and a state is the JSON of their entries."""
 
     name = GUARDED
     keyed = True
-    asks_who = False
+    uses_process = False
     init = b"{}"
 
     def describe(self, state: bytes) -> str:

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from harness.checkers.case import Call, Case
 from harness.checkers.consistency.check import weaker_levels
-from harness.checkers.linearizability.check import check as judge
+from harness.checkers.linearizability.check import check as check_linearizable
 from harness.checkers.linearizability.check import find_mistake
 from harness.checkers.linearizability.containers import FifoQueue, UnorderedQueue
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, freeze
@@ -28,26 +28,26 @@ from harness.checkers.linearizability.models import Counter, KeyValue, Model, Mu
 from harness.checkers.linearizability.models.bank import Bank
 from harness.checkers.linearizability.models.unique_ids import UniqueIds
 from harness.checkers.linearizability.outcome import ABOUT, NAME, to_check_result
-from harness.checkers.linearizability.shrink import condensed
+from harness.checkers.linearizability.shrink import shrink_result
 from harness.checkers.model import KNOWN
 from harness.checkers.recorded.guarded import Guarded
 from harness.record.results import RANK, CheckResult, Verdict
 from harness.workloads.guarded import GUARDED, group_of
 from harness.workloads.multi_op import as_operation
 
-__all__ = ["ABOUT", "NAME", "check", "histories_of", "judge_history"]
+__all__ = ["ABOUT", "NAME", "check", "check_history", "histories_of"]
 STEPS = 2_000_000
 NOT_SIMULATED = "``witness`` compares the same results with the agreed log, in a fraction of the time"
 
 
 def check(case: Case) -> CheckResult:
-    results = [judge_history(case, history, model) for history, model in histories_of(_without_misled(case))]
+    results = [check_history(case, history, model) for history, model in histories_of(_excusing_corruption(case))]
     worst = max(results, key=lambda result: RANK[result.verdict])
     return worst if len(results) == 1 else replace(worst, summary="; ".join(result.summary for result in results))
 
 
-def _without_misled(case: Case) -> list[Call]:
-    """Treat answers from a damaged entry as unknown."""
+def _excusing_corruption(case: Case) -> list[Call]:
+    """The calls, with results that came from a corrupted log entry treated as unknown."""
     return [replace(call, type="info", ret_ns=None) if call.index in case.misled else call for call in case.calls]
 
 
@@ -57,27 +57,29 @@ def histories_of(calls: Iterable[Call]) -> list[tuple[History, Model]]:
     single = to_history(call for call in calls if call.f != "multi")
     found: list[tuple[History, Model]] = [(single, KeyValue())]
     models: list[Model] = [MultiRegister(), Bank(0), Counter(0), UniqueIds(), UnorderedQueue(), FifoQueue(), Guarded()]
-    at_once = _at_once(call for call in calls if call.f == "multi")
-    found += [(at_once[model.name], model) for model in models if model.name in at_once]
+    multi_key = _multi_key_histories(call for call in calls if call.f == "multi")
+    found += [(multi_key[model.name], model) for model in models if model.name in multi_key]
     return [one for one in found if one[0].ops] or found[:1]
 
 
-def _at_once(calls: Iterable[Call]) -> dict[str, History]:
+def _multi_key_histories(calls: Iterable[Call]) -> dict[str, History]:
     """The commands on several keys, by the name of their model."""
     found: dict[str, History] = {}
     for call in calls:
         answered = call.type == "ok" and call.ret_ns is not None
         group, result = group_of(call.value), call.result if answered else None
-        model, f, asked, answer = (GUARDED, call.f, call.value, result) if group else as_operation(call.value, result)
+        model, f, argument, returned = (
+            (GUARDED, call.f, call.value, result) if group else as_operation(call.value, result)
+        )
         history = found.setdefault(model, History([], [], times_are_ns=True))
-        op = Op(call.index, call.process, f, group, freeze(asked), UNKNOWN, call.call_ns, NEVER)
+        op = Op(call.index, call.process, f, group, freeze(argument), UNKNOWN, call.call_ns, NEVER)
         if answered and call.ret_ns is not None:
-            op.ret, op.result = call.ret_ns, freeze(answer)
+            op.ret, op.result = call.ret_ns, freeze(returned)
         (history.failed if call.type == "fail" else history.ops).append(op)
     return found
 
 
-def judge_history(case: Case, history: History, model: Model) -> CheckResult:
+def check_history(case: Case, history: History, model: Model) -> CheckResult:
     """Whether the model explains the history. A violation also describes the cluster's events at that time."""
     began_ns = case.started_ns
     for op in (*history.ops, *history.failed):  # explanations use the run's clock
@@ -86,33 +88,33 @@ def judge_history(case: Case, history: History, model: Model) -> CheckResult:
             op.ret -= began_ns
     if history.final_from is not None:
         history.final_from -= began_ns
-    result = judge(history, model, steps=STEPS)
+    result = check_linearizable(history, model, steps=STEPS)
     if result.legal is not False:
         return to_check_result(result, history, model)
-    result = condensed(history, model, result)
+    result = shrink_result(history, model, result)
     result.mistake = find_mistake(history, model, result)
     window = _window(result.ops)
-    details = around(case, window[0] + began_ns, window[1] + began_ns) if window else {}
+    details = context_of(case, window[0] + began_ns, window[1] + began_ns) if window else {}
     details |= weaker_levels(history, model)
-    told = _as_recorded(case, to_check_result(result, history, model, details))
+    checked = _as_recorded(case, to_check_result(result, history, model, details))
     if case.problems["history"]:
         text = f"the record is incomplete ({case.problems['history'][0]}); in the recorded part: {result.sentence}"
-        return replace(told, verdict=Verdict.INCONCLUSIVE, summary=text, violations=())
-    return told
+        return replace(checked, verdict=Verdict.INCONCLUSIVE, summary=text, violations=())
+    return checked
 
 
-def _as_recorded(case: Case, told: CheckResult) -> CheckResult:
-    """Restore the record's own names and times of these operations."""
+def _as_recorded(case: Case, result: CheckResult) -> CheckResult:
+    """Add each operation's ``seq``, and convert times back to the record's clock."""
     rows = case.operations
 
-    def named(operation: dict[str, Any]) -> dict[str, Any]:
+    def with_seq(operation: dict[str, Any]) -> dict[str, Any]:
         return operation | {"seq": rows[operation["index"]].seq}
 
     violations = tuple(
-        replace(one, time_ns=one.time_ns + case.started_ns, operations=tuple(map(named, one.operations)))
-        for one in told.violations
+        replace(one, time_ns=one.time_ns + case.started_ns, operations=tuple(map(with_seq, one.operations)))
+        for one in result.violations
     )
-    return replace(told, violations=violations)
+    return replace(result, violations=violations)
 
 
 def to_history(calls: Iterable[Call]) -> History:
@@ -147,16 +149,16 @@ def _window(ops: tuple[Op, ...]) -> tuple[int, int] | None:
     return min(op.call for op in ops), max((op.ret for op in ops if not op.pending), default=max(op.call for op in ops))
 
 
-def around(case: Case, begin_ns: int, end_ns: int) -> dict[str, Any]:
+def context_of(case: Case, begin_ns: int, end_ns: int) -> dict[str, Any]:
     """The active faults, elected leaders and chosen slots in that time."""
-    on: dict[int, dict[str, Any]] = {}
+    active: dict[int, dict[str, Any]] = {}
     for event in case.faults:
         if event.time_ns > end_ns:
             break
         if event.edge == "begin":
-            on[event.fault] = {"fault": event.fault, "kind": event.kind, "targets": list(event.targets)}
+            active[event.fault] = {"fault": event.fault, "kind": event.kind, "targets": list(event.targets)}
         elif event.edge == "end" and event.time_ns < begin_ns:
-            on.pop(event.fault, None)
+            active.pop(event.fault, None)
     leaders: list[dict[str, Any]] = [
         {"time_ns": row.time_ns, "agent": name, "ballot": row.ballot}
         for (name, _), rows in case.trace.items()
@@ -168,7 +170,7 @@ def around(case: Case, begin_ns: int, end_ns: int) -> dict[str, Any]:
     slots = [slot for slot, chosen in case.log.items() if begin_ns <= chosen.time_ns <= end_ns]
     return {
         "window_ns": [begin_ns, end_ns],
-        "faults": list(on.values()),
+        "faults": list(active.values()),
         "leaders": (before + [leader for leader in leaders if leader["time_ns"] >= begin_ns])[:10],
         "slots": [min(slots), max(slots)] if slots else [],
     }

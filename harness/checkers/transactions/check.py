@@ -10,19 +10,13 @@ from harness.checkers.linearizability.history import UNKNOWN, History, Op, show_
 from harness.checkers.linearizability.registers import MultiRegister
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.search import DEFAULT_STEPS, search
-from harness.checkers.transactions.explain import broken_told, operations, reasons, sentence
-from harness.checkers.transactions.levels import (
-    LEVELS,
-    READ_UNCOMMITTED,
-    Judgement,
-    Level,
-    breaks_read_uncommitted,
-    judge,
-)
+from harness.checkers.transactions import uncommitted
+from harness.checkers.transactions.explain import describe_violated, operations, reasons, sentence
+from harness.checkers.transactions.levels import LEVELS, READ_UNCOMMITTED, Level, LevelResults, check_levels
 from harness.checkers.transactions.observed import APPEND, KINDS, initial_values, steps_of
 
 NAME = "dependencies"
-MOST_UNTIMED = 60
+MAX_UNTIMED = 60
 """The generic search tries every serial order only for histories of at most this many transactions."""
 
 
@@ -33,10 +27,12 @@ def check_level(history: History, model: MultiRegister, steps: int = DEFAULT_STE
     """
     if not all(map(_is_transaction, history.ops)):
         return None
-    first = initial_values(history.ops, history.failed) if model.any_first else dict(model.init)
-    result = _checked(history, model, {key: value for key, value in first.items() if value is not UNKNOWN}, steps)
-    if result.legal is False and UNKNOWN in first.values():
-        assumed, result = result, _checked(history, model, first, steps)
+    initial = initial_values(history.ops, history.failed) if model.init_unknown else dict(model.init)
+    result = _check_by_dependencies(
+        history, model, {key: value for key, value in initial.items() if value is not UNKNOWN}, steps
+    )
+    if result.legal is False and UNKNOWN in initial.values():
+        assumed, result = result, _check_by_dependencies(history, model, initial, steps)
         if result.legal is None:
             result.sentence = (
                 "the verdict depends on the initial values; give them with --init. Assuming that no initial value is "
@@ -46,18 +42,18 @@ def check_level(history: History, model: MultiRegister, steps: int = DEFAULT_STE
         return result
     if model.level == Level.STRICT_SERIALIZABLE.value:
         appends = any(KINDS[step[0]] == APPEND for op in history.ops for step in steps_of(op))
-        return result if model.any_first and appends else None
-    return result if model.any_first or not steps else _searched(history, model, steps) or result
+        return result if model.init_unknown and appends else None
+    return result if model.init_unknown or not steps else _check_by_search(history, model, steps) or result
 
 
-def _checked(history: History, model: MultiRegister, first: dict[Any, Any], steps: int) -> Result:
+def _check_by_dependencies(history: History, model: MultiRegister, initial: dict[Any, Any], steps: int) -> Result:
     weakest = model.level == READ_UNCOMMITTED
     level = Level.READ_COMMITTED if weakest else Level(model.level)
-    judgement = judge(history.ops, history.failed, first, wanted=level, steps=steps)
+    judgement = check_levels(history.ops, history.failed, initial, wanted=level, steps=steps)
     stats = {"levels": {one.value: judgement.holds[one] for one in reversed(LEVELS)}}
     holds, unsuitable = judgement.holds[level], judgement.found.unsuitable
     if weakest and not holds:
-        reason = breaks_read_uncommitted(judgement)
+        reason = uncommitted.violation(judgement.found)
         holds = False if reason is not None else None if unsuitable else True
         if reason is not None:
             judgement.broken_by[level] = reason
@@ -65,13 +61,15 @@ def _checked(history: History, model: MultiRegister, first: dict[Any, Any], step
         stats["levels"][READ_UNCOMMITTED] = holds
     count, name = len(history.ops), model.level.replace("-", " ")
     if holds is False:
-        result = _broken(judgement, history, stats)
+        result = _violation(judgement, history, stats)
         if weakest:
             result.sentence = f"not read uncommitted: {result.sentence.partition(': ')[2]}"
         return result
     if holds:
-        more = broken_told(judgement)
-        return Result(True, f"{count} transactions satisfy {name}{more and f', but are {more}'}", NAME, stats=stats)
+        violated = describe_violated(judgement)
+        return Result(
+            True, f"{count} transactions satisfy {name}{violated and f', but are {violated}'}", NAME, stats=stats
+        )
     why = "the search for an order of the writes used up its budget; raise it with --steps"
     for key, ambiguity in list(unsuitable.items())[:1]:
         why = f"key {show_value(key)} is ambiguous, because {ambiguity}. Write each value only once per key"
@@ -80,18 +78,16 @@ def _checked(history: History, model: MultiRegister, first: dict[Any, Any], step
     )
 
 
-def _searched(history: History, model: MultiRegister, steps: int) -> Result | None:
+def _check_by_search(history: History, model: MultiRegister, steps: int) -> Result | None:
     """The generic search also handles repeated values. A serial order that it finds proves every level below strict."""
     ops = history.ops
     legal = search(ops, model, steps=steps // 20).legal
-    if not legal and len(ops) <= MOST_UNTIMED:
+    if not legal and len(ops) <= MAX_UNTIMED:
         untimed = [msgspec.structs.replace(op, call=0, ret=op.ret if op.pending else 1) for op in ops]
         legal = search(untimed, model, steps=steps // 20).legal
         if legal is False and model.level == Level.SERIALIZABLE.value:
-            because = f"no serial order of the {len(ops)} transactions explains what they read"
-            return Result(
-                False, f"not serializable: {because}", NAME, "no-write-order", None, tuple(ops[:6]), (because,)
-            )
+            why = f"no serial order of the {len(ops)} transactions explains what they read"
+            return Result(False, f"not serializable: {why}", NAME, "no-write-order", None, tuple(ops[:6]), (why,))
     return Result(True, f"{len(ops)} transactions have a serial order", "search") if legal else None
 
 
@@ -104,17 +100,10 @@ def _is_transaction(op: Op) -> bool:
     )
 
 
-def _broken(judgement: Judgement, history: History, stats: dict[str, Any]) -> Result:
+def _violation(judgement: LevelResults, history: History, stats: dict[str, Any]) -> Result:
     """Report the anomaly of the weakest violated level, which is the most serious one."""
     level = judgement.weakest_broken
     assert level is not None
-    return Result(
-        False,
-        sentence(judgement, level),
-        NAME,
-        judgement.broken_by[level].name,
-        None,
-        tuple(operations(judgement, level)),
-        tuple(reasons(judgement, level, history.times_are_ns)),
-        stats=stats,
-    )
+    ops, because = tuple(operations(judgement, level)), tuple(reasons(judgement, level, history.times_are_ns))
+    rule = judgement.broken_by[level].name
+    return Result(False, sentence(judgement, level), NAME, rule, None, ops, because, stats=stats)

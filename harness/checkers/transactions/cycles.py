@@ -41,7 +41,7 @@ SERIAL = DATA | 1 << RW | 1 << NEXT
 SESSION = SERIAL | 1 << PROCESS
 STRICT = SESSION | 1 << TIME
 
-MOST_LOOKED_AT = 2_000_000
+MAX_EDGES_FOLLOWED = 2_000_000
 """The most edges that the search follows. After that it reports the shortest cycle found so far."""
 
 
@@ -53,9 +53,9 @@ class Cycle(msgspec.Struct):
 
     @property
     def name(self) -> str:
-        """Adya's name, or Elle's."""
+        """The cycle's name according to Adya or Elle."""
         count = self.kinds.count(RW)
-        beside = any(
+        adjacent = any(
             kind == RW == self.kinds[(at + 1) % len(self.kinds)] for at, kind in enumerate(self.kinds) if count > 1
         )
         if not count:
@@ -63,63 +63,66 @@ class Cycle(msgspec.Struct):
         elif count == 1:
             name = "G-single"
         else:
-            name = "G2-item" if beside else "G-nonadjacent"
+            name = "G2-item" if adjacent else "G-nonadjacent"
         if TIME in self.kinds:
             return f"{name}-realtime"
         return f"{name}-process" if PROCESS in self.kinds else name
 
 
 def shortest(graph: Graph, kinds: int, nodes: Sequence[int]) -> Cycle | None:
-    """The shortest cycle of these kinds of edges among the nodes, within ``MOST_LOOKED_AT``."""
+    """The shortest cycle of these kinds of edges among the nodes, within ``MAX_EDGES_FOLLOWED``."""
     best: Cycle | None = None
-    left = MOST_LOOKED_AT
+    edges_left = MAX_EDGES_FOLLOWED
     for part in sorted(components(graph, kinds, nodes), key=len):
         inside = set(part)
-        most = len(best.transactions) if best is not None else len(graph.out) + 1
+        limit = len(best.transactions) if best is not None else len(graph.out) + 1
         for start in part:
             if start >= graph.transactions:
                 continue
-            if most <= 2 or (left <= 0 and best is not None):
+            if limit <= 2 or (edges_left <= 0 and best is not None):
                 return best
-            cycle, used = _through(graph, kinds, start, inside, most)
-            left -= used
+            cycle, used = _shortest_through(graph, kinds, start, inside, limit)
+            edges_left -= used
             if cycle is not None:
-                best, most = cycle, len(cycle.transactions)
+                best, limit = cycle, len(cycle.transactions)
     return best
 
 
-def shortest_apart(graph: Graph, kinds: int, nodes: Sequence[int]) -> Cycle | None:
-    """The shortest cycle without two consecutive anti-dependencies. It searches (node, reached by one) pairs."""
+def shortest_nonadjacent(graph: Graph, kinds: int, nodes: Sequence[int]) -> Cycle | None:
+    """The shortest cycle without two consecutive anti-dependencies.
+
+    The search runs on a graph with two copies of each node. The second copy is the one reached by an anti-dependency.
+    """
     ordered = sorted(nodes)
     transactions = [node for node in ordered if node < graph.transactions]
     joints = ordered[len(transactions) :]
     origin = [*transactions, *transactions, *joints, *joints]
-    after = {node: at for at, node in enumerate(transactions)} | {
+    first_copy = {node: at for at, node in enumerate(transactions)} | {
         node: 2 * len(transactions) + at for at, node in enumerate(joints)
     }
-    places = Graph(2 * len(transactions))
-    places.out = [[] for _ in origin]
-    for node, at in after.items():
+    doubled = Graph(2 * len(transactions))
+    doubled.out = [[] for _ in origin]
+    for node, at in first_copy.items():
         shift = len(transactions) if node < graph.transactions else len(joints)
         for edge in graph.out[node]:
             kind, target = edge & KIND_MASK, edge >> KIND_BITS
-            if not kinds >> kind & 1 or target not in after:
+            if not kinds >> kind & 1 or target not in first_copy:
                 continue
-            there = after[target]
-            there_shift = len(transactions) if target < graph.transactions else len(joints)
+            copy = first_copy[target]
+            target_shift = len(transactions) if target < graph.transactions else len(joints)
             if kind == RW:
-                places.edge(at, kind, there + there_shift)
+                doubled.edge(at, kind, copy + target_shift)
                 continue
-            places.edge(at, kind, there)
-            places.edge(at + shift, kind, there + there_shift if kind == ON else there)
-    found = shortest(places, kinds, range(len(origin)))
-    return None if found is None else Cycle([origin[place] for place in found.transactions], found.kinds)
+            doubled.edge(at, kind, copy)
+            doubled.edge(at + shift, kind, copy + target_shift if kind == ON else copy)
+    found = shortest(doubled, kinds, range(len(origin)))
+    return None if found is None else Cycle([origin[node_copy] for node_copy in found.transactions], found.kinds)
 
 
-def _through(graph: Graph, kinds: int, start: int, inside: set[int], most: int) -> tuple[Cycle | None, int]:
-    """The shortest cycle through a transaction, if it is shorter than ``most``; and how many edges were looked at."""
+def _shortest_through(graph: Graph, kinds: int, start: int, inside: set[int], limit: int) -> tuple[Cycle | None, int]:
+    """The shortest cycle through a transaction, if it is shorter than ``limit``, and the number of edges followed."""
     out = graph.out
-    came: dict[int, tuple[int, int]] = {start: (-1, -1)}
+    parent: dict[int, tuple[int, int]] = {start: (-1, -1)}
     length = {start: 0}
     queue = deque([start])
     used = 0
@@ -131,7 +134,7 @@ def _through(graph: Graph, kinds: int, start: int, inside: set[int], most: int) 
             continue
         settled.add(node)
         steps = length[node]
-        if steps >= most:
+        if steps >= limit:
             break
         for edge in out[node]:
             kind = edge & KIND_MASK
@@ -139,27 +142,27 @@ def _through(graph: Graph, kinds: int, start: int, inside: set[int], most: int) 
                 continue
             target = edge >> KIND_BITS
             used += 1
-            there = steps if kind == ON else steps + 1  # joints cost nothing
+            distance = steps if kind == ON else steps + 1  # joints cost nothing
             if target == start:
-                if there < most:
-                    most, end = there, (node, kind)
-            elif target in inside and there < length.get(target, most):
-                length[target] = there
-                came[target] = (node, kind)
+                if distance < limit:
+                    limit, end = distance, (node, kind)
+            elif target in inside and distance < length.get(target, limit):
+                length[target] = distance
+                parent[target] = (node, kind)
                 if kind == ON:
                     queue.appendleft(target)
                 else:
                     queue.append(target)
-    return None if end is None else _told(graph, came, *end), used
+    return None if end is None else _trace_back(graph, parent, *end), used
 
 
-def _told(graph: Graph, came: dict[int, tuple[int, int]], node: int, last: int) -> Cycle:
+def _trace_back(graph: Graph, parent: dict[int, tuple[int, int]], node: int, last: int) -> Cycle:
     """Trace a cycle back from its end, omitting joints."""
-    way = [(node, last)]
-    while came[node][0] >= 0:
-        node, kind = came[node]
-        way.append((node, kind))
-    way.reverse()
-    first = way.index(min(way))  # begin with the transaction that was called first
-    way = way[first:] + way[:first]
-    return Cycle([node for node, _ in way if node < graph.transactions], [kind for _, kind in way if kind != ON])
+    path = [(node, last)]
+    while parent[node][0] >= 0:
+        node, kind = parent[node]
+        path.append((node, kind))
+    path.reverse()
+    first = path.index(min(path))  # begin with the transaction that was called first
+    path = path[first:] + path[:first]
+    return Cycle([node for node, _ in path if node < graph.transactions], [kind for _, kind in path if kind != ON])

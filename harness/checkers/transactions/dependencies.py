@@ -22,22 +22,22 @@ import msgspec
 
 from harness.checkers.linearizability.history import UNKNOWN, Op, show_value
 from harness.checkers.transactions.graph import NEXT, RW, WR, WW, Graph
-from harness.checkers.transactions.observed import MIXED, Key, Observed, Oddity, observe
+from harness.checkers.transactions.observed import MIXED, Anomaly, Key, Observed, observe
 
 
 class Dependencies(msgspec.Struct):
     graph: Graph
     observed: Observed
-    oddities: list[Oddity]
+    oddities: list[Anomaly]
     """Anomalies that do not depend on any cycle."""
     happened: list[int]
     """The transactions that took effect, by number."""
     complete: bool
     """Whether a graph without cycles proves that there is a legal order."""
     free: list[list[int]]
-    """For each list: the transactions whose unread appends come last, in unknown order."""
+    """For each list, the transactions whose unread appends come last, in unknown order."""
     unsuitable: dict[Any, str]
-    """Key -> why it gives no dependencies."""
+    """Key -> why it yields no dependencies."""
 
 
 def dependencies(ops: Sequence[Op], failed: Sequence[Op], first: dict[Any, Any]) -> Dependencies:
@@ -46,7 +46,7 @@ def dependencies(ops: Sequence[Op], failed: Sequence[Op], first: dict[Any, Any])
 
 
 def _ambiguity(key: Key) -> str:
-    """Why the initial value keeps the versions of a key from being told apart, if it does."""
+    """The reason why the initial value makes the key's versions ambiguous, or ""."""
     if key.first is UNKNOWN:
         return "its initial value is unknown"
     if key.is_list and key.first is not None and not isinstance(key.first, tuple):
@@ -74,19 +74,19 @@ class _Builder:
                 key.is_list = first_is_list and any(isinstance(version, tuple) for _, version in key.reads)
             key.ambiguous = key.ambiguous or _ambiguity(key)
             if key.ambiguous != MIXED and key.first is not UNKNOWN:
-                self._values(key)
+                self._check_values(key)
             if key.ambiguous:
                 self.unsuitable[key.name] = key.ambiguous
                 self.complete = False
             else:
                 suitable.append(key)
         for key in suitable:
-            self._see_pending(key)
+            self._note_observed_pending(key)
         for key in suitable:
             if key.is_list:
-                self._list(key)
+                self._add_list_edges(key)
             else:
-                self._register(key)
+                self._add_register_edges(key)
         happened = [number for number, op in enumerate(self.ops) if not op.pending or number in self.seen_pending]
         self.graph.add_process_order(self.ops, happened)
         self.graph.add_time(self.ops, happened)
@@ -94,7 +94,7 @@ class _Builder:
             self.graph, self.observed, self.oddities, happened, self.complete, self.free, self.unsuitable
         )
 
-    def _see_pending(self, key: Key) -> None:
+    def _note_observed_pending(self, key: Key) -> None:
         """Note the transactions without an answer whose writes were read."""
         pending = {value for value, number in key.writer.items() if self.ops[number].pending}
         if not pending:
@@ -107,17 +107,17 @@ class _Builder:
     def _happened(self, number: int) -> bool:
         return not self.ops[number].pending or number in self.seen_pending
 
-    def _odd(self, name: str, key: Key, because: str, *transactions: int) -> None:
-        self.oddities.append(Oddity(name, tuple(dict.fromkeys(transactions)), key.name, because))
+    def _add_anomaly(self, name: str, key: Key, because: str, *transactions: int) -> None:
+        self.oddities.append(Anomaly(name, tuple(dict.fromkeys(transactions)), key.name, because))
 
-    def _values(self, key: Key) -> None:
+    def _check_values(self, key: Key) -> None:
         """Find reads of values that no committed transaction left behind. This works for ambiguous keys too."""
         if key.is_list:
             known = {*key.writer, *(key.first if isinstance(key.first, tuple) else ())}
             reads = [read for read in (*key.reads, *key.shown) if read[1] is not None and read[1] != key.first]
             for reader, version in reads:
                 if not isinstance(version, tuple):
-                    self._odd("phantom", key, f"it read {show_value(version)} from the list {key.name}", reader)
+                    self._add_anomaly("phantom", key, f"it read {show_value(version)} from the list {key.name}", reader)
                     continue
                 distinct = set(version)
                 for value in sorted(distinct - known, key=repr):
@@ -125,7 +125,7 @@ class _Builder:
                 if len(distinct) < len(version) and not key.ambiguous:
                     twice = next(value for value, count in Counter(version).items() if count > 1)
                     because = f"{show_value(twice)} appears twice in a read of {key.name}"
-                    self._odd("duplicate-elements", key, because, reader, key.writer.get(twice, reader))
+                    self._add_anomaly("duplicate-elements", key, because, reader, key.writer.get(twice, reader))
             key.reads = [read for read in key.reads if read[1] is None or isinstance(read[1], tuple)]
             return
         finals = set(key.final.values())
@@ -134,28 +134,30 @@ class _Builder:
                 continue
             if version is None and version not in key.writer:
                 because = f"it read no value from {key.name}, whose initial value is {show_value(key.first)}"
-                self._odd("phantom", key, because, reader)
+                self._add_anomaly("phantom", key, because, reader)
             elif version not in key.writer:
                 self._unwritten(key, version, reader)
             elif key.writer[version] != reader:
                 because = f"it read {show_value(version)} from {key.name}, which its writer overwrote before committing"
-                self._odd("G1b", key, because, reader, key.writer[version])
+                self._add_anomaly("G1b", key, because, reader, key.writer[version])
 
     def _unwritten(self, key: Key, value: Any, reader: int) -> None:
         read = f"it read {show_value(value)} from {key.name}"
         if (key.name, value) in self.observed.aborted:
-            self._odd("G1a", key, f"{read}, which only an aborted transaction wrote", reader)
+            self._add_anomaly("G1a", key, f"{read}, which only an aborted transaction wrote", reader)
         else:
-            self._odd("phantom", key, f"{read}, which nobody wrote", reader)
+            self._add_anomaly("phantom", key, f"{read}, which nobody wrote", reader)
 
-    def _list(self, key: Key) -> None:
-        longest_reader, most = max((*key.reads, *key.shown), key=lambda read: len(read[1] or ()), default=(-1, ()))
-        longest: tuple[Any, ...] = most or ()
+    def _add_list_edges(self, key: Key) -> None:
+        longest_reader, longest_read = max(
+            (*key.reads, *key.shown), key=lambda read: len(read[1] or ()), default=(-1, ())
+        )
+        longest: tuple[Any, ...] = longest_read or ()
         first = tuple(key.first or ())
         if longest_reader < 0:
             longest = first
         if longest[: len(first)] != first:
-            self._odd("incompatible-order", key, f"{key.name} began with {show_value(first)}", longest_reader)
+            self._add_anomaly("incompatible-order", key, f"{key.name} began with {show_value(first)}", longest_reader)
             return
         if len(set(longest)) < len(longest):
             return  # already reported
@@ -163,16 +165,16 @@ class _Builder:
         for reader, shown in key.shown:
             if shown != longest[: len(shown)]:
                 self._forked(key, shown, longest, reader, longest_reader)
-        stands = set(longest)
+        in_longest = set(longest)
         edge = self.graph.edge
         for at in range(len(first), len(longest)):
             value, after, before = longest[at], writers[at], writers[at - 1] if at else -1
             if before != after and before >= 0 <= after:
                 edge(before, WW, after)
-            missing = value in key.earlier and key.earlier[value] not in stands
+            missing = value in key.earlier and key.earlier[value] not in in_longest
             if missing or (before == after >= 0 and key.earlier.get(value) != longest[at - 1]):
-                told = f"{show_value(value)} does not follow the element that was appended to {key.name} just before it"
-                self._odd("own-order", key, told, after, longest_reader)
+                why = f"{show_value(value)} does not follow the element that was appended to {key.name} just before it"
+                self._add_anomaly("own-order", key, why, after, longest_reader)
         last_readers: list[int] = []
         for reader, seen in key.reads:
             version: tuple[Any, ...] = seen or ()
@@ -183,22 +185,19 @@ class _Builder:
             if length > len(first):
                 writer = writers[length - 1]
                 if writer == reader:
-                    told = f"it read {show_value(version[-1])} from {key.name} before appending it"
-                    self._odd("future-read", key, told, reader)
+                    why = f"it read {show_value(version[-1])} from {key.name} before appending it"
+                    self._add_anomaly("future-read", key, why, reader)
                 elif writer >= 0:
                     if key.final[writer] != version[-1]:
-                        told = f"it read {key.name} between two appends of another transaction: {show_value(version)}"
-                        self._odd("G1b", key, told, reader, writer)
+                        why = f"it read {key.name} between two appends of another transaction: {show_value(version)}"
+                        self._add_anomaly("G1b", key, why, reader, writer)
                     edge(writer, WR, reader)
             if length == len(longest):
                 last_readers.append(reader)
             elif writers[length] >= 0 and writers[length] != reader:
                 edge(reader, RW, writers[length])
-        free = list(
-            dict.fromkeys(
-                number for value, number in key.writer.items() if value not in stands and self._happened(number)
-            )
-        )
+        unread = (number for value, number in key.writer.items() if value not in in_longest)
+        free = list(dict.fromkeys(filter(self._happened, unread)))
         if free:
             if writers and writers[-1] >= 0:
                 self.graph.all_to_all([writers[-1]], WW, free)
@@ -209,18 +208,17 @@ class _Builder:
         self._lost_updates(key)
 
     def _forked(self, key: Key, version: Any, longest: Any, *readers: int) -> None:
-        told = f"neither {show_value(version)} nor {show_value(longest)} of {key.name} is a prefix of the other"
-        self._odd("incompatible-order", key, told, *readers)
+        why = f"neither {show_value(version)} nor {show_value(longest)} of {key.name} is a prefix of the other"
+        self._add_anomaly("incompatible-order", key, why, *readers)
 
-    def _register(self, key: Key) -> None:
+    def _add_register_edges(self, key: Key) -> None:
         first = None if key.first == () else key.first
         readers: dict[Any, list[int]] = {}
         for reader, version in key.reads:
             writer = key.writer.get(version, -1)
             if writer == reader:
-                self._odd(
-                    "future-read", key, f"it read {show_value(version)} from {key.name} before writing it", reader
-                )
+                why = f"it read {show_value(version)} from {key.name} before writing it"
+                self._add_anomaly("future-read", key, why, reader)
                 continue
             if writer >= 0:
                 self.graph.edge(writer, WR, reader)
@@ -229,8 +227,8 @@ class _Builder:
             readers.setdefault(version, []).append(reader)
         self._lost_updates(key)
         follows: dict[Any, int] = {}
-        for version, those in readers.items():
-            consumers = [reader for reader in those if reader in key.final]
+        for version, version_readers in readers.items():
+            consumers = [reader for reader in version_readers if reader in key.final]
             if len(consumers) == 1:
                 follows[version] = consumers[0]
         for version, consumer in follows.items():
@@ -250,13 +248,13 @@ class _Builder:
 
     def _lost_updates(self, key: Key) -> None:
         """Transactions that saw the same version and both replaced it."""
-        changed: dict[Any, int] = {}
+        replaced_by: dict[Any, int] = {}
         for reader, version in key.reads:
             if reader not in key.final:
                 continue
             version = version or () if key.is_list else version
-            other = changed.setdefault(version, reader)
+            other = replaced_by.setdefault(version, reader)
             if other != reader:
-                told = f"both read {show_value(version)} from {key.name} and wrote to it"
-                self._odd("lost-update", key, told, other, reader)
+                why = f"both read {show_value(version)} from {key.name} and wrote to it"
+                self._add_anomaly("lost-update", key, why, other, reader)
                 return

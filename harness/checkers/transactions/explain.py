@@ -6,14 +6,15 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import Any
 
-from harness.checkers.linearizability.explain import at as time_told
+from harness.checkers.linearizability.explain import format_time
 from harness.checkers.linearizability.history import Op, show_value
+from harness.checkers.recording import listed
 from harness.checkers.transactions.cycles import Cycle
 from harness.checkers.transactions.graph import NEXT, PROCESS, RW, TIME, WR, WW
-from harness.checkers.transactions.levels import LEVELS, Judgement, Level
-from harness.checkers.transactions.observed import Key, Oddity, steps_of
+from harness.checkers.transactions.levels import LEVELS, Level, LevelResults
+from harness.checkers.transactions.observed import Anomaly, Key, steps_of
 
-MEANS = {
+MEANINGS = {
     "G0": "write cycle: transactions overwrote each other in both directions",
     "G1a": "aborted read: a transaction read a value that an aborted transaction wrote",
     "G1b": "intermediate read: a transaction read a value that its writer overwrote before committing",
@@ -37,7 +38,7 @@ def meaning(name: str, edges: int = 2) -> str:
     """What an anomaly means, in a sentence. ``edges``: the length of its cycle."""
     plain = name.removesuffix("-realtime").removesuffix("-process")
     if plain == name:
-        return MEANS[name]
+        return MEANINGS[name]
     if edges > 2:  # then the transaction that missed a write may have begun before that write
         return "the values that were read imply an order of transactions that contradicts real time"
     if plain == "G2-item" or plain.startswith("G-"):
@@ -45,95 +46,95 @@ def meaning(name: str, edges: int = 2) -> str:
     return "a transaction took effect before another one that had completed before it began"
 
 
-def broken_told(judgement: Judgement) -> str:
+def describe_violated(judgement: LevelResults) -> str:
     """The violated levels, such as ``not strict serializable or serializable``; empty if none."""
     broken = [str(level) for level in reversed(LEVELS) if judgement.holds[level] is False]
-    return f"not {_listed(broken, 'or')}" if broken else ""
+    return f"not {listed(broken, 'or')}" if broken else ""
 
 
-def levels_told(judgement: Judgement) -> str:
-    """Which levels are broken, and which hold: ``not strict serializable; serializable holds``."""
-    told = broken_told(judgement)
-    kept = next((level for level in reversed(LEVELS) if judgement.holds[level] is not False), None)
-    if kept is None:
-        return told
-    sure = "holds" if judgement.holds[kept] else "is undecided"
-    return f"{told}; {kept} {sure}" if told else f"{kept} {sure}"
+def describe_levels(judgement: LevelResults) -> str:
+    """Say which levels are violated and which hold: ``not strict serializable; serializable holds``."""
+    violated = describe_violated(judgement)
+    strongest = next((level for level in reversed(LEVELS) if judgement.holds[level] is not False), None)
+    if strongest is None:
+        return violated
+    status = "holds" if judgement.holds[strongest] else "is undecided"
+    return f"{violated}; {strongest} {status}" if violated else f"{strongest} {status}"
 
 
-def _listed(words: list[str], last: str) -> str:
-    return words[0] if len(words) == 1 else f"{', '.join(words[:-1])} {last} {words[-1]}"
-
-
-def operations(judgement: Judgement, level: Level) -> list[Op]:
+def operations(judgement: LevelResults, level: Level) -> list[Op]:
     """The transactions that break a level, T1 first."""
     return [judgement.found.observed.ops[number] for number in judgement.broken_by[level].transactions]
 
 
-def reasons(judgement: Judgement, level: Level, in_ns: bool) -> list[str]:
+def reasons(judgement: LevelResults, level: Level, in_ns: bool) -> list[str]:
     """Why a level is violated: a sentence for each edge of the cycle, or for the anomaly."""
     reason = judgement.broken_by[level]
-    if isinstance(reason, Oddity):
+    if isinstance(reason, Anomaly):
         names = " and ".join(f"T{at}" for at in range(1, len(reason.transactions) + 1))
         if reason.name != "no-write-order":
             return [f"{names}: {reason.because}"]
         return [_legend(judgement, reason), *reason.because.split("; ")]
     count = len(reason.transactions)
-    told = [_legend(judgement, reason)]
+    lines = [_legend(judgement, reason)]
     for at, kind in enumerate(reason.kinds):
         after = (at + 1) % count
-        why = _edge(judgement, reason.transactions[at], kind, reason.transactions[after], in_ns)
-        told.append(f"T{at + 1} comes before T{after + 1}: {why.format(a=f'T{at + 1}', b=f'T{after + 1}')}")
-    told.append("these dependencies form a cycle, so no order satisfies them")
-    return told
+        why = _describe_edge(judgement, reason.transactions[at], kind, reason.transactions[after], in_ns)
+        lines.append(f"T{at + 1} comes before T{after + 1}: {why.format(a=f'T{at + 1}', b=f'T{after + 1}')}")
+    lines.append("these dependencies form a cycle, so no order satisfies them")
+    return lines
 
 
-def _legend(judgement: Judgement, reason: Cycle | Oddity) -> str:
+def _legend(judgement: LevelResults, reason: Cycle | Anomaly) -> str:
     ops = judgement.found.observed.ops
     return ", ".join(f"T{at + 1} is operation {ops[number].index}" for at, number in enumerate(reason.transactions))
 
 
-def _edge(judgement: Judgement, before: int, kind: int, after: int, in_ns: bool) -> str:
+def _describe_edge(judgement: LevelResults, before: int, kind: int, after: int, in_ns: bool) -> str:
     ops, keys = judgement.found.observed.ops, judgement.found.observed.keys
     if kind in (PROCESS, TIME):
-        end, begin = (time_told(time, in_ns) for time in (ops[before].ret, ops[after].call))
+        end, begin = (format_time(time, in_ns) for time in (ops[before].ret, ops[after].call))
         client = ", both of one client" if kind == PROCESS else ""
         return f"{{a}} returned at {end}, {{b}} was called at {begin}{client}"
     names = dict.fromkeys(step[1] for step in steps_of(ops[before]))
     for name in names:
         key = keys[name]
-        for told in (_written(key, before, after), _seen(key, before, after), _missed(key, before, after)):
-            if told and told[0] == kind:
-                return told[1]
+        for description in (
+            _describe_ww(key, before, after),
+            _describe_wr(key, before, after),
+            _describe_rw(key, before, after),
+        ):
+            if description and description[0] == kind:
+                return description[1]
         if kind == NEXT and before in key.final and after in key.final:
-            return f"{{a}} read and overwrote {_value(name)} before {{b}} wrote to it"
+            return f"{{a}} read and overwrote {_escaped(name)} before {{b}} wrote to it"
     return "the reads imply this order"
 
 
-def _written(key: Key, before: int, after: int) -> tuple[int, str] | None:
+def _describe_ww(key: Key, before: int, after: int) -> tuple[int, str] | None:
     if before not in key.final or after not in key.final:
         return None
-    name = _value(key.name)
+    name = _escaped(key.name)
     if not key.is_list:
-        return WW, f"{{b}} had read {_value(key.final[before])}, which {{a}} wrote, from {name} and replaced it"
+        return WW, f"{{b}} had read {_escaped(key.final[before])}, which {{a}} wrote, from {name} and replaced it"
     longest = _longest(key)
     for one, two in pairwise(longest):
         if key.writer.get(one) == before and key.writer.get(two) == after:
-            return WW, f"{{b}} appended {_value(two)} to {name} directly after {_value(one)}"
+            return WW, f"{{b}} appended {_escaped(two)} to {name} directly after {_escaped(one)}"
     if longest and key.writer.get(longest[-1]) == before and key.final[after] not in longest:
-        return WW, f"{{b}} appended {_value(key.final[after])} to {name}, after {_value(longest[-1])} of {{a}}"
+        return WW, f"{{b}} appended {_escaped(key.final[after])} to {name}, after {_escaped(longest[-1])} of {{a}}"
     return None
 
 
-def _seen(key: Key, before: int, after: int) -> tuple[int, str] | None:
+def _describe_wr(key: Key, before: int, after: int) -> tuple[int, str] | None:
     for version in _reads(key, after):
         value = version[-1] if key.is_list and version else version
         if value is not None and value != () and key.writer.get(value) == before:
-            return WR, f"{{b}} read {_value(value)} from {_value(key.name)}, which {{a}} wrote"
+            return WR, f"{{b}} read {_escaped(value)} from {_escaped(key.name)}, which {{a}} wrote"
     return None
 
 
-def _missed(key: Key, before: int, after: int) -> tuple[int, str] | None:
+def _describe_rw(key: Key, before: int, after: int) -> tuple[int, str] | None:
     if after not in key.final:
         return None
     for version in _reads(key, before):
@@ -144,7 +145,10 @@ def _missed(key: Key, before: int, after: int) -> tuple[int, str] | None:
         else:
             missing = [key.final[after]] if key.final[after] != version else []
         if missing:
-            return RW, f"{{a}} read {_value(version)} from {_value(key.name)}, without {_value(missing[0])} of {{b}}"
+            return (
+                RW,
+                f"{{a}} read {_escaped(version)} from {_escaped(key.name)}, without {_escaped(missing[0])} of {{b}}",
+            )
     return None
 
 
@@ -156,14 +160,14 @@ def _longest(key: Key) -> tuple[Any, ...]:
     return max((version or () for _, version in (*key.reads, *key.shown)), key=len, default=())
 
 
-def _value(value: Any) -> str:
+def _escaped(value: Any) -> str:
     return show_value(value).replace("{", "{{").replace("}", "}}")
 
 
-def sentence(judgement: Judgement, level: Level) -> str:
+def sentence(judgement: LevelResults, level: Level) -> str:
     reason = judgement.broken_by[level]
     name = reason.name
     if isinstance(reason, Cycle):
-        way = " → ".join(f"T{at + 1}" for at in (*range(len(reason.transactions)), 0))
-        return f"{levels_told(judgement)}: {meaning(name, len(reason.kinds))} ({name}: {way})"
-    return f"{levels_told(judgement)}: {meaning(name)} ({name}, {_value(reason.key)})"
+        path = " → ".join(f"T{at + 1}" for at in (*range(len(reason.transactions)), 0))
+        return f"{describe_levels(judgement)}: {meaning(name, len(reason.kinds))} ({name}: {path})"
+    return f"{describe_levels(judgement)}: {meaning(name)} ({name}, {_escaped(reason.key)})"

@@ -1,15 +1,15 @@
-"""The dependency graph: which transaction must come before which other, and why.
+"""The dependency graph: which transaction must come before which other, and why. The kinds of edges from A to B are:
 
-Edges
-* ``ww``: the second one overwrote, or appended directly after, what the first one wrote.
-* ``wr``: the second one saw what the first one wrote.
-* ``rw``: the first one did not see what the second one wrote (an *anti-dependency*).
-* ``next``: the first one had seen what the second one replaced, and replaced it itself. Where writers of a key must not overlap
-  (from snapshot isolation on) it came first.
-* ``process``: one client, one after the other. ``time``: the first had returned before the second was called.
+* ``ww``: B overwrote, or appended directly after, what A wrote.
+* ``wr``: B read what A wrote.
+* ``rw``: A did not see what B wrote (an *anti-dependency*).
+* ``next``: A read and overwrote a version that B also replaced. If writers of a key must not overlap (snapshot isolation
+  and above), A came first.
+* ``process``: one client ran A and then B.
+* ``time``: A returned before B was called.
 
-Transactions have the numbers 0 to n-1. Higher nodes are *joints*: if each of many transactions precedes each of many
-others, all lead to a joint, which leads on by edges of the kind ``on``. So the graph stays as small as the history.
+Transactions have the numbers 0 to n-1. Higher nodes are auxiliary *joints*: if each of many transactions precedes each of
+many others, all lead to a joint, which leads on by edges of the kind ``on``. This keeps the graph as small as the history.
 """
 
 from __future__ import annotations
@@ -23,11 +23,12 @@ KIND_BITS = 3
 KIND_MASK = (1 << KIND_BITS) - 1
 NAMES = ("ww", "wr", "rw", "process", "time", "on", "next")
 
-FEW = 3
+SMALL_GROUP = 3
+"""Groups of up to this size are connected directly, without a joint."""
 
 
 class Graph:
-    """``out[node]``: its edges, each ``target << KIND_BITS | kind``."""
+    """``out[node]`` lists the node's edges, each encoded as ``target << KIND_BITS | kind``."""
 
     def __init__(self, transactions: int) -> None:
         self.transactions = transactions
@@ -42,14 +43,14 @@ class Graph:
 
     def all_to_all(self, sources: Sequence[int], kind: int, targets: Sequence[int]) -> None:
         """An edge from each source to each target but itself."""
-        if len(sources) <= 1 or len(targets) <= 1 or len(sources) * len(targets) <= FEW * FEW:
+        if len(sources) <= 1 or len(targets) <= 1 or len(sources) * len(targets) <= SMALL_GROUP**2:
             for source in sources:
                 for target in targets:
                     if source != target:
                         self.edge(source, kind, target)
             return
-        place = {target: at for at, target in enumerate(targets)}
-        both = [source for source in sources if source in place]
+        index_of = {target: at for at, target in enumerate(targets)}
+        both = [source for source in sources if source in index_of]
         if not both:
             joint = self.joint()
             for source in sources:
@@ -68,7 +69,7 @@ class Graph:
                 self.edge(up_to[at], ON, up_to[at - 1])
                 self.edge(from_on[at - 1], ON, from_on[at])
         for source in sources:
-            own = place.get(source)
+            own = index_of.get(source)
             if own is None:
                 self.edge(source, kind, from_on[0])
                 continue
@@ -107,31 +108,31 @@ class Graph:
                 self.edge(latest, ON, number)
 
 
-def left_over(graph: Graph, kinds: int) -> list[int]:
+def nodes_behind_cycles(graph: Graph, kinds: int) -> list[int]:
     """The nodes in or after a cycle of these kinds of edges (as bits); empty if there is none."""
     out = graph.out
-    missing = [0] * len(out)
+    in_degree = [0] * len(out)
     chosen = [kinds >> kind & 1 for kind in range(KIND_MASK + 1)]
     for edges in out:
         for edge in edges:
             if chosen[edge & KIND_MASK]:
-                missing[edge >> KIND_BITS] += 1
-    free = [node for node, count in enumerate(missing) if not count]
+                in_degree[edge >> KIND_BITS] += 1
+    ready = [node for node, count in enumerate(in_degree) if not count]
     done = 0
-    while free:
-        node = free.pop()
+    while ready:
+        node = ready.pop()
         done += 1
         for edge in out[node]:
             if chosen[edge & KIND_MASK]:
                 target = edge >> KIND_BITS
-                missing[target] -= 1
-                if not missing[target]:
-                    free.append(target)
-    return [] if done == len(out) else [node for node, count in enumerate(missing) if count]
+                in_degree[target] -= 1
+                if not in_degree[target]:
+                    ready.append(target)
+    return [] if done == len(out) else [node for node, count in enumerate(in_degree) if count]
 
 
 def components(graph: Graph, kinds: int, nodes: Sequence[int]) -> list[list[int]]:
-    """The strongly connected parts, of more than one node, among these nodes (Tarjan's algorithm without recursion)."""
+    """The strongly connected components of more than one node, among these nodes (Tarjan's algorithm without recursion)."""
     out = graph.out
     chosen = [kinds >> kind & 1 for kind in range(KIND_MASK + 1)]
     inside = set(nodes)
@@ -166,13 +167,10 @@ def components(graph: Graph, kinds: int, nodes: Sequence[int]) -> list[list[int]
                 if work and low[node] < low[work[-1][0]]:
                     low[work[-1][0]] = low[node]
                 if low[node] == index[node]:
-                    part = []
-                    while True:
-                        member = stack.pop()
-                        on_stack.discard(member)
-                        part.append(member)
-                        if member == node:
-                            break
+                    part = [stack.pop()]
+                    while part[-1] != node:
+                        part.append(stack.pop())
+                    on_stack.difference_update(part)
                     if len(part) > 1:
                         found.append(part)
     return found

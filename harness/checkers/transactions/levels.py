@@ -22,11 +22,10 @@ import msgspec
 
 from harness.checkers.linearizability.history import UNKNOWN, Op
 from harness.checkers.linearizability.search import DEFAULT_STEPS
-from harness.checkers.transactions import uncommitted
-from harness.checkers.transactions.cycles import DATA, SERIAL, SESSION, STRICT, Cycle, shortest, shortest_apart
+from harness.checkers.transactions.cycles import DATA, SERIAL, SESSION, STRICT, Cycle, shortest, shortest_nonadjacent
 from harness.checkers.transactions.dependencies import Dependencies, dependencies
-from harness.checkers.transactions.graph import Graph, left_over
-from harness.checkers.transactions.observed import MIXED, Oddity
+from harness.checkers.transactions.graph import Graph, nodes_behind_cycles
+from harness.checkers.transactions.observed import MIXED, Anomaly
 from harness.checkers.transactions.witness import order_writes
 
 
@@ -43,18 +42,18 @@ class Level(Enum):
 
 
 LEVELS = tuple(Level)
-BREAKS = {"internal": Level.SNAPSHOT_ISOLATION, "lost-update": Level.SNAPSHOT_ISOLATION}
+WEAKEST_VIOLATED = {"internal": Level.SNAPSHOT_ISOLATION, "lost-update": Level.SNAPSHOT_ISOLATION}
 """The weakest level that an anomaly violates. The default is read committed."""
 
 READ_UNCOMMITTED = "read-uncommitted"
 """The weakest level. It is checked separately, and only on request."""
 
 
-class Judgement(msgspec.Struct):
+class LevelResults(msgspec.Struct):
     """``holds[level]``: True, False, or None if it could not be decided."""
 
     holds: dict[Level, bool | None]
-    broken_by: dict[Level, Cycle | Oddity]
+    broken_by: dict[Level, Cycle | Anomaly]
     """The proof for each violated level. Stronger levels reuse the weakest one's, unless a shorter one is known."""
     found: Dependencies
 
@@ -63,50 +62,45 @@ class Judgement(msgspec.Struct):
         return next((level for level in LEVELS if self.holds[level] is False), None)
 
 
-def judge(
+def check_levels(
     ops: Sequence[Op],
     failed: Sequence[Op] = (),
     first: dict[Any, Any] | None = None,
     *,
     wanted: Level | None = None,
     steps: int = DEFAULT_STEPS,
-) -> Judgement:
+) -> LevelResults:
     """Check transactions (``txn``, ``read`` or ``write`` with steps) at every level. ``first``: the initial values of keys.
 
     The level ``wanted`` may search for ``steps`` steps; the others get a twentieth of that.
     """
     found = dependencies(ops, failed, first or {})
-    broken: dict[Level, Cycle | Oddity] = {}
-    for oddity in found.oddities:
-        broken.setdefault(BREAKS.get(oddity.name, Level.READ_COMMITTED), oddity)
-    knots = left_over(found.graph, STRICT)
-    if knots:
-        _cycles(found.graph, knots, broken)
+    broken: dict[Level, Cycle | Anomaly] = {}
+    for anomaly in found.oddities:
+        broken.setdefault(WEAKEST_VIOLATED.get(anomaly.name, Level.READ_COMMITTED), anomaly)
+    cyclic = nodes_behind_cycles(found.graph, STRICT)
+    if cyclic:
+        _add_cycles(found.graph, cyclic, broken)
     holds: dict[Level, bool | None] = dict.fromkeys(LEVELS)
     unbroken = list(takewhile(lambda level: level not in broken, LEVELS))
     while unbroken:
         level = unbroken[-1]
-        outcome = _decided(level, found, steps if wanted in (None, level) else steps // 20)
-        if isinstance(outcome, Oddity):
+        outcome = _decide(level, found, steps if wanted in (None, level) else steps // 20)
+        if isinstance(outcome, Anomaly):
             broken[level] = outcome
         elif outcome:
             holds |= dict.fromkeys(unbroken, True)
             break
         unbroken.pop()
-    reason: Cycle | Oddity | None = None
+    reason: Cycle | Anomaly | None = None
     for level in LEVELS:
         reason = broken.get(level, reason)
         if reason is not None:
             broken[level], holds[level] = reason, False
-    return Judgement(holds, broken, found)
+    return LevelResults(holds, broken, found)
 
 
-def breaks_read_uncommitted(judgement: Judgement) -> Cycle | Oddity | None:
-    """The anomaly that even reads of uncommitted data cannot explain, if there is one."""
-    return uncommitted.violation(judgement.found)
-
-
-def _cycles(graph: Graph, knots: Sequence[int], broken: dict[Level, Cycle | Oddity]) -> None:
+def _add_cycles(graph: Graph, cyclic: Sequence[int], broken: dict[Level, Cycle | Anomaly]) -> None:
     """Add the shortest violating cycle for each level that has no proof yet."""
     for level, kinds in (
         (Level.READ_COMMITTED, DATA),
@@ -117,15 +111,15 @@ def _cycles(graph: Graph, knots: Sequence[int], broken: dict[Level, Cycle | Oddi
     ):
         if level in broken:
             continue
-        search = shortest_apart if level is Level.SNAPSHOT_ISOLATION else shortest
-        cycle = search(graph, kinds, knots)
+        search = shortest_nonadjacent if level is Level.SNAPSHOT_ISOLATION else shortest
+        cycle = search(graph, kinds, cyclic)
         if cycle is not None:
             broken[level] = cycle
             if level is not Level.SNAPSHOT_ISOLATION:
                 return
 
 
-def _decided(level: Level, found: Dependencies, steps: int) -> bool | Oddity | None:
+def _decide(level: Level, found: Dependencies, steps: int) -> bool | Anomaly | None:
     """Decide a level that no known dependency violates. None: undecided."""
     if level is Level.READ_COMMITTED:
         return _reads_have_sources(found) if found.unsuitable else True
@@ -139,7 +133,7 @@ def _decided(level: Level, found: Dependencies, steps: int) -> bool | Oddity | N
     return None if outcome is True and found.unsuitable else outcome
 
 
-def _reads_have_sources(found: Dependencies) -> bool | Oddity | None:
+def _reads_have_sources(found: Dependencies) -> bool | Anomaly | None:
     """Read committed for registers with repeated values: commit each transaction once everything it read is committed."""
     keys = found.observed.keys.values()
     if any(key.is_list or key.ambiguous == MIXED or key.first is UNKNOWN for key in keys):
@@ -163,4 +157,4 @@ def _reads_have_sources(found: Dependencies) -> bool | Oddity | None:
                     committed.append(reader)
     stuck = tuple(number for number, count in enumerate(missing) if count)
     because = "each transaction read a value whose writer could only have committed after that transaction"
-    return Oddity("G1c", stuck[:6], next(iter(readers))[0], because) if stuck else True
+    return Anomaly("G1c", stuck[:6], next(iter(readers))[0], because) if stuck else True

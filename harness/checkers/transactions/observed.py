@@ -24,12 +24,12 @@ KINDS = (
 MIXED = "it is both written and appended to"
 
 
-class Oddity(msgspec.Struct):
+class Anomaly(msgspec.Struct):
     """An anomaly that is not a single cycle of dependencies."""
 
     name: str
     transactions: tuple[int, ...]
-    """The one that saw it, and the one whose write it saw."""
+    """The transaction that saw it, and the one whose write it saw."""
     key: Any
     because: str
 
@@ -37,9 +37,9 @@ class Oddity(msgspec.Struct):
 class Key(msgspec.Struct, gc=False):
     name: Any
     first: Any
-    """Its initial version: a list or a value."""
+    """The initial version: a list or a value."""
     is_list: bool | None = None
-    """None: it was only read, and never a list."""
+    """None if the key was only read, and never as a list."""
     writer: dict[Any, int] = {}
     """Value -> the transaction that wrote it."""
     final: dict[int, Any] = {}
@@ -49,7 +49,7 @@ class Key(msgspec.Struct, gc=False):
     shown: list[tuple[int, Any]] = []
     """(transaction, list that it saw with its own appends at the end)"""
     earlier: dict[Any, Any] = {}
-    """Value -> the one that the same transaction appended just before."""
+    """Value -> the value that the same transaction appended just before."""
     ambiguous: str = ""
     overwritten: list[tuple[int, Any]] = []
     """(transaction, version of a register that it read and then overwrote)"""
@@ -62,8 +62,8 @@ class Observed(msgspec.Struct):
     keys: dict[Any, Key]
     aborted: dict[tuple[Any, Any], Op]
     """(key, value) pairs that only a failed transaction wrote."""
-    internal: list[Oddity]
-    """A transaction that contradicts itself."""
+    internal: list[Anomaly]
+    """The anomalies of transactions that contradict themselves."""
 
 
 def steps_of(op: Op) -> Iterable[tuple[Any, ...]]:
@@ -75,7 +75,7 @@ def steps_of(op: Op) -> Iterable[tuple[Any, ...]]:
 def observe(ops: Sequence[Op], failed: Sequence[Op], first: dict[Any, Any]) -> Observed:
     """Go through all steps once. ``first``: the initial values of keys."""
     keys: dict[Any, Key] = {}
-    internal: list[Oddity] = []
+    internal: list[Anomaly] = []
     for number, op in enumerate(ops):
         answered = not op.pending and op.result is not UNKNOWN
         views: dict[Any, _View] = {}
@@ -89,7 +89,7 @@ def observe(ops: Sequence[Op], failed: Sequence[Op], first: dict[Any, Any]) -> O
             elif answered and len(step) > 2 and step[2] is not UNKNOWN:
                 because = _read(number, key, view, step[2])
                 if because:
-                    internal.append(Oddity("internal", (number,), name, because))
+                    internal.append(Anomaly("internal", (number,), name, because))
     return Observed(list(ops), keys, _aborted(failed, keys), internal)
 
 
@@ -112,6 +112,8 @@ def initial_values(ops: Sequence[Op], failed: Sequence[Op]) -> dict[Any, Any]:
 
 
 class _View(msgspec.Struct, gc=False):
+    """What one transaction has done to one key so far."""
+
     own: tuple[Any, ...] = ()
     """The values that it wrote or appended."""
     expected: Any = UNKNOWN

@@ -13,11 +13,11 @@ from typing import Any
 from harness.checkers.linearizability.history import show_value
 from harness.checkers.transactions.cycles import WRITES, Cycle, shortest
 from harness.checkers.transactions.dependencies import Dependencies
-from harness.checkers.transactions.graph import WW, Graph, left_over
-from harness.checkers.transactions.observed import Key, Observed, Oddity
+from harness.checkers.transactions.graph import WW, Graph, nodes_behind_cycles
+from harness.checkers.transactions.observed import Anomaly, Key, Observed
 
 
-def violation(found: Dependencies, *, list_order: bool = True) -> Cycle | Oddity | None:
+def violation(found: Dependencies, *, list_order: bool = True) -> Cycle | Anomaly | None:
     """What violates read uncommitted, if anything. Without ``list_order``, lists may disagree, as Elle allows."""
     garbage = next((one for one in found.oddities if one.name in ("phantom", "duplicate-elements")), None)
     if garbage is not None:
@@ -28,26 +28,26 @@ def violation(found: Dependencies, *, list_order: bool = True) -> Cycle | Oddity
         if key.name in found.unsuitable:
             continue
         if not key.is_list:
-            _register(key, observed, graph)
-        elif (oddity := _list(key, observed, graph)) is not None and list_order:
-            return oddity
-    return shortest(graph, WRITES, left_over(graph, WRITES))
+            _add_register_edges(key, observed, graph)
+        elif (anomaly := _add_list_edges(key, observed, graph)) is not None and list_order:
+            return anomaly
+    return shortest(graph, WRITES, nodes_behind_cycles(graph, WRITES))
 
 
-def _register(key: Key, observed: Observed, graph: Graph) -> None:
+def _add_register_edges(key: Key, observed: Observed, graph: Graph) -> None:
     for reader, version in key.overwritten:
         writer = key.writer.get(version, reader)
         if writer != reader and not observed.ops[writer].pending:
             graph.edge(writer, WW, reader)
 
 
-def _list(key: Key, observed: Observed, graph: Graph) -> Oddity | None:
+def _add_list_edges(key: Key, observed: Observed, graph: Graph) -> Anomaly | None:
     committed = {value: number for value, number in key.writer.items() if not observed.ops[number].pending}
     first = tuple(key.first or ())
     reads: list[tuple[int, tuple[Any, ...]]] = []
     for reader, version in (*key.reads, *key.shown):
         if (version or ())[: len(first)] != first:
-            return Oddity("incompatible-order", (reader,), key.name, f"{key.name} began with {show_value(first)}")
+            return Anomaly("incompatible-order", (reader,), key.name, f"{key.name} began with {show_value(first)}")
         reads.append((reader, tuple(value for value in version or () if value in committed)))
     longest_reader, longest = max(reads, key=lambda read: len(read[1]), default=(-1, ()))
     for reader, version in reads:
@@ -55,11 +55,11 @@ def _list(key: Key, observed: Observed, graph: Graph) -> Oddity | None:
             because = (
                 f"the committed elements of {key.name} were read as {show_value(version)} and {show_value(longest)}"
             )
-            return Oddity("incompatible-order", tuple(dict.fromkeys((reader, longest_reader))), key.name, because)
+            return Anomaly("incompatible-order", tuple(dict.fromkeys((reader, longest_reader))), key.name, because)
     for before, value in pairwise((None, *longest)):
         if key.earlier.get(value, before) != before and key.earlier[value] not in longest[: longest.index(value)]:
             because = f"{show_value(value)} appears in {key.name} without the element that was appended before it"
-            return Oddity("own-order", tuple(dict.fromkeys((committed[value], longest_reader))), key.name, because)
+            return Anomaly("own-order", tuple(dict.fromkeys((committed[value], longest_reader))), key.name, because)
     writers = [committed[value] for value in longest]
     for one, other in pairwise(writers):
         if one != other:

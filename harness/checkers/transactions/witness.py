@@ -23,15 +23,15 @@ from harness.checkers.linearizability.history import show_value
 from harness.checkers.linearizability.search import DEFAULT_STEPS
 from harness.checkers.transactions.dependencies import Dependencies
 from harness.checkers.transactions.graph import KIND_BITS, KIND_MASK, ON, RW
-from harness.checkers.transactions.observed import Oddity
+from harness.checkers.transactions.observed import Anomaly
 
-MOST_CASES = 6
+MAX_CASES = 6
 """How many of the failed choices an explanation lists."""
 
 
 def order_writes(
     found: Dependencies, kinds: int, *, snapshots: bool = False, steps: int = DEFAULT_STEPS
-) -> bool | Oddity | None:
+) -> bool | Anomaly | None:
     """True if a legal order exists, the anomaly if none does, and None if the budget ran out.
 
     Keys in ``found.unsuitable`` are ignored, so True proves the level only if there are none.
@@ -115,9 +115,9 @@ class _Search:
                     heapq.heappush(ready, (times[target], target))
         return order
 
-    def run(self) -> bool | Oddity | None:
+    def run(self) -> bool | Anomaly | None:
         if len(self.order) < len(self.out):
-            return Oddity("no-write-order", (), None, "the dependencies form a cycle")
+            return Anomaly("no-write-order", (), None, "the dependencies form a cycle")
         position = self.position
         while True:
             wrong = []
@@ -147,7 +147,7 @@ class _Search:
         seen = (choice.first, *self.readers.get((choice.key, choice.first), ()))
         return self.ops[choice.second].ret < self.ops[choice.first].call, max(self.ops[one].call for one in seen)
 
-    def _decide(self, choices: list[_Choice]) -> bool | Oddity | None:
+    def _decide(self, choices: list[_Choice]) -> bool | Anomaly | None:
         """Make one of the choices, or else revise an earlier decision."""
         decisions = self.decisions
         decisions.append(_Decision(choices[0], choices))
@@ -167,7 +167,7 @@ class _Search:
             earlier.blamed |= decision.blamed - {depth}
             assumed = earlier.current
             earlier.cases += [((assumed, *choices), path) for choices, path in decision.cases]
-            del earlier.cases[MOST_CASES + 1 :]
+            del earlier.cases[MAX_CASES + 1 :]
         return None
 
     def _try(self, decision: _Decision, choice: _Choice) -> bool:
@@ -199,35 +199,35 @@ class _Search:
         self.steps -= 1 + max(0, high - low)
         if high < low:
             return []
-        came = {target: target}
+        parent = {target: target}
         queue = deque([target])
-        while queue and source not in came:
+        while queue and source not in parent:
             node = queue.popleft()
             for after in self.out[node]:
-                if position[after] <= high and after not in came:
-                    came[after] = node
+                if position[after] <= high and after not in parent:
+                    parent[after] = node
                     queue.append(after)
-        if source in came:
+        if source in parent:
             path = [source]
             while path[-1] != target:
-                path.append(came[path[-1]])
+                path.append(parent[path[-1]])
             return path[::-1]
-        self.order[low : high + 1] = window = sorted(self.order[low : high + 1], key=came.__contains__)
+        self.order[low : high + 1] = window = sorted(self.order[low : high + 1], key=parent.__contains__)
         for at, node in enumerate(window, low):
             position[node] = at
         return []
 
-    def _anomaly(self, cases: list[_Case]) -> Oddity:
+    def _anomaly(self, cases: list[_Case]) -> Anomaly:
         names: dict[int, str] = {}
 
         def name(number: int) -> str:
             return names.setdefault(number, f"T{len(names) + 1}")
 
         lines = []
-        for choices, path in cases[:MOST_CASES]:
+        for choices, path in cases[:MAX_CASES]:
             numbers = dict.fromkeys(node % self.size for node in path if node % self.size < len(self.ops))
             order = " and ".join(f"{name(a)} wrote {show_value(key)} before {name(b)}" for key, a, b in choices)
             cycle = [name(number) for number in numbers]
             lines.append(f"if {order}, there is a cycle {' → '.join([*cycle, cycle[0]])}")
-        more = "; all other orders fail too" if len(cases) > MOST_CASES else ""
-        return Oddity("no-write-order", tuple(names), cases[0][0][0].key, "; ".join(lines) + more)
+        more = "; all other orders fail too" if len(cases) > MAX_CASES else ""
+        return Anomaly("no-write-order", tuple(names), cases[0][0][0].key, "; ".join(lines) + more)

@@ -17,7 +17,7 @@ import msgspec
 
 from harness.checkers.linearizability.models import MODELS
 from harness.checkers.recorded import evidence
-from harness.checkers.registry import OUTSIDE
+from harness.checkers.registry import BLACK_BOX_CHECKS
 from harness.commands.list import parameters
 from harness.devtools.documents.commands import EXIT_CODES
 from harness.devtools.markdown import markdown_table
@@ -62,7 +62,7 @@ def targets() -> str:
 
 
 def black_box_checks() -> str:
-    names = [(name, about) for name, about, _ in OUTSIDE]
+    names = [(name, about) for name, about, _ in BLACK_BOX_CHECKS]
     return markdown_table(("check", "description"), [*names, (evidence.NAME, evidence.ABOUT)])
 
 

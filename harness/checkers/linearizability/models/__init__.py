@@ -13,24 +13,12 @@ answer was recorded: then any answer is right. For instance a counter::
                 return state
             return Illegal(f"cannot read {op.result} from a counter of {state}")
 
-``judge(history)``: the model's own check, for properties that are not about one order or that have a linear-time test.
-
-``keyed``: each key is an object of its own and is checked alone. ``queries``: functions that never change the state (the
-search applies them at once where they fit). ``overwrites``: functions that are legal in every state and whose effect does
-not depend on it, such as a write. Only to save work: ``hopeless(state, op)``, True if no further operations can ever lead from
-``state`` to one in which ``op`` is legal; ``dead_ends(ops)``, which states no legal order of all ``ops`` can pass through.
+``sequential.Model`` documents the optional attributes and methods.
 """
 
 from __future__ import annotations
 
-from harness.checkers.linearizability.containers import (
-    AppendList,
-    Counter,
-    FifoQueue,
-    Mutex,
-    SetModel,
-    UnorderedQueue,
-)
+from harness.checkers.linearizability.containers import AppendList, Counter, FifoQueue, Mutex, SetModel, UnorderedQueue
 from harness.checkers.linearizability.models.bank import Bank, CurrentBank, SolventBank
 from harness.checkers.linearizability.models.echo import Echo
 from harness.checkers.linearizability.models.fenced_lock import FencedLock

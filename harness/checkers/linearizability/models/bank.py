@@ -6,7 +6,7 @@ from typing import Any
 
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, show_value
 from harness.checkers.linearizability.models.fields import field, is_map, number, plain
-from harness.checkers.linearizability.models.own_check import Broken, OwnCheck
+from harness.checkers.linearizability.models.invariant import InvariantModel, RuleViolation
 from harness.checkers.linearizability.sequential import Illegal, Model
 
 FUNCTIONS = frozenset({"read", "transfer"})
@@ -22,7 +22,7 @@ def balances(result: Any) -> dict[str, Any] | None:
 
 
 def transfer(op: Op) -> tuple[str, str, Any]:
-    """(source, target, amount), of a map or a list of three."""
+    """(source, target, amount) from a map or a list of three."""
     if isinstance(op.value, tuple) and len(op.value) == 3 and not is_map(op.value):
         source, target, amount = op.value
     else:
@@ -34,16 +34,16 @@ def transfer(op: Op) -> tuple[str, str, Any]:
     return plain(source), plain(target), number(amount)
 
 
-class Bank(OwnCheck):
+class Bank(InvariantModel):
     """Checks only the total, which fits snapshot isolation and above: a read may be stale, but must be consistent."""
 
     name = "bank"
     about = "transfer {from to amount}, read (all balances): the total is constant; --init sets it"
     functions = FUNCTIONS
-    may_owe = True
+    allows_negative = True
 
     def __init__(self, init: Any = None) -> None:
-        """``init``: the total, or the first balances."""
+        """``init``: the total, or the initial balances."""
         self.init = init
         if isinstance(init, (dict, tuple)):
             self.init = sum((balances(tuple(init.items()) if isinstance(init, dict) else init) or {}).values())
@@ -52,28 +52,32 @@ class Bank(OwnCheck):
         for op in history.ops:
             if op.f == "transfer":
                 transfer(op)
-        reads = [(op, held) for op in history.ops if op.f == "read" and (held := balances(op.result)) is not None]
-        accounts = {account for _, held in reads for account in held}
-        total, earlier = self.init, []
-        for op, held in reads:
+        reads = [
+            (op, by_account) for op in history.ops if op.f == "read" and (by_account := balances(op.result)) is not None
+        ]
+        accounts = {account for _, by_account in reads for account in by_account}
+        total, first_read = self.init, []
+        for op, by_account in reads:
             for account in sorted(accounts):
-                balance = held.get(account)
+                balance = by_account.get(account)
                 if not isinstance(balance, (int, float)):
-                    raise Broken("missing-account", f"account {account} has no balance", op)
-                if balance < 0 and not self.may_owe:
-                    raise Broken("negative-balance", f"account {account} holds {balance}", op)
-            found = sum(held.values())
+                    raise RuleViolation("missing-account", f"account {account} has no balance", op)
+                if balance < 0 and not self.allows_negative:
+                    raise RuleViolation("negative-balance", f"account {account} holds {balance}", op)
+            found = sum(by_account.values())
             if total is None:
-                total, earlier = found, [op]
+                total, first_read = found, [op]
             if found != total:
-                raise Broken("total-changed", f"the balances sum to {found}, but the total is {total}", op, *earlier)
+                raise RuleViolation(
+                    "total-changed", f"the balances sum to {found}, but the total is {total}", op, *first_read
+                )
         return (f"the total is {total} in all {len(reads)} reads", {}) if reads else None
 
 
 class SolventBank(Bank):
     name = "solvent-bank"
     about = "like bank, and no balance is ever negative"
-    may_owe = False
+    allows_negative = False
 
 
 class CurrentBank(Model):
@@ -81,13 +85,13 @@ class CurrentBank(Model):
 
     name = "current-bank"
     about = "like bank, but linearizable: a read shows all completed transfers"
-    asks_who = False
+    uses_process = False
     functions = FUNCTIONS
-    takes_any_first = True
+    allows_unknown_init = True
 
     def __init__(self, init: Any = None) -> None:
         if init is None or init is UNKNOWN:
-            self.init = (False, frozenset())  # not yet seen, and what was moved so far
+            self.init = (False, frozenset())  # (whether the balances have been read, the net transfers so far)
         else:
             held = balances(tuple(init.items()) if isinstance(init, dict) else init) or {}
             self.init = (True, frozenset(held.items()))
@@ -97,8 +101,8 @@ class CurrentBank(Model):
 
     def describe(self, state: Any) -> str:
         seen, held = state
-        told = ", ".join(f"{account}: {balance}" for account, balance in sorted(held))
-        return f"{{{told}}}" if seen else f"unknown initial balances, changed by: {{{told}}}"
+        text = ", ".join(f"{account}: {balance}" for account, balance in sorted(held))
+        return f"{{{text}}}" if seen else f"unknown initial balances, changed by: {{{text}}}"
 
     def step(self, state: Any, op: Op) -> Any:
         seen, items = state
@@ -108,11 +112,11 @@ class CurrentBank(Model):
             held[source] = held.get(source, 0) - amount
             held[target] = held.get(target, 0) + amount
             return seen, frozenset(held.items())
-        told = balances(op.result)
-        if told is None:
+        read = balances(op.result)
+        if read is None:
             return state
         if not seen:
-            return True, frozenset(told.items())
-        if {account: held.get(account, 0) for account in {*held, *told}} == {**dict.fromkeys(held, 0), **told}:
+            return True, frozenset(read.items())
+        if {account: held.get(account, 0) for account in {*held, *read}} == {**dict.fromkeys(held, 0), **read}:
             return state
         return Illegal(f"cannot read {show_value(op.result)} where the accounts hold {self.describe(state)}")

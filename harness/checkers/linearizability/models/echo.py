@@ -6,10 +6,10 @@ from typing import Any
 
 from harness.checkers.linearizability.history import UNKNOWN, History, show_value
 from harness.checkers.linearizability.models.fields import field
-from harness.checkers.linearizability.models.own_check import Broken, OwnCheck
+from harness.checkers.linearizability.models.invariant import InvariantModel, RuleViolation
 
 
-class Echo(OwnCheck):
+class Echo(InvariantModel):
     name = "echo"
     about = "echo: the reply equals the request"
     queries = frozenset()
@@ -18,9 +18,7 @@ class Echo(OwnCheck):
     def examine(self, history: History) -> tuple[str, dict[str, Any]] | None:
         answered = [op for op in history.ops if not op.pending and op.result is not UNKNOWN]
         for op in answered:
-            said = (
-                op.result if op.result == op.value else field(op.result, "echo")
-            )  # Maelstrom records the whole answer
-            if said != op.value:
-                raise Broken("other-answer", f"{show_value(op.value)} came back as {show_value(op.result)}", op)
+            echoed = op.result if op.result == op.value else field(op.result, "echo")  # Maelstrom keeps the whole reply
+            if echoed != op.value:
+                raise RuleViolation("other-answer", f"{show_value(op.value)} came back as {show_value(op.result)}", op)
         return (f"{len(answered)} replies equal their requests", {}) if answered else None

@@ -12,8 +12,8 @@ from harness.checkers.linearizability.sequential import Illegal
 
 def fence(op: Op) -> Any:
     """The token that an acquire returned, or None."""
-    told = number(op.result) if isinstance(op.result, (int, str)) else number(field(op.result, "fence", "token"))
-    return told if isinstance(told, (int, float)) else None
+    token = number(op.result) if isinstance(op.result, (int, str)) else number(field(op.result, "fence", "token"))
+    return token if isinstance(token, (int, float)) else None
 
 
 class FencedLock(OwnedLock):
@@ -32,9 +32,9 @@ class FencedLock(OwnedLock):
         after = super().step(holder, op)
         if isinstance(after, Illegal):
             return after
-        told = fence(op) if op.f == "acquire" else None
-        if told is None:
+        token = fence(op) if op.f == "acquire" else None
+        if token is None:
             return after, last
-        if last is not None and told <= last:
-            return Illegal(f"{show_value(after)} cannot be given the fence {told}: an earlier holder had {last}")
-        return after, told
+        if last is not None and token <= last:
+            return Illegal(f"{show_value(after)} cannot be given the fence {token}: an earlier holder had {last}")
+        return after, token

@@ -6,18 +6,18 @@ from typing import Any
 
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, show_value
 from harness.checkers.linearizability.models.fields import field, is_map
-from harness.checkers.linearizability.models.own_check import Broken, OwnCheck
+from harness.checkers.linearizability.models.invariant import InvariantModel, RuleViolation
 
 
 def named(answer: Any) -> tuple[Any, Any]:
-    """(term, leader) that an answer names: a list of two, or a map."""
+    """The (term, leader) in a reply, which is a list of two or a map."""
     term, leader = field(answer, "term", "epoch", "ballot", "view"), field(answer, "leader", "node", "id", "name")
     if term is None and isinstance(answer, tuple) and len(answer) == 2 and not is_map(answer):
         return answer
     return term, leader
 
 
-class Leader(OwnCheck):
+class Leader(InvariantModel):
     name = "leader"
     about = "leader: returns [term leader] or {term leader}; never two leaders in one term"
     functions = frozenset({"leader"})
@@ -31,5 +31,5 @@ class Leader(OwnCheck):
             other, before = first.setdefault(term, (leader, op))
             if other != leader:
                 two = f"{show_value(other)} and {show_value(leader)}"
-                raise Broken("two-leaders", f"term {show_value(term)} has two leaders: {two}", before, op)
+                raise RuleViolation("two-leaders", f"term {show_value(term)} has two leaders: {two}", before, op)
         return (f"{len(first)} terms, never two leaders in one", {}) if first else None

@@ -21,7 +21,7 @@ import msgspec
 
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, show_value
 from harness.checkers.linearizability.models.fields import is_map, plain
-from harness.checkers.linearizability.models.own_check import Broken, OwnCheck
+from harness.checkers.linearizability.models.invariant import InvariantModel, RuleViolation
 
 Polled = tuple[tuple[Any, Any], ...]
 """((offset, value), …)"""
@@ -35,26 +35,26 @@ class _Log(msgspec.Struct):
     polled: dict[Any, Op] = {}
     """Offset -> the first poll of it."""
 
-    def place(self, key: Any, offset: Any, value: Any, op: Op) -> None:
-        """Record a value's offset. Raises Broken if another operation disagrees."""
+    def record(self, key: Any, offset: Any, value: Any, op: Op) -> None:
+        """Record a value's offset. Raises RuleViolation if another operation disagrees."""
         other, before = self.values.setdefault(offset, (value, op))
         if other != value:
             two = f"{show_value(other)} and {show_value(value)}"
-            raise Broken("two-values", f"{_of(key)} holds {two} at offset {offset}", op, before)
+            raise RuleViolation("two-values", f"{_log_name(key)} holds {two} at offset {offset}", op, before)
         elsewhere, before = self.offsets.setdefault(value, (offset, op))
         if elsewhere != offset:
-            told = f"{_of(key)} holds {show_value(value)} at offsets {elsewhere} and {offset}"
-            raise Broken("two-places", told, op, before)
+            why = f"{_log_name(key)} holds {show_value(value)} at offsets {elsewhere} and {offset}"
+            raise RuleViolation("two-places", why, op, before)
 
 
-class Log(OwnCheck):
+class Log(InvariantModel):
     name = "log"
     about = "logs with offsets: send, poll (as with Kafka), txn of both; assign, subscribe"
     queries = frozenset()
     functions = frozenset({"send", "poll", "txn", "assign", "subscribe", "crash", "debug-topic-partitions"})
 
     def examine(self, history: History) -> tuple[str, dict[str, Any]] | None:
-        logs = _read_all(history)
+        logs = _reconstruct(history)
         polled = sum(len(log.polled) for log in logs.values())
         if not polled:
             return None
@@ -65,23 +65,23 @@ class Log(OwnCheck):
         return f"{polled} values of {len(logs)} logs, each at one offset, none lost", {}
 
 
-def _read_all(history: History) -> dict[Any, _Log]:
-    """The logs according to all sends and polls. Raises Broken on a contradiction."""
+def _reconstruct(history: History) -> dict[Any, _Log]:
+    """The logs according to all sends and polls. Raises RuleViolation on a contradiction."""
     sent, failed = _sent(history.ops), _sent(history.failed)
     logs: dict[Any, _Log] = {}
     for op in history.ops:
         for key, offset, value in _sends(op):
             if offset is not None:
-                logs.setdefault(key, _Log()).place(key, offset, value, op)
-        for key, run in _polls(op):
+                logs.setdefault(key, _Log()).record(key, offset, value, op)
+        for key, records in _polls(op):
             log = logs.setdefault(key, _Log())
-            for offset, value in run:
-                log.place(key, offset, value, op)
+            for offset, value in records:
+                log.record(key, offset, value, op)
                 log.polled.setdefault(offset, op)
                 if (key, value) not in sent:
                     others = [failed[key, value]] if (key, value) in failed else []
                     why = "whose send failed" if others else "which nobody sent"
-                    raise Broken("phantom", f"{_of(key)} holds {show_value(value)}, {why}", op, *others)
+                    raise RuleViolation("phantom", f"{_log_name(key)} holds {show_value(value)}, {why}", op, *others)
     return logs
 
 
@@ -89,11 +89,10 @@ def _find_lost(key: Any, log: _Log) -> None:
     last = max(log.polled, default=-1)
     for offset, (value, op) in log.values.items():
         if offset not in log.polled and offset < last:
-            told = (
-                f"no poll returned {show_value(value)} at offset {offset} of {_of(key)}, although polls reached offset "
-                f"{last}"
+            lost = f"{show_value(value)} at offset {offset} of {_log_name(key)}"
+            raise RuleViolation(
+                "lost", f"no poll returned {lost}, although polls reached offset {last}", op, log.polled[last]
             )
-            raise Broken("lost", told, op, log.polled[last])
 
 
 def _check_sends(logs: dict[Any, _Log], ops: list[Op]) -> None:
@@ -105,50 +104,51 @@ def _check_sends(logs: dict[Any, _Log], ops: list[Op]) -> None:
                 offset = logs[key].offsets[value][0]
             if offset is not None:
                 sends.setdefault(key, []).append((offset, op))
-    for key, placed in sends.items():
+    for key, offsets in sends.items():
         latest: tuple[Any, Op] | None = None
-        for offset, op in sorted(placed, key=lambda send: send[0]):
+        for offset, op in sorted(offsets, key=lambda send: send[0]):
             if latest is not None and op.ret < latest[1].call:
-                told = (
-                    f"a send to {_of(key)} got offset {offset}, but a send that began after it had completed got "
-                    f"offset {latest[0]}"
+                later = f"a send that began after it had completed got offset {latest[0]}"
+                raise RuleViolation(
+                    "send-order", f"a send to {_log_name(key)} got offset {offset}, but {later}", op, latest[1]
                 )
-                raise Broken("send-order", told, op, latest[1])
             if latest is None or op.call > latest[1].call:
                 latest = offset, op
 
 
 def _check_polls(logs: dict[Any, _Log], ops: list[Op]) -> None:
-    """Each client continues where it stopped, and skips nothing."""
+    """Check that each client continues where it stopped, and skips nothing."""
     known = {key: sorted(log.values) for key, log in logs.items()}
-    moved = any(op.f == "subscribe" for op in ops)
+    may_rebalance = any(op.f == "subscribe" for op in ops)
     last: dict[tuple[Any, Any], tuple[Any, Op]] = {}
     """(client, log) -> (last polled offset, that poll)."""
     for op in sorted(ops, key=lambda op: op.call):
         if op.f == "assign":
-            last = {place: one for place, one in last.items() if place[0] != op.process}
-        for key, run in _polls(op):
-            place = (op.process, key)
-            polled = [(offset, op) for offset, _ in run]
-            if place in last and not moved and not _names_offset(op):
-                polled.insert(0, last[place])
+            last = {consumer: one for consumer, one in last.items() if consumer[0] != op.process}
+        for key, records in _polls(op):
+            consumer = (op.process, key)
+            polled = [(offset, op) for offset, _ in records]
+            if consumer in last and not may_rebalance and not _has_start_offset(op):
+                polled.insert(0, last[consumer])
             for (offset, by), (after, _) in itertools.pairwise(polled):
                 if after <= offset:
                     others = [] if by is op else [by]
-                    raise Broken("backwards", f"offset {after} of {_of(key)} was polled after {offset}", op, *others)
+                    raise RuleViolation(
+                        "backwards", f"offset {after} of {_log_name(key)} was polled after {offset}", op, *others
+                    )
                 following = known[key][bisect.bisect_right(known[key], offset)]
                 if following < after:
-                    told = f"offset {following} of {_of(key)} was skipped between {offset} and {after}"
-                    raise Broken("skipped", told, op, logs[key].values[following][1])
-            if run:
-                last[place] = (run[-1][0], op)
+                    why = f"offset {following} of {_log_name(key)} was skipped between {offset} and {after}"
+                    raise RuleViolation("skipped", why, op, logs[key].values[following][1])
+            if records:
+                last[consumer] = (records[-1][0], op)
 
 
-def _of(key: Any) -> str:
+def _log_name(key: Any) -> str:
     return "the log" if key is None else f"log {key}"
 
 
-def _names_offset(op: Op) -> bool:
+def _has_start_offset(op: Op) -> bool:
     """A poll that names its start offset need not continue from the last one."""
     return op.f == "poll" and isinstance(op.value, int)
 
@@ -160,7 +160,7 @@ def _steps(op: Op, answer: Any) -> Iterator[tuple[Any, ...]]:
 
 
 def _sends(op: Op) -> Iterator[tuple[Any, Any, Any]]:
-    """(log, offset or None, value) of all that an operation sends."""
+    """(log, offset or None, value) of every value that an operation sends."""
     answered = not op.pending and op.result is not UNKNOWN
     steps = list(_steps(op, op.result if answered and op.result is not None else op.value))
     if op.f == "send" and not steps:
@@ -183,13 +183,13 @@ def _polls(op: Op) -> Iterator[tuple[Any, Polled]]:
         return
     steps = list(_steps(op, op.result))
     if op.f == "poll" and not steps and isinstance(op.result, tuple):
-        if op.key is None and op.result and all(is_map(run) for _, run in op.result):
+        if op.key is None and op.result and all(is_map(records) for _, records in op.result):
             yield from op.result  # {"a": [[0 5]]}
         else:
             yield op.key, op.result
     for step in steps:
         if plain(step[0]) == "poll" and len(step) > 1 and isinstance(step[1], tuple):
-            yield from ((key, run) for key, run in step[1] if run)
+            yield from ((key, records) for key, records in step[1] if records)
 
 
 def _sent(ops: list[Op]) -> dict[tuple[Any, Any], Op]:

@@ -10,14 +10,14 @@ from harness.checkers.linearizability.sequential import Illegal
 
 
 class ReentrantLock(OwnedLock):
-    """``--init`` N: at most N times at once."""
+    """With ``--init N``, the holder may acquire the lock at most N times at once."""
 
     name = "reentrant-lock"
     about = "like owned-lock; the holder may acquire it again, at most --init times"
 
     def __init__(self, init: Any = None) -> None:
         self.init = None
-        self.most = None if init is None else int(init)
+        self.max_depth = None if init is None else int(init)
 
     def describe(self, state: Any) -> str:
         return "free" if state is None else f"held by {show_value(state[0])}, {state[1]} times"
@@ -27,7 +27,7 @@ class ReentrantLock(OwnedLock):
         if op.f == "acquire":
             if state is None:
                 return who, 1
-            if state[0] == who and (self.most is None or state[1] < self.most):
+            if state[0] == who and (self.max_depth is None or state[1] < self.max_depth):
                 return who, state[1] + 1
             return Illegal(f"{show_value(who)} cannot acquire a lock {self.describe(state)}")
         if op.f != "release":

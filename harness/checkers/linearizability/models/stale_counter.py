@@ -7,14 +7,14 @@ from typing import Any
 
 from harness.checkers.linearizability.containers import Counter
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, by_key
-from harness.checkers.linearizability.models.own_check import Broken, OwnCheck
+from harness.checkers.linearizability.models.invariant import InvariantModel, RuleViolation
 
 
 def amount(op: Op) -> Any:
     return Counter.signs[op.f] * (1 if op.value is None else op.value)
 
 
-class StaleCounter(OwnCheck):
+class StaleCounter(InvariantModel):
     """Each client's last read after all changes must equal their sum plus any subset of the pending ones."""
 
     name = "stale-counter"
@@ -40,14 +40,14 @@ class StaleCounter(OwnCheck):
                 last_reads += 1
                 if op.result not in possible:
                     more = f" (and {len(pending)} changes had no answer)" if pending else ""
-                    told = (
+                    why = (
                         f"after the last change it read {op.result}, but the acknowledged changes sum to {total}{more}"
                     )
-                    raise Broken("wrong-sum", told, op, key=key)
+                    raise RuleViolation("wrong-sum", why, op, key=key)
         return (f"{last_reads} reads after the last change return the sum", {}) if last_reads else None
 
 
-MOST_SUMS = 100_000
+MAX_SUMS = 100_000
 
 
 def sums(total: Any, pending: list[Any]) -> Container[Any]:
@@ -55,7 +55,7 @@ def sums(total: Any, pending: list[Any]) -> Container[Any]:
     found = {total}
     for change in pending:
         found |= {one + change for one in found}
-        if len(found) > MOST_SUMS:  # nearly every number in the range is then possible
+        if len(found) > MAX_SUMS:  # nearly every number in the range is then possible
             least = total + sum(one for one in pending if one < 0)
             return range(least, total + sum(one for one in pending if one > 0) + 1)
     return found

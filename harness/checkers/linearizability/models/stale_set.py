@@ -9,37 +9,38 @@ from __future__ import annotations
 from typing import Any
 
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, by_key, show_value
-from harness.checkers.linearizability.models.own_check import Broken, OwnCheck
+from harness.checkers.linearizability.models.invariant import InvariantModel, RuleViolation
 
 
-class StaleSet(OwnCheck):
+class StaleSet(InvariantModel):
     name = "stale-set"
     about = "a set: add, read (all of it); reads may be stale, but no element is lost (also for broadcasts)"
     functions = frozenset({"read", "add"})
     keyed = True
 
     def examine(self, history: History) -> tuple[str, dict[str, Any]] | None:
-        late: dict[Any, int] = {}
-        """Element -> how long after it was known a read still lacked it."""
+        late: dict[Any, int] = {}  # element -> how long after it was known a read still lacked it
         elements = reads = 0
         for key, ops in by_key(history.ops).items():
-            shown = sorted((op for op in ops if op.f == "read" and op.result is not UNKNOWN), key=lambda op: op.call)
+            completed_reads = sorted(
+                (op for op in ops if op.f == "read" and op.result is not UNKNOWN), key=lambda op: op.call
+            )
             failed = {op.value: op for op in history.failed if op.key == key and op.f == "add"}
-            known = _known(key, [op for op in ops if op.f == "add"], shown, failed)
-            _find_lost(key, known, shown, late)
-            elements, reads = elements + len(known), reads + len(shown)
+            known = _known(key, [op for op in ops if op.f == "add"], completed_reads, failed)
+            _find_lost(key, known, completed_reads, late)
+            elements, reads = elements + len(known), reads + len(completed_reads)
         if not reads:
             return None
         stats: dict[str, Any] = {"elements": elements, "late_elements": len(late)}
         if history.times_are_ns and elements:
             stats["stable_latency_ms"] = stable_latencies(list(late.values()), elements)
-        told = f"none of {elements} elements is lost"
+        summary = f"none of {elements} elements is lost"
         if late:
             latest = max(late, key=lambda element: late[element])
             span = f"{late[latest] / 1e6:.1f} ms" if history.times_are_ns else f"{late[latest]} events"
             stats |= {"latest_element": show_value(latest), "late_by": late[latest]}
-            told += f"; {len(late)} appeared late, the latest ({show_value(latest)}) by {span}"
-        return told, stats
+            summary += f"; {len(late)} appeared late, the latest ({show_value(latest)}) by {span}"
+        return summary, stats
 
 
 def stable_latencies(late_ns: list[int], elements: int) -> dict[str, float]:
@@ -52,7 +53,7 @@ def stable_latencies(late_ns: list[int], elements: int) -> dict[str, float]:
 
 
 def _known(key: Any, adds: list[Op], reads: list[Op], failed: dict[Any, Op]) -> dict[Any, tuple[int, Op]]:
-    """Element -> (time, operation) at which it became known. Raises Broken for an element that cannot be in the set."""
+    """Element -> (time, operation) at which it became known. Raises RuleViolation for an element that cannot be in the set."""
     known: dict[Any, tuple[int, Op]] = {}
     added = {op.value for op in adds}
     for op in adds:
@@ -62,33 +63,31 @@ def _known(key: Any, adds: list[Op], reads: list[Op], failed: dict[Any, Op]) -> 
         elements = read.result or ()
         if len(set(elements)) < len(elements):
             twice = next(one for at, one in enumerate(elements) if one in elements[:at])
-            raise Broken("twice-in-set", f"{show_value(twice)} appears twice in a read", read, key=key)
+            raise RuleViolation("twice-in-set", f"{show_value(twice)} appears twice in a read", read, key=key)
         for element in elements:
             if element not in added:
                 others = [failed[element]] if element in failed else []
                 why = "whose add failed" if others else "which nobody added"
-                raise Broken("phantom", f"{show_value(element)} was read, {why}", read, *others, key=key)
+                raise RuleViolation("phantom", f"{show_value(element)} was read, {why}", read, *others, key=key)
             if read.ret < known.get(element, (NEVER, read))[0]:
                 known[element] = (read.ret, read)
     return known
 
 
 def _find_lost(key: Any, known: dict[Any, tuple[int, Op]], reads: list[Op], late: dict[Any, int]) -> None:
-    """Note by how much elements were late. Raises Broken for one that is lost."""
-    shown_until: dict[Any, int] = {}
-    """Element -> the last return of a read that shows it."""
+    """Record in ``late`` by how much elements were late. Raises RuleViolation for one that is lost."""
+    shown_until: dict[Any, int] = {}  # element -> the last return of a read that contains it
     for read in reads:
         for element in read.result or ():
             shown_until[element] = max(shown_until.get(element, -1), read.ret)
-    always = set(known)
-    """Elements that all later reads contain."""
+    in_all_later_reads = set(known)
     for read in reversed(reads):
-        for element in always.difference(read.result or ()):
+        for element in in_all_later_reads.difference(read.result or ()):
             since, proof = known[element]
             if since >= read.call:
                 continue
-            always.discard(element)
+            in_all_later_reads.discard(element)
             if shown_until.get(element, -1) < read.call:
-                told = f"{show_value(element)} was in the set, but a later read lacks it and no read after that has it"
-                raise Broken("lost", told, proof, read, key=key)
+                why = f"{show_value(element)} was in the set, but a later read lacks it and no read after that has it"
+                raise RuleViolation("lost", why, proof, read, key=key)
             late[element] = max(late.get(element, 0), read.call - since)

@@ -10,14 +10,14 @@ from __future__ import annotations
 
 import bisect
 from collections import Counter
-from itertools import pairwise
+from itertools import accumulate, pairwise
 from typing import Any
 
 from harness.checkers.linearizability.history import History, Op, by_key, show_value
-from harness.checkers.linearizability.models.own_check import Broken, OwnCheck
+from harness.checkers.linearizability.models.invariant import InvariantModel, RuleViolation
 
 
-class Watch(OwnCheck):
+class Watch(InvariantModel):
     name = "watch"
     about = "write, and watch (the values seen, in order, or [revision value]): all of them, once, in one order"
     functions = frozenset({"read", "write", "watch"})
@@ -27,7 +27,7 @@ class Watch(OwnCheck):
         count = 0
         for key, ops in by_key(history.ops).items():
             failed = {op.value: op for op in history.failed if op.key == key and op.f == "write"}
-            watched = _Key(key, [op for op in ops if op.f == "write"], failed)
+            watched = _WatchedKey(key, [op for op in ops if op.f == "write"], failed)
             for op in ops:
                 if op.f == "watch" and isinstance(op.result, tuple):
                     watched.add(op)
@@ -35,41 +35,37 @@ class Watch(OwnCheck):
         return (f"{count} watchers saw all changes, in one order", {}) if count else None
 
 
-class _Key:
+class _WatchedKey:
     def __init__(self, key: Any, writes: list[Op], failed: dict[Any, Op]) -> None:
         times = Counter(op.value for op in writes)
         self.key = key
         self.failed = failed
         self.writes = {op.value: op for op in writes}
         self.repeated = {value for value, count in times.items() if count > 1}
-        self.next_of: dict[Any, tuple[Any, Op]] = {}
-        self.last_of: dict[Any, tuple[Any, Op]] = {}
+        self.successor: dict[Any, tuple[Any, Op]] = {}
+        self.predecessor: dict[Any, tuple[Any, Op]] = {}
         """Value -> (its successor or predecessor, the watch that saw that)."""
         once = [op for op in writes if op.value not in self.repeated and not op.pending]
         self.by_call = sorted(once, key=lambda op: op.call)
         self.calls = [op.call for op in self.by_call]
-        self.first_back: list[Op] = []
+        self.first_returned = list(accumulate(reversed(self.by_call), _first_returned))[::-1]
         """Index in ``by_call`` -> the first returned among the writes from there on."""
-        for op in reversed(self.by_call):
-            first = self.first_back[-1] if self.first_back else op
-            self.first_back.append(op if op.ret < first.ret else first)
-        self.first_back.reverse()
 
     def add(self, watch: Op) -> None:
-        """Check one watcher's result. Raises Broken."""
+        """Check one watcher's result. Raises RuleViolation."""
         known: set[Any] = set()
         values = self._values(watch)
         for value in values:
             if value not in self.writes:
                 others = [self.failed[value]] if value in self.failed else []
                 why = "whose write failed" if others else "which nobody wrote"
-                raise Broken("phantom", f"{show_value(value)} was seen, {why}", watch, *others, key=self.key)
+                raise RuleViolation("phantom", f"{show_value(value)} was seen, {why}", watch, *others, key=self.key)
             if value in known and value not in self.repeated:
-                raise Broken("seen-twice", f"{show_value(value)} was seen twice", watch, key=self.key)
+                raise RuleViolation("seen-twice", f"{show_value(value)} was seen twice", watch, key=self.key)
             known.add(value)
         for before, after in pairwise(values):
             if before not in self.repeated and after not in self.repeated:
-                self._step(watch, before, after)
+                self._check_neighbours(watch, before, after)
 
     def _values(self, watch: Op) -> list[Any]:
         """The values in the order seen, without their revisions if they have any."""
@@ -78,35 +74,37 @@ class _Key:
             return list(seen)
         for (revision, _), (later, value) in pairwise(seen):
             if later <= revision:
-                told = f"revision {later} ({show_value(value)}) was seen after revision {revision}"
-                raise Broken("revisions", told, watch, key=self.key)
+                why = f"revision {later} ({show_value(value)}) was seen after revision {revision}"
+                raise RuleViolation("revisions", why, watch, key=self.key)
         return [value for _, value in seen]
 
-    def _step(self, watch: Op, before: Any, after: Any) -> None:
+    def _check_neighbours(self, watch: Op, before: Any, after: Any) -> None:
         """Check two consecutive values."""
         for table, one, other, side in (
-            (self.next_of, before, after, "after"),
-            (self.last_of, after, before, "before"),
+            (self.successor, before, after, "after"),
+            (self.predecessor, after, before, "before"),
         ):
             found, by = table.setdefault(one, (other, watch))
             if found != other:
-                told = (
+                why = (
                     f"watchers disagree on the value right {side} {show_value(one)}: one saw {show_value(found)}, "
                     f"another saw {show_value(other)}"
                 )
-                raise Broken("two-orders", told, watch, by, key=self.key)
+                raise RuleViolation("two-orders", why, watch, by, key=self.key)
         first, second = self.writes[before], self.writes[after]
         if second.ret < first.call:
-            told = (
+            why = (
                 f"{show_value(after)} was written before {show_value(before)}, but a watcher saw them in the opposite "
                 "order"
             )
-            raise Broken("order", told, watch, second, first, key=self.key)
+            raise RuleViolation("order", why, watch, second, first, key=self.key)
         at = bisect.bisect_right(self.calls, first.ret)
-        if at < len(self.first_back) and self.first_back[at].ret < second.call:
-            missed = self.first_back[at]
-            told = (
-                f"a watcher missed {show_value(missed.value)}, which was written between {show_value(before)} and "
-                f"{show_value(after)}"
-            )
-            raise Broken("missed", told, watch, missed, key=self.key)
+        if at < len(self.first_returned) and self.first_returned[at].ret < second.call:
+            missed = self.first_returned[at]
+            between = f"between {show_value(before)} and {show_value(after)}"
+            why = f"a watcher missed {show_value(missed.value)}, which was written {between}"
+            raise RuleViolation("missed", why, watch, missed, key=self.key)
+
+
+def _first_returned(one: Op, other: Op) -> Op:
+    return other if other.ret < one.ret else one

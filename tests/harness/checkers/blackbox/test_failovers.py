@@ -32,12 +32,13 @@ def test_a_pass_without_a_failover_says_how_to_get_one(tmp_path: Path) -> None:
     run.note(-1, "leader", "n1")
     result = checked(run)
     assert result.stats["reached"]["failover"] == 0
-    assert failovers.NONE in failovers.mention([result])
+    assert failovers.NO_FAILOVER in failovers.mention([result])
     assert "until" in failovers.mention([result])
 
 
 @pytest.mark.parametrize(
-    ("refused_until", "count", "words"), [(2, 0, "define leader()"), (4, 1, "1 failover"), (7, 0, failovers.NONE)]
+    ("refused_until", "count", "words"),
+    [(2, 0, "define leader()"), (4, 1, "1 failover"), (7, 0, failovers.NO_FAILOVER)],
 )
 def test_without_a_leader_a_failover_is_an_outage_in_which_writes_resume(tmp_path, refused_until, count, words):
     run = Run(tmp_path)

@@ -242,7 +242,7 @@ def test_a_budget_that_is_spent_gives_no_verdict() -> None:
 @pytest.mark.parametrize(("name", "asks"), CASES)
 def test_a_small_budget_never_gives_a_wrong_verdict(name: str, asks: Asks, monkeypatch: pytest.MonkeyPatch) -> None:
     """Also when the search has to forget: states while nothing is in flight, and what it tried."""
-    monkeypatch.setattr(search, "FORGET_STATES", 2)
+    monkeypatch.setattr(search, "MAX_CACHED_STATES", 2)
     monkeypatch.setattr(search, "WIDTH", 2)
     generator = Generator(6)
     model = MODELS[name](FIRST[name]) if name in FIRST else MODELS[name]()
@@ -258,15 +258,15 @@ def test_a_small_budget_never_gives_a_wrong_verdict(name: str, asks: Asks, monke
 
 def test_states_are_forgotten_while_nothing_is_in_flight(monkeypatch: pytest.MonkeyPatch) -> None:
     """Else a list that grows would need memory by the square of its length."""
-    monkeypatch.setattr(search, "FORGET_STATES", 10)
+    monkeypatch.setattr(search, "MAX_CACHED_STATES", 10)
     kept: list[int] = []
-    alone = search.Frontier.alone
+    alone = search.Frontier.apply_isolated
 
     def watched(run: search.Frontier, position: int) -> bool:
         kept.append(len(run.transitions.states))
         return alone(run, position)
 
-    monkeypatch.setattr(search.Frontier, "alone", watched)
+    monkeypatch.setattr(search.Frontier, "apply_isolated", watched)
     ops = [Op(i, 0, "append", "k", i % 5, None, 2 * i, 2 * i + 1) for i in range(200)]
     assert check(History(ops), AppendList(), engine="search").legal is True
     assert max(kept) <= 12

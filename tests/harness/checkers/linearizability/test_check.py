@@ -23,7 +23,7 @@ from harness.checkers.linearizability.models import (
 )
 from harness.checkers.linearizability.outcome import to_check_result
 from harness.checkers.linearizability.result import Result
-from harness.checkers.linearizability.shrink import condensed, shrink
+from harness.checkers.linearizability.shrink import shrink, shrink_result
 from harness.record.results import Verdict
 
 
@@ -358,7 +358,7 @@ def test_shrinking_keeps_a_violation_and_little_else() -> None:
     small = shrink(history, CasRegister(), result)
     assert len(small) < len(history.ops) / 4
     assert check(History(small), CasRegister()).legal is False
-    assert condensed(history, CasRegister(), result).ops
+    assert shrink_result(history, CasRegister(), result).ops
 
 
 def test_a_write_that_replaced_all_before_it_and_the_stale_read_are_enough() -> None:
@@ -371,7 +371,7 @@ def test_a_write_that_replaced_all_before_it_and_the_stale_read_are_enough() -> 
     result = check(history, CasRegister())
     assert result.legal is True  # by 4 to 1, 1 to 3 and 3 to 2: even that
     history = History([op for op in history.ops if op is not crashed[1]])
-    told = condensed(history, CasRegister(), check(history, CasRegister()))
+    told = shrink_result(history, CasRegister(), check(history, CasRegister()))
     assert [(op.f, op.call) for op in told.ops] == [("write", 64), ("read", 70)]
     assert any("write k 4 by client 0" in reason for reason in told.because)
     assert "if the state before is 4: cannot read 2" in " ".join(told.because)
@@ -382,14 +382,14 @@ def test_what_a_violation_rests_on_is_kept_however_long_ago() -> None:
     once = [write(1, -4, -3), write(3, 0), write(4, 1, 2), read(3, 3, 4), write(1, 5, 6)]
     assert check(History(once), CasRegister()).legal is True
     history = History([*once, read(3, 7, 8)])
-    told = condensed(history, CasRegister(), check(history, CasRegister()))
+    told = shrink_result(history, CasRegister(), check(history, CasRegister()))
     assert [op.call for op in told.ops] == [0, 1, 3, 5, 7]
 
 
 def test_more_operations_than_can_be_told_one_by_one_are_named() -> None:
     crashed = [cas(2, 1, 0), cas(2, 0, 1), cas(1, 3, 2), cas(3, 1, 3), cas(0, 2, 4)]
     history = History([write(0, 5, 6), *crashed, write(2, 10, 11), cas(2, 1, 12, 13), read(0, 14, 15)])
-    told = condensed(history, CasRegister(), check(history, CasRegister()))
+    told = shrink_result(history, CasRegister(), check(history, CasRegister()))
     assert len(told.ops) == 1
     assert any("cas k 2 to 1 (no answer)" in reason for reason in told.because)
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from harness.checkers.linearizability.check import check
-from harness.checkers.linearizability.choice import guess_model, make_model, settle
+from harness.checkers.linearizability.choice import compare_other_models, guess_model, make_model
 from harness.checkers.linearizability.history import History, Op, freeze
 from harness.errors import UserError
 from harness.workloads.catalogue import WORKLOADS
@@ -48,7 +48,7 @@ def test_the_model_that_is_guessed(asked: list[tuple[Any, ...]], name: str) -> N
 
 def judge(history: History) -> Any:
     name = guess_model(history)
-    return settle(history, name, check(history, make_model(name)))
+    return compare_other_models(history, name, check(history, make_model(name)))
 
 
 def test_two_objects_that_differ_in_the_verdict_give_none() -> None:

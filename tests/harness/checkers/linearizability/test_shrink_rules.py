@@ -10,10 +10,10 @@ import pytest
 from harness.checkers.linearizability.history import UNKNOWN, Op
 from harness.checkers.linearizability.models import CasRegister, Model, Text
 from harness.checkers.linearizability.shrink import (
-    _blind_changes,
     _never_applied,
     _queries,
-    _unseen_sets,
+    _unobserved_cas_chains,
+    _unobserved_changes,
 )
 from harness.checkers.linearizability.windows import from_write
 from tests.harness.checkers.linearizability.conftest import Generator, brute_force
@@ -38,8 +38,8 @@ def replace(ops: list[Op], model: Model, draw: random.Random) -> list[Op]:
 RULES: dict[str, Rule] = {
     "replaced by a write": replace,
     "changes nothing": lambda ops, model, draw: without(ops, some(_queries(model)(ops), draw)),
-    "nobody looked": lambda ops, model, draw: without(ops, some(_blind_changes(model)(ops), draw)),
-    "leads to nothing seen": lambda ops, model, draw: without(ops, _unseen_sets(ops, model)),
+    "nobody looked": lambda ops, model, draw: without(ops, some(_unobserved_changes(model)(ops), draw)),
+    "leads to nothing seen": lambda ops, model, draw: without(ops, _unobserved_cas_chains(ops, model)),
     "never applied": lambda ops, model, draw: without(ops, some(_never_applied(model)(ops), draw)),
 }
 

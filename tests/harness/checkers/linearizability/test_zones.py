@@ -8,7 +8,7 @@ from random import Random
 import numpy as np
 import pytest
 
-from harness.checkers.linearizability.zones import CAS, RULE_ONE_IN, WRITE, Columns, _lined_up, check_columns
+from harness.checkers.linearizability.zones import CAS, LINKS_PER_RULER, WRITE, Columns, _rank_chains, check_columns
 
 
 def followed(links: dict[int, int]) -> list[list[int]]:
@@ -36,7 +36,7 @@ def random_links(random: Random) -> dict[int, int]:
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_chains_are_lined_up_from_their_starts_and_circles_left_out(seed: int) -> None:
+def test_chains_are_rank_chains_from_their_starts_and_circles_left_out(seed: int) -> None:
     random = Random(seed)
     links = random_links(random)
     pairs = list(links.items())
@@ -44,7 +44,7 @@ def test_chains_are_lined_up_from_their_starts_and_circles_left_out(seed: int) -
     source, target = (np.array(column, np.int64) for column in zip(*pairs, strict=True))
     size = max(*links, *links.values()) + 1
     chain, depth = np.arange(size), np.zeros(size, np.int64)
-    linked, fresh = _lined_up(source, target, chain, depth)
+    linked, fresh = _rank_chains(source, target, chain, depth)
     expected = followed(links)
     parts = np.split(linked, np.flatnonzero(fresh))[1:]
     assert sorted(part.tolist() for part in parts) == expected
@@ -71,7 +71,7 @@ def one_chain(order: list[int], *, circle: bool = False) -> Columns:
 
 @pytest.mark.parametrize("seed", range(3))
 def test_a_long_chain_in_any_order_is_legal(seed: int) -> None:
-    order = list(range(50 * RULE_ONE_IN))
+    order = list(range(50 * LINKS_PER_RULER))
     Random(seed).shuffle(order)
     found = check_columns(one_chain(order))
     assert found.finding is None
@@ -79,7 +79,7 @@ def test_a_long_chain_in_any_order_is_legal(seed: int) -> None:
 
 
 def test_a_circle_of_compare_and_sets_is_found_however_long() -> None:
-    for length in (2, 3, 50 * RULE_ONE_IN):
+    for length in (2, 3, 50 * LINKS_PER_RULER):
         found = check_columns(one_chain(list(range(length)), circle=True)).finding
         assert found is not None
         assert found.rule == "source-cycle"

@@ -9,7 +9,7 @@ import pytest
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op
 from harness.checkers.linearizability.models import MultiRegister
-from harness.checkers.transactions.levels import Level, judge
+from harness.checkers.transactions.levels import Level, check_levels
 
 Steps = list[tuple[str, str, Any]]
 
@@ -84,7 +84,7 @@ RC, SI, SERIALIZABLE, STRICT = Level
     ],
 )
 def test_each_anomaly(ops: list[Op], name: str, weakest: Level) -> None:
-    judgement = judge(ops)
+    judgement = check_levels(ops)
     assert judgement.weakest_broken is weakest
     assert judgement.broken_by[weakest].name == name
     result = check(History(ops), MultiRegister())
@@ -105,21 +105,21 @@ def test_each_anomaly(ops: list[Op], name: str, weakest: Level) -> None:
     ],
 )
 def test_near_misses_keep_every_level(ops: list[Op]) -> None:
-    assert set(judge(ops).holds.values()) == {True}
+    assert set(check_levels(ops).holds.values()) == {True}
 
 
 def test_a_dirty_read() -> None:
     failed = Op(0, 0, "txn", None, (a("x", 1),), UNKNOWN, 0, 1)
-    judgement = judge([Op(1, 1, "txn", None, (r("x", None),), (r("x", (1,)),), 2, 3)], [failed])
+    judgement = check_levels([Op(1, 1, "txn", None, (r("x", None),), (r("x", (1,)),), 2, 3)], [failed])
     assert judgement.broken_by[RC].name == "G1a"
 
 
 def test_a_transaction_without_an_answer_happened_if_anybody_saw_it() -> None:
     pending = Op(0, 0, "txn", None, (a("x", 1), a("y", 1)), UNKNOWN, 0, NEVER)
     half = Op(1, 1, "txn", None, (), (r("x", (1,)), r("y", None)), 2, 3)
-    assert judge([pending, half]).broken_by[SI].name == "G-single"
+    assert check_levels([pending, half]).broken_by[SI].name == "G-single"
     none = Op(1, 1, "txn", None, (), (r("x", None), r("y", None)), 2, 3)
-    assert judge([pending, none]).weakest_broken is None
+    assert check_levels([pending, none]).weakest_broken is None
 
 
 def test_the_verdict_is_that_of_the_level_asked_for() -> None:
@@ -162,7 +162,7 @@ def test_a_long_history_with_many_readers_and_writers_in_one_place() -> None:
     """Where every one of many comes before every one of many others, the graph must not grow by their product."""
     many = 3000
     ops = together(*([r("x", None)] for _ in range(many)), *([a("x", i)] for i in range(many)))
-    judgement = judge(ops)
+    judgement = check_levels(ops)
     assert judgement.weakest_broken is None
     assert sum(map(len, judgement.found.graph.out)) < 10 * many
 

@@ -1,4 +1,4 @@
-"""Checks that the record is complete, so that the other checkers can rely on it."""
+"""Check that the record is complete, so that the other checkers can rely on it."""
 
 from __future__ import annotations
 
