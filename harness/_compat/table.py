@@ -72,6 +72,7 @@ MODULES = {
     "harness.calibrate": "harness.devtools.calibration",
     "harness.checkers.blackbox.whole": "harness.checkers.blackbox.complete_record",
     "harness.checkers.linearizability.models.own_check": "harness.checkers.linearizability.models.invariant",
+    "harness.maelstrom.beginners": "harness.maelstrom.command_line",
     "harness.regression.calibrate": "harness.devtools.calibration",
     "reports.kill_matrix": "harness.devtools.kill_matrix.page",
     "harness.checkers.counted": "harness.paxos.oracles.counted_votes",
@@ -146,25 +147,25 @@ SPLIT = {"harness.record": "harness.record.rows", "harness.paxos.oracles": "harn
 """Package that replaced a module -> the submodule that now holds that module's names."""
 
 NAMES = {
-    "harness._compat.pytest_plugin": _now_in("harness.pytest_fixture", "FAULTS_SHOWN Torture failure")
-    | {"QUIET": "harness.pytest_fixture:PASSES_TO_FORGET", "SENTENCES": "harness.pytest_fixture:VERDICT_PREFIXES"},
+    "harness._compat.pytest_plugin": {
+        "QUIET": "harness.pytest_fixture:PASSES_TO_FORGET",
+        "SENTENCES": "harness.pytest_fixture:VERDICT_PREFIXES",
+    }
+    | _now_in("harness.pytest_fixture", "FAULTS_SHOWN Torture failure"),
     "harness._compat.shrink_by_trying": {"FEW": "harness.search.tactics:FEW_FAULTS"}
     | _now_in("harness.search.blackbox_tactics", "AFTERWARDS_NS GAP_NS WARM_UP_NS earlier")
     | _now_in("harness.search.recorded_runner", "DATA KINDS NO_DATA NO_RECOVERY")
     | _now_in("msgspec.structs", "replace"),
-    "harness.backends.boxes.backend": {
-        "BoxedWorld": "BoxesBackend",
-        "GONE_S": "harness._compat.backends:GONE_S",
-        "BUG_LINES": "harness.backends.endings:BUG_LINES",
-        "ServedWorld": "BoxesBackend",
-    },
+    "harness.backends.boxes.backend": {"BoxedWorld": "BoxesBackend", "ServedWorld": "BoxesBackend"}
+    | _now_in("harness._compat.backends", "GONE_S")
+    | _now_in("harness.backends.endings", "BUG_LINES"),
     "harness.backends.boxes.node": {"SCRATCH_PLACES": "harness.backends.boxes.private_files:PRIVATE"}
     | _now_in("harness._compat.retired", "have_own_scratch")
     | _now_in("harness.systems.incarnation", "PROXIES"),
     "harness.backends.boxes.supervisor": {"SCRATCH": "harness.backends.boxes.private_files:SCRATCH_OPTIONS"}
     | _now_in("harness.backends.boxes.orders", "FDS_MAX")
     | _now_in("harness.ipc.children", "EXIT_CRASHED"),
-    "harness.backends.client_processes": {"WithLoad": "harness._compat.backends:WithLoad"},
+    "harness.backends.client_processes": _now_in("harness._compat.backends", "WithLoad"),
     "harness.backends.maelstrom.backend": {"MaelstromWorld": "MaelstromBackend"},
     "harness.backends.real_time": {
         "ProcessWorld": "RealTimeBackend",
@@ -242,10 +243,10 @@ NAMES = {
     "harness.checkers.transactions.observed": {"Oddity": "Anomaly"},
     "harness.checkers.transactions.witness": _now_in("harness._compat.retired", "ROUNDS has_legal_order"),
     "harness.cli": {
-        "REFUSALS": "USER_DISK_ERRORS",
         "EXIT_BROKE": "EXIT_HARNESS_ERROR",
-        "ReaderGone": "OutputClosed",
         "EXIT_READER_GONE": "EXIT_OUTPUT_CLOSED",
+        "REFUSALS": "USER_DISK_ERRORS",
+        "ReaderGone": "OutputClosed",
     },
     "harness.clients.black_box": {"ForeignClients": "BlackBoxClients"},
     "harness.clients.processes": _now_in("harness._compat.retired", "opened"),
@@ -255,12 +256,8 @@ NAMES = {
         "plain": "replace_with_ascii",
         "write_plain_signs": "install_ascii_fallback",
     },
-    "harness.commands.gate": {
-        "BASELINE": "harness.regression.gate:BASELINE",
-        "HERE": "harness.regression.gate:HERE",
-        "PLANS": "harness.regression.gate:PLANS",
-    },
-    "harness.commands.gate_output": {"MARKS": "harness.commands.output:MARKS"},
+    "harness.commands.gate": _now_in("harness.regression.gate", "BASELINE HERE PLANS"),
+    "harness.commands.gate_output": _now_in("harness.commands.output", "MARKS"),
     "harness.commands.maelstrom": {"LIKE": "LIKE_MAELSTROM", "SAFE_SO_FAR": "CHECKABLE_EARLY"},
     "harness.commands.maelstrom_plan": {
         "ALONE": "LOCAL_WORKLOADS",
@@ -270,18 +267,18 @@ NAMES = {
     "harness.commands.make_summary": {"words": "summary_lines", "worse": "worst_exit_code"},
     "harness.commands.matrix": _now_in("harness.commands.matrix_output", "FEW PLAIN_EVERY_S SLIPS"),
     "harness.commands.matrix_output": {
+        "FEW": "FEW_TRIALS",
         "SLIPS": "TYPO_ERRORS",
         "Watch": "ProgressPrinter",
-        "slips_in": "suspected_typos",
         "fate": "outcome",
-        "FEW": "FEW_TRIALS",
+        "power_document": "harness.devtools.kill_matrix.power:document",
         "sentence_of": "headline",
         "short": "short_name",
+        "slips_in": "suspected_typos",
         "verdict": "harness.commands.output:verdict_of",
-        "power_document": "harness.devtools.kill_matrix.power:document",
     },
-    "harness.commands.options": {"emit": "harness.commands.output:emit"}
-    | _now_in("harness._compat.retired", "deployment_for note_changes")
+    "harness.commands.options": _now_in("harness._compat.retired", "deployment_for note_changes")
+    | _now_in("harness.commands.output", "emit")
     | _now_in("harness.search.time_limit", "LOAD_S loading"),
     "harness.commands.probes": {"LEAST_PYTHON": "MIN_PYTHON"},
     "harness.commands.run": _now_in("harness.commands.progress", "PLAIN_EVERY_S")
@@ -293,13 +290,13 @@ NAMES = {
     "harness.devtools.documents.rules": {"judges": "checkers_with_rules"},
     "harness.devtools.documents.tables": {"markdown": "markdown_table"},
     "harness.devtools.kill_matrix.confirmation": {
-        "FREE_TRIES": "REAL_TIME_TRIES",
         "FREE_DURATION_NS": "MIN_DURATION_NS",
-        "plan_for_free": "plans_for_real_time",
+        "FREE_TRIES": "REAL_TIME_TRIES",
         "not_free": "why_not_in_real_time",
+        "plan_for_free": "plans_for_real_time",
     },
-    "harness.devtools.kill_matrix.document": {"origin": "harness.devtools.documents.planted_bugs:origin"},
-    "harness.devtools.kill_matrix.page": {"write_kill_matrix_page": "harness._compat.retired:write_kill_matrix_page"},
+    "harness.devtools.kill_matrix.document": _now_in("harness.devtools.documents.planted_bugs", "origin"),
+    "harness.devtools.kill_matrix.page": _now_in("harness._compat.retired", "write_kill_matrix_page"),
     "harness.devtools.known_bugs.matrix": {
         "GATE_TRIES": "harness.devtools.known_bugs.trial:REAL_TIME_RUNS",
         "told": "describe",
@@ -366,25 +363,22 @@ NAMES = {
     },
     "harness.histories.table": {"LOOK_AT": "MAX_HEADER_LINE", "tells": "matches"},
     "harness.histories.task": {"Task": "ReadTask"},
+    "harness.maelstrom.setting": {"USUAL": "DEFAULTS"},
     "harness.paxos.backends.lockstep.simulation": {"LockstepWorld": "LockstepSimulation"},
     "harness.paxos.backends.real.cluster": {"WorldError": "harness.backends.contract:BackendError"},
     "harness.paxos.backends.real.orders": _now_in("harness.backends.link_proxy", "SWITCHBOARD_ADDRESS"),
     "harness.paxos.backends.real.switchboard": _now_in("harness.backends.link_proxy", "ANSWER_S Line"),
-    "harness.paxos.backends.simulated.cluster": {
-        "NETWORK": "harness.paxos.backends.simulated.observer:NETWORK",
-        "Recording": "harness.paxos.backends.simulated.observer:Recording",
-        "UNRECORDED": "harness.paxos.backends.simulated.observer:UNRECORDED",
-    },
-    "harness.paxos.backends.simulated.faults": {
-        "FaultyCluster": "harness._compat.simulator:FaultyCluster",
-        "RESTART_NS": "harness.paxos.backends.simulated.cluster:RESTART_NS",
-    },
+    "harness.paxos.backends.simulated.cluster": _now_in(
+        "harness.paxos.backends.simulated.observer", "NETWORK Recording UNRECORDED"
+    ),
+    "harness.paxos.backends.simulated.faults": _now_in("harness._compat.simulator", "FaultyCluster")
+    | _now_in("harness.paxos.backends.simulated.cluster", "RESTART_NS"),
     "harness.paxos.backends.simulated.seen_messages": {"Hearsay": "SeenMessages"},
-    "harness.paxos.backends.simulated.simulation": {"SimulatedWorld": "harness._compat.simulator:SimulatedWorld"},
+    "harness.paxos.backends.simulated.simulation": _now_in("harness._compat.simulator", "SimulatedWorld"),
     "harness.paxos.backends.simulated.trial_restarts": {"Rehearsals": "TrialRestarts"},
     "harness.paxos.checkers.durability": _now_in("harness.paxos.checkers.positions", "position_after"),
     "harness.paxos.checkers.end_of_run": {"judge": "check_end_of_run"},
-    "harness.paxos.checkers.memory_damage": {"RottenTimes": "DamagePeriods", "CURED": "REPAIRS"},
+    "harness.paxos.checkers.memory_damage": {"CURED": "REPAIRS", "RottenTimes": "DamagePeriods"},
     "harness.paxos.hypothesis_machine": {"SteppedWorld": "SteppedSimulation"},
     "harness.paxos.mutation.matrix": _now_in("harness.paxos.mutation.state", "bare read_trials")
     | _now_in("harness.paxos.mutation.summary", "MatrixRow versions")
@@ -398,11 +392,14 @@ NAMES = {
     "harness.paxos.oracles.counted_votes": {"Counted": "CountedVotes"},
     "harness.paxos.oracles.decisions": {"ROTTEN": "DAMAGED", "Standing": "Progress"},
     "harness.paxos.oracles.recall": {"HEARD": "RECOVERY_KINDS"},
+    "harness.paxos.strategies.conflicting_values": {"story": "scenario"},
     "harness.paxos.strategies.critical_steps": {"rotten_disk": "corrupt_log"},
     "harness.paxos.strategies.damaged_disk": {"EXPOSED": "WOULD_FORGET"},
     "harness.paxos.strategies.portfolio": {"exposure": "cut_if_unsynced"},
     "harness.paxos.strategies.reads": {"way_drawn": "read_mode_of"},
-    "harness.paxos.strategies.conflicting_values": {"story": "scenario"},
+    "harness.record.availability": {"WINDOWS_AT_MOST": "MAX_WINDOWS"},
+    "harness.record.merged": {"Say": "Formatter"},
+    "harness.record.own_commit": {"ANSWER_S": "GIT_TIMEOUT_S"},
     "harness.record.rows": _now_in("nemesis.evidence", "NOT_LANDED landed"),
     "harness.runs.black_box": _now_in("harness._compat.runs", "SystemRun"),
     "harness.runs.checking": {"judge_run": "check_run"},
@@ -426,6 +423,12 @@ NAMES = {
     | _now_in("harness.search.runner", "Begun HANG_S Move")
     | _now_in("harness.search.tactics", "SHORT_NS"),
     "harness.systems.postgresql": _now_in("harness._compat.retired", "NOT_ROOT"),
+    "harness.workloads.bank": {"MOST": "MAX_AMOUNT"},
+    "harness.workloads.counter": {"DownAndUp": "SignedCounting"},
+    "harness.workloads.decisions": {"ASKED_AGAIN": "FINAL_INSTANCES", "OPEN": "OPEN_INSTANCES"},
+    "harness.workloads.guarded": {"COMMANDS_A_GROUP": "COMMANDS_PER_GROUP"},
+    "harness.workloads.multi_op": {"MAY_OWE": "OVERDRAFT_LIMIT"},
+    "harness.workloads.queue": {"TIDE": "PHASE_REQUESTS"},
     "nemesis.adaptive_scheduler": {"PatientConductor": "AdaptiveScheduler"},
     "nemesis.evidence": _now_in("nemesis.faults.messages", "NOBODY_TALKS"),
     "nemesis.faults.disks": {"MET": "AFFECTED_CALLS"},
@@ -436,25 +439,37 @@ NAMES = {
     | _now_in("nemesis.faults.throttle", "fewer_than_heartbeats"),
     "nemesis.scheduler": {"Conductor": "Scheduler"} | _now_in("harness._compat.retired", "STAYS_BROKEN"),
     "nemesis.strategies.crash_at_each_write": {"TWO_LIVES_NS": "PAIR_NS"},
-    "nemesis.strategies.permanent_faults": {"last_blow": "permanent_fault"},
-    "nemesis.strategies.frame": _renamed(
-        "as_can_be_served=servable_load room_for=sufficient_limits VALUES_A_PAGE=VALUES_PER_PAGE noise=network_noise"
-    ),
-    "nemesis.strategies.moves": _renamed(
-        "unit=timeout_ns patient=client_timing in_flight=with_contended_slots some_in_flight=with_few_open_slots"
-    )
-    | {
-        "stands_first": "harness.paxos.strategies.elections:campaign_first",
+    "nemesis.strategies.fixed_scenarios": {
+        "BLOWS": "SCENARIOS",
+        "BLOWS_WITHOUT_LINKS": "SCENARIOS_WITHOUT_LINKS",
+        "Blow": "Scenario",
+        "LAGGARDS": "LAGGING_NODES",
+        "blackout": "power_off_all",
+        "islands": "partition_with_crash",
+        "laggards": "lagging_nodes",
+        "massacre": "kill_all",
+        "outcast": "isolate_and_kill_leader",
+        "poor": "kill_on_bad_links",
+        "torn": "power_off_at_write",
+        "usurper": "pause_leader",
+    },
+    "nemesis.strategies.frame": {
+        "VALUES_A_PAGE": "VALUES_PER_PAGE",
+        "as_can_be_served": "servable_load",
+        "noise": "network_noise",
+        "room_for": "sufficient_limits",
+    },
+    "nemesis.strategies.moves": {
         "ahead": "harness.paxos.strategies.elections:jump_past_timeout",
         "encore": "harness.paxos.strategies.elections:reelect_leader",
-        "stand_up": "harness._compat.retired:stand_up",
-        "just_enough": "harness._compat.retired:just_enough",
-    },
-    "nemesis.strategies.fixed_scenarios": _renamed(
-        "Blow=Scenario BLOWS=SCENARIOS BLOWS_WITHOUT_LINKS=SCENARIOS_WITHOUT_LINKS laggards=lagging_nodes "
-        "LAGGARDS=LAGGING_NODES blackout=power_off_all outcast=isolate_and_kill_leader massacre=kill_all "
-        "usurper=pause_leader torn=power_off_at_write poor=kill_on_bad_links islands=partition_with_crash"
-    ),
+        "in_flight": "with_contended_slots",
+        "patient": "client_timing",
+        "some_in_flight": "with_few_open_slots",
+        "stands_first": "harness.paxos.strategies.elections:campaign_first",
+        "unit": "timeout_ns",
+    }
+    | _now_in("harness._compat.retired", "just_enough stand_up"),
+    "nemesis.strategies.permanent_faults": {"last_blow": "permanent_fault"},
     "paxos_impl.agent": {"Household": "LocalRoles"},
     "paxos_impl.learner": _now_in("paxos_impl.snapshot_transfer", "PAGES_ON_THE_WAY"),
     "paxos_impl.mutants.waiting": _now_in("harness._compat.retired", "LEASES MEMBERS READ_INDEX"),

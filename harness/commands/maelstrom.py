@@ -20,7 +20,7 @@ from harness.commands.output import (
     print_warnings,
 )
 from harness.errors import UserError
-from harness.maelstrom.beginners import ProgramError, maelstrom_words
+from harness.maelstrom.command_line import ProgramError, maelstrom_words
 from harness.maelstrom.setting import LATENCIES, MESSAGES_LOG
 from harness.maelstrom.topology import TOPOLOGIES
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from harness.errors import UserError
-from harness.maelstrom.beginners import command_at
+from harness.maelstrom.command_line import command_at
 from harness.maelstrom.node_names import node_names
 from harness.maelstrom.setting import LOGGED, Setting
 from nemesis.faults import Fault

@@ -23,6 +23,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from harness.files import cache_directory
 from harness.images import fetch
 from harness.images.formats import Config, has_manifest, open_image, walk
 from harness.images.layers import ImageError
@@ -92,7 +93,7 @@ def _from_path(path: Path, tag: str) -> Unpacked:
 
 @functools.cache
 def _fetched(name: str, folder: Path, cache: Path) -> Unpacked:
-    """Asks the tools once in each process, so that all runs of a campaign use the same image."""
+    """Fetch the image once per process, so that all runs of a campaign use the same image."""
     failures = []
     for tool in fetch.tools_for(name):
         version = fetch.version(tool, name, folder)
@@ -166,7 +167,7 @@ def _incoming() -> Iterator[Path]:
 
 def _cache() -> Path:
     """A user without a writable home directory, as in many CI containers, gets a directory below /tmp."""
-    usual = Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "paxos-torture", "images")  # noqa: PTH111
+    usual = cache_directory("images")
     for path in (usual, Path(tempfile.gettempdir(), f"paxos-torture-images-{os.getuid()}")):
         with suppress(OSError):
             path.mkdir(0o700, parents=True, exist_ok=True)

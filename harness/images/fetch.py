@@ -23,14 +23,14 @@ def tools_for(name: str) -> list[str]:
 
 def version(tool: str, name: str, folder: Path) -> str:
     """A string that changes when the name points to another image; empty if the tool does not have the image."""
-    question = (
+    arguments = (
         ["inspect", "--raw", _source(name)] if tool == "skopeo" else ["image", "inspect", "--format={{.Id}}", name]
     )
     try:
-        answer = _run([tool, *question], folder, INSPECT_S).strip()
+        output = _run([tool, *arguments], folder, INSPECT_S).strip()
     except ImageError:
         return ""
-    return hashlib.sha256(answer).hexdigest() if answer else ""
+    return hashlib.sha256(output).hexdigest() if output else ""
 
 
 def save(tool: str, name: str, folder: Path, archive: Path) -> None:

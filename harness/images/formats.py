@@ -24,7 +24,7 @@ KERNEL_DIRECTORIES = ("dev", "proc", "sys")
 
 
 class Config(msgspec.Struct, frozen=True, rename="pascal"):
-    """How an image wants to be run, as in the OCI image specification."""
+    """How to run an image, as in the OCI image specification."""
 
     user: str | None = None
     env: list[str] | None = None
@@ -111,8 +111,13 @@ class _Manifests:
             if "manifests" not in manifest:
                 break
             entries = manifest["manifests"] or []
-            ours = [one for one in entries if one.get("platform", {}).get("architecture") in (None, ARCHITECTURE)]
-            tagged = [([one.get("annotations", {}).get("org.opencontainers.image.ref.name", "")], one) for one in ours]
+            for_this_machine = [
+                one for one in entries if one.get("platform", {}).get("architecture") in (None, ARCHITECTURE)
+            ]
+            tagged = [
+                ([one.get("annotations", {}).get("org.opencontainers.image.ref.name", "")], one)
+                for one in for_this_machine
+            ]
             manifest, tag = self._json(_blob(_choose(tagged, tag))), ""
         return _blob(manifest["config"]), [_blob(layer) for layer in manifest["layers"] or []]
 
@@ -139,7 +144,7 @@ def _blob(descriptor: dict[str, Any]) -> str:
 
 
 def _choose(images: list[tuple[list[str], Any]], tag: str) -> Any:
-    """``images``: each with its names."""
+    """Select the one image with this tag. ``images`` holds (names, image) pairs."""
     found = [
         one for names, one in images if not tag or any(f"/{name}".endswith((f"/{tag}", f":{tag}")) for name in names)
     ]

@@ -58,7 +58,7 @@ class Budget:
 
 
 class Header(tarfile.TarInfo):
-    """``tarfile`` reads long names and extended headers into memory, whatever size they declare."""
+    """A tar header with a size limit, because ``tarfile`` reads long names and extended headers into memory."""
 
     @classmethod
     def frombuf(cls, buf: bytes | bytearray, encoding: str, errors: str) -> Self:
@@ -127,10 +127,10 @@ class _Writer:
     def __init__(self, root: Path) -> None:
         self._root = root
         self._added = {root}
-        """Whiteouts apply only to earlier layers."""
+        """The paths that this layer has added. Whiteouts apply only to earlier layers."""
 
     def add(self, member: tarfile.TarInfo, archive: tarfile.TarFile) -> None:
-        path = self._place(member.name)
+        path = self._resolve(member.name)
         if path == self._root:
             return
         if path.name == OPAQUE:
@@ -147,8 +147,8 @@ class _Writer:
                 _remove(path)
             self._create(path, member, archive)
 
-    def _place(self, name: str) -> Path:
-        """Follows links in all components but the last."""
+    def _resolve(self, name: str) -> Path:
+        """Resolve a member's name, following links in all components but the last."""
         clean = posixpath.normpath(name.lstrip("/"))
         if clean.partition("/")[0] == "..":
             raise ImageError(f"its entry {name!r} leads outside the image")
@@ -171,7 +171,7 @@ class _Writer:
         elif member.issym():
             path.symlink_to(member.linkname)
         elif member.islnk():
-            os.link(self._place(member.linkname), path, follow_symlinks=False)
+            os.link(self._resolve(member.linkname), path, follow_symlinks=False)
         elif member.isreg() and (content := archive.extractfile(member)) is not None:
             with path.open("xb") as file:
                 shutil.copyfileobj(content, file, CHUNK_BYTES)

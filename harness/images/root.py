@@ -23,7 +23,7 @@ class Root(msgspec.Struct, frozen=True):
 
     def fill(self, folder: Path) -> None:
         """Give the volumes on an empty disk the content that the image has at their paths, as Docker does."""
-        for volume, place in self.volumes.items():
-            (folder / place).mkdir(parents=True, exist_ok=True)
+        for volume, relative in self.volumes.items():
+            (folder / relative).mkdir(parents=True, exist_ok=True)
             if (content := resolve_in(Path(self.files), volume)).is_dir():
-                shutil.copytree(content, folder / place, symlinks=True, dirs_exist_ok=True)
+                shutil.copytree(content, folder / relative, symlinks=True, dirs_exist_ok=True)

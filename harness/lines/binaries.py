@@ -1,4 +1,4 @@
-"""Builds the line table of an ELF file, and caches it on disk by the file's hash."""
+"""Build the line table of an ELF file, and cache it on disk by the file's hash."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from elftools.common.exceptions import ELFError
 from elftools.elf.elffile import ELFFile
 from elftools.elf.sections import Section
 
+from harness.files import cache_directory, write_atomically
 from harness.lines import dwarf
 from harness.lines.go import go_routines
 from harness.lines.own_code import GENERIC_NAME, OwnCode
@@ -44,17 +45,19 @@ class _Elf(ELFFile):
 
 
 def read_table(file: Path, path: str, root: Path, own: OwnCode, needs_debug: bool = False) -> LineTable:
-    """The table of ``file``, which a process with that root directory knows as ``path``. It is empty if the file cannot be
-    parsed, or if ``needs_debug`` and it has no debug information. Raises OSError."""
+    """The line table of ``file``, which a process with that root directory knows as ``path``. Raises OSError.
+
+    The table is empty if the file cannot be parsed, or if ``needs_debug`` and it has no debug information.
+    """
     image, name = file.read_bytes(), "_".join(path.rpartition("/")[2].split())
     try:
         elf = _Elf(image)
         debug = _debug_file(elf, path, root)
         if elf.elfclass != 64 or (needs_debug and debug is None):
             return EMPTY
-        about = repr((_code_version(), name, own, debug is None)).encode()
-        key = hashlib.sha256(hashlib.sha256(image).digest() + about).hexdigest()[:32]
-        cached = _cache_directory() / key
+        settings = repr((_code_version(), name, own, debug is None)).encode()
+        key = hashlib.sha256(hashlib.sha256(image).digest() + settings).hexdigest()[:32]
+        cached = cache_directory("lines") / key
         with suppress(OSError, msgspec.DecodeError):
             return msgspec.msgpack.decode(cached.read_bytes(), type=LineTable)
         found = go_routines(elf, image, own)
@@ -67,7 +70,7 @@ def read_table(file: Path, path: str, root: Path, own: OwnCode, needs_debug: boo
 
 
 def loader_table(file: Path) -> LineTable:
-    """The dynamic loader has one place of interest: the empty function that it calls for debuggers. Raises OSError."""
+    """The table of the dynamic loader, with one breakpoint: the empty function that it calls for debuggers. Raises OSError."""
     image = file.read_bytes()
     with suppress(Exception):
         elf = _Elf(image)
@@ -80,25 +83,25 @@ def loader_table(file: Path) -> LineTable:
 
 
 def _debug_file(elf: ELFFile, path: str, root: Path) -> ELFFile | None:
-    """The binary itself, or a separate file where gdb would look for it, on the node or on the host."""
+    """The file with the debug information: the binary itself, or a separate one where gdb would look for it."""
     if elf.has_dwarf_info(strict=True):
         return elf
     if (note := elf.get_section_by_name(".note.gnu.build-id")) is not None:
         build = note.data()[16:].hex()
-        for place in (root, Path("/")):
+        for base in (root, Path("/")):
             with suppress(OSError):
-                return _Elf((place / DEBUG_FILES / ".build-id" / build[:2] / f"{build[2:]}.debug").read_bytes())
+                return _Elf((base / DEBUG_FILES / ".build-id" / build[:2] / f"{build[2:]}.debug").read_bytes())
     if (link := elf.get_dwarf_link()) is not None:
         directory = Path(path.lstrip("/")).parent
-        for place in (directory, directory / ".debug", DEBUG_FILES / directory):
+        for base in (directory, directory / ".debug", DEBUG_FILES / directory):
             with suppress(OSError):
-                if zlib.crc32(data := (root / place / os.fsdecode(link.filename)).read_bytes()) == link.checksum:
+                if zlib.crc32(data := (root / base / os.fsdecode(link.filename)).read_bytes()) == link.checksum:
                     return _Elf(data)
     return None
 
 
 def _native_routines(elf: ELFFile, debug: ELFFile | None, name: str, own: OwnCode) -> list[Routine]:
-    """With their lines, or else each with one line 0 at its entry."""
+    """The own functions with their source lines. Without debug information, each gets one line 0 at its entry."""
     found = routines(elf, debug or elf, name)
     if debug is not None:
         with suppress(Exception):
@@ -116,47 +119,49 @@ def _assemble(key: str, name: str, found: list[Routine], elf: ELFFile, image: by
     ]
 
     def offsets(address: int) -> list[int]:
-        """One, or none if no breakpoint can be there."""
+        """The address's file offset; empty if no breakpoint can be set there."""
         inside = (address - start + offset for start, size, offset in code if 0 <= address - start < size)
         return [offset for offset in inside if not UNSAFE.match(image, offset)]
 
     sizes: dict[str, int] = defaultdict(int)
     copies: dict[tuple[str, int, str], list[int]] = defaultdict(list)
-    authors = _authors(found)
+    enclosing = _enclosing_functions(found)
     for routine in found:
         sizes[routine.name] += routine.size
         for (path, number), address in routine.lines.items():
-            function = authors.get((path, number), f"(inlined:{Path(path).name})") if number else routine.name
+            function = enclosing.get((path, number), f"(inlined:{Path(path).name})") if number else routine.name
             for offset in offsets(address):
                 copies[path, number, function].append(offset)
     files = {path: index for index, path in enumerate(sorted({path for path, _, _ in copies}))}
     functions = {one: index for index, one in enumerate(dict.fromkeys([*sizes, *(one for _, _, one in copies)]))}
     lines, lines_at = [], defaultdict(list)
-    for index, ((path, number, function), places) in enumerate(sorted(copies.items())):
+    for index, ((path, number, function), line_offsets) in enumerate(sorted(copies.items())):
         lines.append(Line(files[path], number, functions[function]))
-        for offset in places:
+        for offset in line_offsets:
             lines_at[offset].append(index)
     entries = {offset: functions[one.name] for one in found if one.is_entry for offset in offsets(one.address)}
     outline = Outline(name, list(files), [Function(one, sizes[one]) for one in functions], lines)
     return LineTable(key, outline, dict(lines_at), entries, {offset: image[offset] for offset in (*lines_at, *entries)})
 
 
-def _authors(found: list[Routine]) -> dict[tuple[str, int], str]:
+def _enclosing_functions(found: list[Routine]) -> dict[tuple[str, int], str]:
     """The function in which each line was written: of those that contain it, the one that begins closest above it.
 
-    A line of a function that is always inlined has none. It shows by having a copy where its presumed author has none."""
+    A line of a function that is always inlined has none. Such a line is recognised by having a copy in a function into
+    which its presumed enclosing function was not inlined.
+    """
     containers: dict[tuple[str, int], set[str]] = defaultdict(set)
     for routine in found:
         for line in routine.lines:
             containers[line].add(routine.name)
     starts = {one.name: next(iter(one.lines)) for one in found if one.is_entry}
-    authors: dict[tuple[str, int], str] = {}
+    enclosing: dict[tuple[str, int], str] = {}
     for routine in sorted((one for one in found if one.name in starts), key=lambda one: starts[one.name]):
-        home, first = starts[routine.name]
-        body = sorted(line for line in routine.lines if line[0] == home and line[1] >= first > 0)
+        source_file, first = starts[routine.name]
+        body = sorted(line for line in routine.lines if line[0] == source_file and line[1] >= first > 0)
         inliners = {routine.name}.union(*(containers[line] for line in body[:2]))
-        authors |= {line: routine.name for line in body if containers[line] <= inliners}
-    return authors
+        enclosing |= {line: routine.name for line in body if containers[line] <= inliners}
+    return enclosing
 
 
 @cache
@@ -165,15 +170,10 @@ def _code_version() -> int:
     return zlib.crc32(b"".join(path.read_bytes() for path in sorted(Path(__file__).parent.glob("*.py"))))
 
 
-def _cache_directory() -> Path:
-    return Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "paxos-torture", "lines")  # noqa: PTH111
-
-
 def _store(path: Path, data: bytes) -> None:
     """The cache is optional, and shared with other processes."""
     with suppress(OSError):
         path.parent.mkdir(parents=True, exist_ok=True)
         for old in sorted(path.parent.iterdir(), key=lambda one: -one.stat().st_mtime)[CACHED_MAX:]:
             old.unlink()
-        (partial := path.with_suffix(f".{os.getpid()}")).write_bytes(data)
-        partial.replace(path)
+        write_atomically(path, data)

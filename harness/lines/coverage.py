@@ -11,14 +11,14 @@ import msgspec
 from harness.lines.table import Outline
 
 FILE = "coverage.json"
-"""In the directory of a run."""
+"""The file's name in a run directory."""
 
 
 class ProgramCoverage(msgspec.Struct, frozen=True):
-    """The sets have a bit for each line of the outline."""
+    """``reached`` and ``without_faults`` are bit sets, with one bit for each line of the outline."""
 
     packed_outline: bytes
-    """Compressed. With it, a report needs neither the binary nor the machine that ran it."""
+    """The compressed outline. With it, a report needs neither the binary nor the machine that ran it."""
     reached: bytes = b""
     without_faults: bytes = b""
     """The lines that have run before the first fault of a run."""
@@ -29,9 +29,9 @@ class ProgramCoverage(msgspec.Struct, frozen=True):
 
 class Coverage(msgspec.Struct, frozen=True):
     programs: dict[str, ProgramCoverage] = {}
-    """By the key of the binary's line table."""
+    """The key of a binary's line table -> its coverage."""
     partial: bool = False
-    """The run did not look for lines that its campaign had already reached."""
+    """Whether the run skipped the lines that its campaign had already reached."""
 
     def merge(self, other: Coverage) -> Coverage:
         """Add a run to its campaign, or join two campaigns."""

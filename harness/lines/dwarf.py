@@ -1,4 +1,4 @@
-"""Reads the source lines of C, C++ and Rust from DWARF.
+"""Read the source lines of C, C++ and Rust from DWARF.
 
 pyelftools parses the sections, units and headers. The rows are decoded here, because it needs 15 µs for each, and a large
 server has millions.
@@ -29,7 +29,7 @@ INLINED_CALLS_BYTES = 3 << 20
 
 
 def add_lines(debug: ELFFile, routines: list[Routine], is_own: Callable[[str], bool]) -> None:
-    """Give each routine the lines of own files that it contains."""
+    """Add to each routine the lines that it contains from files for which ``is_own`` is true."""
     starts = [routine.address for routine in routines]
 
     def routine_at(address: int) -> Routine | None:

@@ -1,4 +1,4 @@
-"""Reads the table with which Go 1.16 and newer prints stack traces (runtime/symtab.go). Stripping does not remove it."""
+"""Read the table with which Go 1.16 and newer prints stack traces (runtime/symtab.go). Stripping does not remove it."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def _relocated(elf: ELFFile, image: bytes, segments: list[tuple[int, int, int]])
 
 
 def _own_routines(data: bytes, tables: list[int], count: int, text: int, own: OwnCode) -> list[Routine]:
-    """``text``: what the addresses of functions are relative to; 0 before Go 1.18, where they have 64 bits."""
+    """``text`` is the base of the functions' addresses. It is 0 before Go 1.18, where they are absolute and have 64 bits."""
     names, units, files, values, functions = tables
     word, view = "I" if text else "Q", memoryview(data)
 
@@ -73,18 +73,18 @@ def _own_routines(data: bytes, tables: list[int], count: int, text: int, own: Ow
             routine = Routine(re.sub(r"\[.*\]|\s", "", string(names + name)), text + start, end - start)
             found.append((routine, view[values + file_table :], view[values + line_table :], unit))
 
-    stated = _BUILD_INFORMATION.search(data)
-    main = [one.decode(errors="replace") for one in stated.groups() if one] if stated else []
+    build_info = _BUILD_INFORMATION.search(data)
+    main = [one.decode(errors="replace") for one in build_info.groups() if one] if build_info else []
     packages = own_go_packages(Counter(_package(routine.name) for routine, *_ in found), main)
-    homes = [
+    origins = [
         (_package(routine.name) in packages, path(unit + next(_steps(at, 0))[1])) for routine, at, _, unit in found
     ]
     votes: Counter[str] = Counter()  # a function may begin with code that was inlined from elsewhere
-    for in_own_package, home in homes:
-        votes[home.rpartition("/")[0]] += 1 if in_own_package else -1
+    for in_own_package, first_file in origins:
+        votes[first_file.rpartition("/")[0]] += 1 if in_own_package else -1
     is_own = cache(lambda file: own.has_file(file, votes[file.rpartition("/")[0]] > 0))
-    for (routine, file_table, line_table, unit), (in_own_package, home) in zip(found, homes, strict=True):
-        if in_own_package or is_own(home):
+    for (routine, file_table, line_table, unit), (in_own_package, first_file) in zip(found, origins, strict=True):
+        if in_own_package or is_own(first_file):
             starts, numbers = zip(*_steps(file_table, routine.address), strict=True)
             for address, line in _steps(line_table, routine.address):
                 number = numbers[bisect_right(starts, address) - 1]

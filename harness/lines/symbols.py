@@ -27,7 +27,7 @@ class Routine:
     is_entry: bool = True
     """False for a part that the compiler has split off its function."""
     lines: dict[tuple[str, int], int] = field(default_factory=dict)
-    """File and number -> the line's first address in it, in the order of the addresses."""
+    """(file, line number) -> the line's first address in this routine, in the order of the addresses."""
 
 
 def function_symbols(elf: ELFFile, table: str) -> Iterator[tuple[str, int, int]]:
@@ -46,14 +46,16 @@ def routines(elf: ELFFile, debug: ELFFile, program: str) -> list[Routine]:
     found = {}
     if not symbols:
         symbols = [*function_symbols(elf, ".dynsym")]
-        found = {start: Routine(f"{program}+{start:#x}", start, end - start) for start, end in _unwound(elf)}
+        found = {
+            start: Routine(f"{program}+{start:#x}", start, end - start) for start, end in _ranges_from_unwind_table(elf)
+        }
     for symbol, address, size in sorted(symbols, key=lambda one: -len(one[0])):  # the shortest alias wins
         name, suffix = re.split(r"(?=\.(?:cold|part|isra|constprop|lto_priv|llvm)\b)|$", symbol, maxsplit=1)
         found[address] = Routine(demangled(name), address, size, not re.search("cold|part", suffix))
     return [found[address] for address in sorted(found)]
 
 
-def _unwound(elf: ELFFile) -> Iterator[tuple[int, int]]:
+def _ranges_from_unwind_table(elf: ELFFile) -> Iterator[tuple[int, int]]:
     header, text = elf.get_section_by_name(".eh_frame_hdr"), elf.get_section_by_name(".text")
     if header is not None and text is not None and (data := header.data()).startswith(_USUAL_FRAME_HEADER):
         first, end = text["sh_addr"], text["sh_addr"] + text["sh_size"]

@@ -73,7 +73,7 @@ class LineTable(msgspec.Struct, frozen=True, dict=True, eq=False):
         return offsets
 
     def offsets(self, kind: str) -> list[int]:
-        """Where the event happens. A file or function may be named by any suffix; all that match count."""
+        """The offsets of an event such as ``line:FILE:N``. A file or function may be named by any suffix; all matches count."""
         if kind in self.line_of_site:
             return self._offsets_of_line[self.line_of_site[kind]]
         if kind.startswith(FUNCTION):
@@ -132,7 +132,7 @@ def _file_and_number(kind: str) -> tuple[str, int]:
 
 
 def _one_word(path: str) -> str:
-    """Blanks separate the words of a trigger."""
+    """Replace spaces, because they separate the words of a trigger."""
     return re.sub(r"\s", "_", path)
 
 

@@ -17,8 +17,8 @@ BAD_LINES = ("print", "newline", "shape", "envelope", "dest", "answer")
 """Kinds of mistakes after which Maelstrom stops reading from a node."""
 SHOWN = 100
 """How many characters of a malformed line are quoted."""
-_JAMMED = re.compile(rb"\}\s*\{")
-_LOG_OF_JAVA = re.compile(rb"\[[\d.]+s\]\[\w+ *\]\[")
+_TWO_MESSAGES = re.compile(rb"\}\s*\{")
+_JVM_LOG_PREFIX = re.compile(rb"\[[\d.]+s\]\[\w+ *\]\[")
 """The prefix of warnings that the JVM prints to standard output by default."""
 UNREADABLE = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 
@@ -55,9 +55,9 @@ def why_wrong(line: bytes) -> tuple[str, str]:
     try:
         message = msgspec.json.decode(line)
     except UNREADABLE:
-        if line.lstrip()[:1] == b"{" and _JAMMED.search(line):
+        if line.lstrip()[:1] == b"{" and _TWO_MESSAGES.search(line):
             return "newline", f"two messages on one line: end each with a newline; it began with {shown}"
-        if _LOG_OF_JAVA.match(line):
+        if _JVM_LOG_PREFIX.match(line):
             return "print", f"standard output is for messages only; start Java with -Xlog:disable, it printed {shown}"
         return "print", f"standard output is for messages only; print logs to standard error: {shown}"
     if not isinstance(message, dict) or not {"src", "dest", "body"} <= set(message):

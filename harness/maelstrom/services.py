@@ -14,7 +14,7 @@ ABSENT, UNCHANGED = object(), object()
 
 
 class Refusal(Exception):
-    """An ``error`` body."""
+    """An error reply."""
 
     def __init__(self, code: int, text: str) -> None:
         super().__init__(text)
@@ -31,7 +31,7 @@ def _identity(value: Any) -> str:
 
 
 def operate(held: Any, body: dict[str, Any], create: bool = True) -> tuple[dict[str, Any], Any]:
-    """(answer, new value or UNCHANGED) of a request on a key that holds ``held``, or is ABSENT. Raises Refusal."""
+    """Apply a request to a key whose value is ``held`` or ABSENT. Returns (reply, new value or UNCHANGED). Raises Refusal."""
     kind = body.get("type")
     if kind == "read":
         if held is ABSENT:

@@ -10,15 +10,14 @@ from harness.errors import UserError
 from harness.maelstrom.topology import TOPOLOGIES
 
 LATENCIES = ("constant", "uniform", "exponential")
-USUAL = {"topology": "grid", "latency": "0", "latency-dist": "constant", "log-net": "no", "one-mistake": "no"}
-"""Setting -> its default."""
+DEFAULTS = {"topology": "grid", "latency": "0", "latency-dist": "constant", "log-net": "no", "one-mistake": "no"}
 MESSAGES_LOG = "messages.log"
 LOGGED = ("no", "send", "recv", "both")
 
 
 class Setting(msgspec.Struct, frozen=True):
     workload: str
-    """Maelstrom's name for it."""
+    """The workload's name in Maelstrom."""
     command: tuple[str, ...]
     """The program of a node, and its arguments."""
     topology: str = "grid"
@@ -32,20 +31,24 @@ class Setting(msgspec.Struct, frozen=True):
 
     def words(self) -> tuple[str, ...]:
         """The inverse of ``read_setting``, omitting defaults."""
-        said = {
+        values = {
             "topology": self.topology,
             "latency": f"{self.latency_ms:g}",
             "latency-dist": self.latency_dist,
             "log-net": self.log_net,
             "one-mistake": "yes" if self.one_mistake else "no",
         }
-        return (self.workload, *(f"{name}={said[name]}" for name in said if said[name] != USUAL[name]), *self.command)
+        return (
+            self.workload,
+            *(f"{name}={values[name]}" for name in values if values[name] != DEFAULTS[name]),
+            *self.command,
+        )
 
 
 def read_setting(words: Iterable[str]) -> Setting:
     """Raises UserError."""
     workload, *rest = [*words, ""]
-    given = dict(USUAL)
+    given = dict(DEFAULTS)
     while rest and rest[0].partition("=")[0] in given:
         name, _, given[name] = rest.pop(0).partition("=")
     command = tuple(rest[:-1])
@@ -61,12 +64,7 @@ def read_setting(words: Iterable[str]) -> Setting:
     for name, values in allowed.items():
         if given[name] not in values:
             raise UserError(f"{name}={given[name]}: expected one of {', '.join(values)}")
+    one_mistake = given["one-mistake"] == "yes"
     return Setting(
-        workload,
-        command,
-        given["topology"],
-        latency_ms,
-        given["latency-dist"],
-        given["log-net"],
-        given["one-mistake"] == "yes",
+        workload, command, given["topology"], latency_ms, given["latency-dist"], given["log-net"], one_mistake
     )

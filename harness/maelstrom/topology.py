@@ -9,7 +9,7 @@ TOPOLOGIES = ("grid", "line", "total", "tree", "tree2", "tree3", "tree4")
 
 
 def neighbours(topology: str, names: Sequence[str]) -> dict[str, list[str]]:
-    """``grid``: rows as long as the square root of their number, rounded up. ``tree3``: three children each."""
+    """Each node's neighbours. A ``grid`` is as square as possible; in ``tree3`` each node has three children."""
     count = len(names)
     links: set[tuple[int, int]] = set()
     if topology == "total":

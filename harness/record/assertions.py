@@ -19,7 +19,7 @@ FOLDER = "assertions"
 VARIABLE = "ANTITHESIS_SDK_LOCAL_OUTPUT"
 KEY = "antithesis_assert"
 PARTS_MAX = 1000
-"""Boxes move a file aside this often. A program that opens it more often usually appends, so its processes then share one."""
+"""Boxes move a file aside at most this often. A program that opens it more often usually appends, so it is then shared."""
 SHARED = b'{"shared_by_processes": true}\n'
 """The first line of that shared file. If it is missing, the file was truncated."""
 

@@ -14,7 +14,7 @@ from typing import Any
 
 import msgspec
 
-WINDOWS_AT_MOST = 120
+MAX_WINDOWS = 120
 GAPS_PER_WINDOW = 7
 READ_ONLY_TXN = "read-only txn"
 READS = frozenset({"read", "local-read", "poll", READ_ONLY_TXN})
@@ -33,7 +33,7 @@ def window_width_ns(duration_ns: int) -> int:
     decade = 1_000_000
     while True:
         for width in (decade, 2 * decade, 5 * decade):
-            if duration_ns <= width * WINDOWS_AT_MOST:
+            if duration_ns <= width * MAX_WINDOWS:
                 return width
         decade *= 10
 
@@ -43,10 +43,10 @@ class Availability(msgspec.Struct, frozen=True):
 
     width_ns: int
     tried: tuple[bool, ...]
-    """Windows that count."""
+    """Whether each window counts."""
     succeeded: tuple[bool, ...]
     share: float | None
-    """Of the windows that count, those with a success; None if nothing ever waited."""
+    """The share of available windows among those that count; None if none counts."""
     outages: tuple[tuple[int, int], ...]
     """(begin, end) in ns."""
 
@@ -62,8 +62,10 @@ class Availability(msgspec.Struct, frozen=True):
 def availability(
     operations: Iterable[tuple[int, int, bool]], duration_ns: int, width_ns: int, until_ns: int | None = None
 ) -> Availability:
-    """``operations``: (when it was wanted, when it ended, whether it succeeded), in ns since the run began. Windows that begin
-    after ``until_ns``, the final heal, do not count."""
+    """``operations``: (when it was due, when it ended, whether it succeeded), in ns since the run began.
+
+    Windows that begin after ``until_ns``, the final heal, do not count.
+    """
     windows = max(1, -(-duration_ns // width_ns))
     change = [0] * (windows + 1)
     succeeded = [False] * windows
@@ -90,8 +92,11 @@ def availability(
 def by_kind(
     operations: Iterable[tuple[int, int, bool, bool]], duration_ns: int, until_ns: int | None = None
 ) -> dict[str, Availability]:
-    """For ``reads`` and ``writes``, as far as there were any. ``operations``: as for ``availability``, and whether it is a
-    read. Under a light load the windows are wider, so that a healthy system rarely has one without a success."""
+    """The availability of ``reads`` and of ``writes``, if there were any.
+
+    ``operations``: as for ``availability``, and whether it is a read. Under a light load the windows are wider, so that a
+    healthy system rarely has one without a success.
+    """
     kinds: dict[str, list[tuple[int, int, bool]]] = {"reads": [], "writes": []}
     for intended_ns, ended_ns, ok, reads in operations:
         kinds["reads" if reads else "writes"].append((intended_ns, ended_ns, ok))
@@ -99,7 +104,7 @@ def by_kind(
     for found in kinds.values():
         served_ns = sorted(ended_ns for _, ended_ns, ok in found if ok and ended_ns <= (until_ns or duration_ns))
         if gaps_ns := [after - before for before, after in pairwise(served_ns)]:
-            span_ns = max(span_ns, min(GAPS_PER_WINDOW * median_low(gaps_ns), duration_ns // 20) * WINDOWS_AT_MOST)
+            span_ns = max(span_ns, min(GAPS_PER_WINDOW * median_low(gaps_ns), duration_ns // 20) * MAX_WINDOWS)
     width_ns = window_width_ns(span_ns)
 
     def measure(found: list[tuple[int, int, bool]]) -> Availability:

@@ -21,9 +21,9 @@ def campaign_sentence(campaign: Any) -> str:
     words = {"ERROR": "ended in an error", "INCONCLUSIVE": "inconclusive"}
     others = "".join(f"; {one.count:,} {words[one.rule]}" for one in campaign.undecided)
     others += "; some faults could not be tested" if campaign.untested else ""
-    cut = "interrupted: " if campaign.interrupted else ""
+    prefix = "interrupted: " if campaign.interrupted else ""
     if campaign.failures:
-        return f"{cut}{campaign.failures:,} of {runs} broke a rule{others}"
+        return f"{prefix}{campaign.failures:,} of {runs} broke a rule{others}"
     if campaign.trouble:
         return f"ended after {runs} without a violation: {campaign.trouble}"
-    return f"{cut}{runs}, no violation{others}"
+    return f"{prefix}{runs}, no violation{others}"

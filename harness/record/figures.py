@@ -8,22 +8,22 @@ import msgspec
 
 
 class Figures(msgspec.Struct, frozen=True, array_like=True):
-    """Sums over one simulated run, or over several of one plan; what is counted how, see ``harness.regression.measure``."""
+    """Sums over one simulated run, or over several runs of one plan. ``harness.regression.measure`` computes them."""
 
     runs: int
     recovery_ns: int
-    """Of all faults that recovered."""
+    """The sum of the recovery times of all faults that recovered."""
     recovered: int
     never_recovered: int
     """Runs with a fault after which nothing succeeded."""
     p99_ns: int
-    """Of the runs in which something succeeded."""
+    """The sum of the p99 latencies of the runs in which something succeeded."""
     with_latency: int
-    """Those runs."""
+    """The number of those runs."""
     messages: int
     decisions: int
     wanted: int
-    """Operations wanted before the final heal; those that the load shed count too."""
+    """The operations that were due before the final heal, including those that the load shed."""
     succeeded: int
 
 

@@ -64,7 +64,7 @@ class LogFile:
         marker = f"{LOAD_BEGINS}\n"
         if marker not in self.text:
             return rows
-        first = next((place for place, (_, text) in enumerate(rows) if text == marker), 0)
+        first = next((position for position, (_, text) in enumerate(rows) if text == marker), 0)
         # Older runs stamped start-up lines from another origin: keep their spacing and end them at 0.
         shift = max(0.0, float(rows[first - 1][0])) if first else 0.0
         start_up = [(f"{float(stamp) - shift:.9f}", text) for stamp, text in rows[:first]]

@@ -24,30 +24,30 @@ class Event(msgspec.Struct, frozen=True):
     slot: int | None = None
 
 
-Say = Callable[[Any], str]
+Formatter = Callable[[Any], str]
 
 
-def merged(run: RecordedRun, say_value: Say, say_chosen: Say) -> list[Event]:
+def merged(run: RecordedRun, say_value: Formatter, say_chosen: Formatter) -> list[Event]:
     """All events in the order of time. The two functions format a client's value and a slot's value."""
-    events = [*_of_clients(run, say_value), *_of_faults(run), *_of_nodes(run, say_chosen), *_of_logs(run)]
+    events = [*_client_events(run, say_value), *_fault_events(run), *_node_events(run, say_chosen), *_log_events(run)]
     return sorted(events, key=lambda event: event.time_ns)
 
 
-def _of_clients(run: RecordedRun, say_value: Say) -> Iterator[Event]:
+def _client_events(run: RecordedRun, format_value: Formatter) -> Iterator[Event]:
     for row in run.history():
-        asked = f"{row.f} {row.key}".strip()
-        value = "" if row.value is None and row.f != "read" else f" {say_value(row.value)}"
+        request = f"{row.f} {row.key}".strip()
+        value = "" if row.value is None and row.f != "read" else f" {format_value(row.value)}"
         if row.type == "invoke":
-            what = f"invokes: {asked}{'' if row.value is None else value}"
+            what = f"invokes: {request}{'' if row.value is None else value}"
         elif row.type == "ok":
-            what = f"ok: {asked}{value}{'' if row.applied is None else f', applied: {row.applied}'}"
+            what = f"ok: {request}{value}{'' if row.applied is None else f', applied: {row.applied}'}"
         else:
             outcome = "failed, did not happen" if row.type == "fail" else "unknown, may have happened"
-            what = f"{outcome}: {asked}{f' ({row.error})' if row.error else ''}"
+            what = f"{outcome}: {request}{f' ({row.error})' if row.error else ''}"
         yield Event(row.time_ns, f"client {client_name(row.process)}", what, row)
 
 
-def _of_faults(run: RecordedRun) -> Iterator[Event]:
+def _fault_events(run: RecordedRun) -> Iterator[Event]:
     for row in run.faults():
         number = "" if row.fault < 0 else f" (fault {row.fault})"
         edge = {"begin": "begins", "end": "ends", "note": "noted"}[row.edge]
@@ -59,20 +59,20 @@ def load_began_ns(run: RecordedRun) -> int | None:
     return next((int(row.evidence["began_ns"]) for row in run.faults() if (row.fault, row.kind) == (-1, "load")), None)
 
 
-def _of_logs(run: RecordedRun) -> Iterator[Event]:
+def _log_events(run: RecordedRun) -> Iterator[Event]:
     if (began_ns := load_began_ns(run)) is not None:
         for line in Logs(run.directory, began_ns).lines:
             yield Event(line.time_ns, line.source, f"logs: {line.text}", line)
 
 
-def _of_nodes(run: RecordedRun, say_chosen: Say) -> Iterator[Event]:
+def _node_events(run: RecordedRun, format_slot: Formatter) -> Iterator[Event]:
     parts: tuple[Literal["decided", "trace"], ...] = ("decided", "trace")
     for part in parts:
         for (name, _), rows in run.agent_events(part).items():
             for row in rows:
                 ballot = "" if row.ballot is None else f" ballot {row.ballot[0]}.{row.ballot[1]}"
                 slot = f" slot {row.slot}" if row.slot else ""
-                value = "" if row.value is None else f": {say_chosen(row.value)}"
+                value = "" if row.value is None else f": {format_slot(row.value)}"
                 what, extra = row.kind, "" if row.extra is None or row.value is not None else f"  {row.extra}"
                 if row.kind == "message" and isinstance(row.extra, dict):
                     what = "{name} {source} → {target} {fate}:".format_map(row.extra)

@@ -7,6 +7,7 @@ creating a worktree would damage the commit in progress.
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 from importlib import metadata
 from pathlib import Path
@@ -14,29 +15,17 @@ from pathlib import Path
 import msgspec
 
 PACKAGE_ROOT = Path(__file__).resolve().parents[2]
-ANSWER_S = 5.0
-_ONE_REPOSITORY = frozenset({
-    "GIT_ALTERNATE_OBJECT_DIRECTORIES",
-    "GIT_COMMON_DIR",
-    "GIT_DIR",
-    "GIT_GRAFT_FILE",
-    "GIT_IMPLICIT_WORK_TREE",
-    "GIT_INDEX_FILE",
-    "GIT_INTERNAL_SUPER_PREFIX",
-    "GIT_NAMESPACE",
-    "GIT_OBJECT_DIRECTORY",
-    "GIT_PREFIX",
-    "GIT_QUARANTINE_PATH",
-    "GIT_REPLACE_REF_BASE",
-    "GIT_SHALLOW_FILE",
-    "GIT_WORK_TREE",
-})  # fmt: skip
-"""As `git rev-parse --local-env-vars` lists them, but for those with settings of the user."""
+GIT_TIMEOUT_S = 5.0
+_REPOSITORY_VARIABLES = re.compile(
+    r"GIT_(ALTERNATE_OBJECT_DIRECTORIES|COMMON_DIR|DIR|GRAFT_FILE|IMPLICIT_WORK_TREE|INDEX_FILE|INTERNAL_SUPER_PREFIX"
+    r"|NAMESPACE|OBJECT_DIRECTORY|PREFIX|QUARANTINE_PATH|REPLACE_REF_BASE|SHALLOW_FILE|WORK_TREE)"
+)
+"""The variables that `git rev-parse --local-env-vars` lists, except those that hold the user's settings."""
 
 
 def outside_hooks() -> dict[str, str]:
-    """The environment, without what git says there about one repository."""
-    return {name: value for name, value in os.environ.items() if name not in _ONE_REPOSITORY}
+    """The environment without the variables that tie git to one repository."""
+    return {name: value for name, value in os.environ.items() if not _REPOSITORY_VARIABLES.fullmatch(name)}
 
 
 def own_commit() -> str:
@@ -55,13 +44,7 @@ def own_commit() -> str:
 
 
 def _git(*arguments: str) -> str:
-    ended = subprocess.run(
-        ["git", *arguments],
-        cwd=PACKAGE_ROOT,
-        env=outside_hooks(),
-        capture_output=True,
-        text=True,
-        timeout=ANSWER_S,
-        check=False,
-    )
-    return ended.stdout.strip()
+    command, env = ["git", *arguments], outside_hooks()
+    return subprocess.run(
+        command, cwd=PACKAGE_ROOT, env=env, capture_output=True, text=True, timeout=GIT_TIMEOUT_S
+    ).stdout.strip()

@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 
 from harness.errors import UserError
+from harness.files import write_atomically
 
 SCHEMA_VERSION = 1
 
@@ -47,7 +48,7 @@ class Violation(msgspec.Struct, frozen=True, omit_defaults=True):
     operations: tuple[dict[str, Any], ...] = ()
     """At most six operations that prove the violation (fields of record.Operation)."""
     because: tuple[str, ...] = ()
-    """Why each comes before the other, edge by edge, in prose."""
+    """Why each operation precedes the next, in prose."""
     details: dict[str, Any] = {}
     anomaly: str = ""
     """The usual name of what went wrong, such as ``Lost write`` or ``Split brain``."""
@@ -57,8 +58,10 @@ class Violation(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def times_ns(operation: dict[str, Any], started_ns: int) -> tuple[int | None, int | None]:
-    """The call and return time of one of a violation's operations, since the run began. ``call_ns`` and ``ret_ns`` come from
-    checkers and use the record's clock; ``call`` and ``ret`` come from models and do not.
+    """The call and return time of one of a violation's operations, since the run began.
+
+    ``call_ns`` and ``ret_ns`` come from checkers and use the record's clock. ``call`` and ``ret`` come from models and
+    already use the run's clock.
     """
     if "call_ns" not in operation:
         return operation.get("call"), operation.get("ret")
@@ -75,11 +78,11 @@ class CheckResult(msgspec.Struct, frozen=True, omit_defaults=True):
     about: str = ""
     """One sentence: the property this checker verifies."""
     not_tested: bool = False
-    """It is INCONCLUSIVE only because a kind of fault was unavailable, and does not count for the run's verdict."""
+    """Whether it is INCONCLUSIVE only because a kind of fault was unavailable. It then does not count for the verdict."""
 
 
 def leading_violation(checks: Iterable[CheckResult]) -> Violation | None:
-    """The violation that a summary starts with: the first of some check, preferably one with a name."""
+    """The violation that a summary starts with: the first of some check, preferably one that names an anomaly."""
     firsts = (check.violations[0] for check in checks if check.violations)
     return min(firsts, key=lambda one: not one.anomaly, default=None)
 
@@ -96,7 +99,7 @@ class FaultResult(msgspec.Struct, frozen=True):
     operations_ok_inside: int
     operations_unknown_inside: int
     first_ok_after_begin_ns: int | None
-    """Time from the begin to the first success; None = none before the end of the run."""
+    """The time from the fault's start to the first success; None if there was none before the end of the run."""
     first_ok_after_heal_ns: int | None
 
 
@@ -115,7 +118,7 @@ class Results(msgspec.Struct, frozen=True):
     deployment: str
     mutant: str | None
     started_ns: int
-    """First instant of the run, on the record's clock; subtract it to get times of the run."""
+    """The first instant of the run, on the record's clock. Subtract it to get times on the run's clock."""
     duration_ns: int
     healed_ns: int | None
     """When the final heal was done."""
@@ -124,12 +127,12 @@ class Results(msgspec.Struct, frozen=True):
     checks: tuple[CheckResult, ...]
     faults: tuple[FaultResult, ...]
     counts: dict[str, Any]
-    """operations by type and by f, shed load, agents' incarnations, decided slots, …"""
+    """Operations by type and by function, shed load, incarnations, decided slots, and so on."""
     metrics: dict[str, Any]
-    """latency quantiles (ns), throughput (1/s), availability (share of windows with a success), recovery times (ns)"""
+    """Latency quantiles (ns), throughput (1/s), availability (the share of windows with a success) and recovery times (ns)."""
     environment: dict[str, Any]
     files: dict[str, str]
-    """file of the run directory -> what it is for"""
+    """A file of the run directory -> what it holds."""
     not_tested: dict[str, str] = {}
     """Kinds of fault that the run would have used, but that were unavailable: kind -> why."""
     verifications: tuple[FaultResult, ...] = ()
@@ -144,7 +147,7 @@ class Reruns(msgspec.Struct, frozen=True):
 
     rule: str
     needed: tuple[int, ...]
-    """Without any one of these, there was no violation."""
+    """The faults without any one of which there was no violation."""
     not_needed: tuple[int, ...]
 
 
@@ -161,7 +164,7 @@ class ShrinkFacts(msgspec.Struct, frozen=True):
     faults_after: int
     replays: int
     minimal: bool
-    """No further fault can be removed."""
+    """Whether no further fault can be removed."""
     sentences: tuple[str, ...]
     """One sentence for each remaining fault."""
     share: str = ""
@@ -173,15 +176,7 @@ class ShrinkFacts(msgspec.Struct, frozen=True):
 
 
 def write_results(directory: Path, results: Results) -> None:
-    """Atomic: a reader sees the old results or the new ones."""
-    target = directory / "results.json"
-    scratch = directory / "results.json.tmp"
-    try:
-        scratch.write_bytes(msgspec.json.format(msgspec.json.encode(results), indent=2))
-        scratch.replace(target)
-    except OSError:
-        scratch.unlink(missing_ok=True)
-        raise
+    write_atomically(directory / "results.json", msgspec.json.format(msgspec.json.encode(results), indent=2))
 
 
 def read_results(directory: Path) -> Results:

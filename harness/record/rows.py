@@ -26,7 +26,7 @@ from __future__ import annotations
 import os
 import struct
 import zlib
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from operator import attrgetter
 from pathlib import Path
 from typing import Any, Literal, TypeVar
@@ -36,7 +36,7 @@ import msgspec
 from nemesis.evidence import BEGUN_AGAIN
 
 MALFORMED_SERIAL = (1 << 32) - 1
-"""Of the client id under which requests are sent that must be refused."""
+"""The serial number of the client that sends malformed requests, which must be refused."""
 TIMED_OUT = "timeout"
 """The error of an operation that got no answer in time."""
 CLIENT_SERIAL_BITS = 32
@@ -50,8 +50,8 @@ class Operation(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """One event of the client history: an invocation, or its completion.
 
     ``fail``: it definitely did not happen. ``info``: it may have happened, now or later, or never.
-    ``process``: the logical client (one operation in flight; a client whose operation ended in ``info`` goes on under a
-    new process number). ``(process, seq)`` names the operation in the decided logs.
+    ``process``: the logical client, with one operation in flight. After an ``info`` it continues under a new process
+    number. ``(process, seq)`` names the operation in the decided logs.
 
     Values, by function ``f``:
 
@@ -63,7 +63,7 @@ class Operation(msgspec.Struct, frozen=True, array_like=True, gc=False):
     local-read  None                   as read, but from one learner and perhaps old; ``seen``: the slot up to
                                        which that learner had applied
     write       the string             the same
-    cas         [expected, new]        the same; ``applied`` tells whether it took place, ``seen`` the value found
+    cas         [expected, new]        the same; ``applied`` says whether it swapped, ``seen`` the value found
     delete      the tombstone's id     the same
     append      the string             the same; ``seen``: the length of the list after the append
     ==========  =====================  ==========================================================================
@@ -78,9 +78,9 @@ class Operation(msgspec.Struct, frozen=True, array_like=True, gc=False):
     key: str
     value: Any = None
     intended_ns: int = 0
-    """When the open-loop schedule wanted it sent: latency counts from here. 0 in completions."""
+    """When the open-loop schedule wanted it sent, which is where its latency starts. 0 in completions."""
     node: int = -1
-    """Agent id that answered; -1 if none."""
+    """The id of the agent that answered; -1 if none did."""
     applied: bool | None = None
     seen: Any = None
     error: str | None = None
@@ -95,10 +95,10 @@ def client_name(process: object) -> str:
     """
     if not isinstance(process, int):
         return str(process)
-    place = (process >> CLIENT_SERIAL_BITS) - FIRST_CLIENT_ADDRESS
-    if not 0 <= place < 26:
+    process_index = (process >> CLIENT_SERIAL_BITS) - FIRST_CLIENT_ADDRESS
+    if not 0 <= process_index < 26:
         return str(process)
-    return f"{process & ((1 << CLIENT_SERIAL_BITS) - 1)}{chr(ord('a') + place) if place else ''}"
+    return f"{process & ((1 << CLIENT_SERIAL_BITS) - 1)}{chr(ord('a') + process_index) if process_index else ''}"
 
 
 class Command(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -134,32 +134,32 @@ EVENT_KINDS: dict[str, str] = {
     "memory_lost": "the agent may have forgotten promises or votes, so it takes no part; extra = how it noticed",
     "rejoined": "an agent that had lost its memory is a new member by decree and votes in slots >= slot; "
     "extra = the incarnation since which it remembers everything",
-    "members": "a replica knows of other members than before, who vote in slots >= slot; extra = their ids",
+    "members": "a replica learned of new members, who vote in slots >= slot; extra = their ids",
     "chosen": "a learner learned that ballot (None: by catch-up) chose value in slot",
     "applied": "a learner applied slot; extra = [outcome digest, [[index in value, reason], ...] of commands skipped]",
     "installed": "a learner replaced its state by a snapshot that covers slots <= slot; extra = state digest",
     "snapshot": "a learner took a snapshot that covers slots <= slot; extra = state digest",
     "restored": "a learner recovered the state of its checkpoint, which covers slots <= slot; extra = state digest",
     "checksum": "a learner computed the checksum of its state after slot; extra = the checksum",
-    "state_damaged": "a majority has another state after slot, so a learner threw its own away and knows nothing; "
+    "state_damaged": "a majority has another state after slot, so a learner discarded its own; "
     "extra = [its checksum, theirs]",
-    "state_doubted": "others have another state after slot and there is no majority, so a learner answers nobody; "
+    "state_doubted": "others have another state after slot and there is no majority, so a learner stops answering; "
     "extra = [[learner, checksum], ...]",
     "state_trusted": "a learner whose state was damaged or in doubt has a good one again, which covers slots <= slot",
     "state_rotted": "simulated: a fault changed an entry of the learner's state after slot; extra = what and how",
-    "state_rotten": "simulated: long after the heal that entry is still as the fault left it",
+    "state_rotten": "simulated: long after the heal that entry is still corrupted",
     "promised": "an acceptor raised its promise to ballot",
     "accepted": "an acceptor voted for value in slot at ballot",
     "recovered": "an acceptor recovered promise ballot from its log; extra = list of [slot, ballot]",
     "recovered_round": "a proposer recovered that it has tried no round above that of ballot",
     "told_promise": "simulated: a page of a promise of ballot, of slots >= slot, left its acceptor; "
-    "extra = [is it the last, [[slot, ballot, known chosen], ...]], at which ballot lower slots were told, if that holds",
+    "extra = [is it the last, [[slot, ballot, known chosen], ...]], the ballot at which lower slots were reported, if any",
     "told_vote": "simulated: the reply for a vote in slot at ballot left its acceptor",
     "told_snapshot": "simulated: the notice that a durable snapshot covers slots <= slot left its learner",
     "sync_begun": "simulated: a sync of all that was written began",
     "sync_ended": "simulated: that sync succeeded",
     "power_lost": "simulated: the agent's power was cut",
-    "disk_damaged": "simulated: a fault took or changed what was durable on the agent's disk",
+    "disk_damaged": "simulated: a fault removed or changed durable data on the agent's disk",
     "prepare": "a proposer began phase 1 at ballot for slots >= slot",
     "leader": "a proposer ended phase 1 at ballot; slot = first free slot; extra = acceptors whose promises it counted",
     "propose": "a leader proposed value in slot at ballot (first send)",
@@ -208,10 +208,10 @@ def _joined(first: dict[str, Any], later: dict[str, Any]) -> dict[str, Any]:
 
 
 def last_tries(events: Iterable[FaultEvent]) -> list[FaultEvent]:
-    """The events without the ineffective tries of faults that ``nemesis/adaptive_scheduler.py`` began again."""
+    """The events without the attempts that had no effect and that ``nemesis/adaptive_scheduler.py`` repeated."""
     events = list(events)
-    again = {event.fault: place for place, event in enumerate(events) if BEGUN_AGAIN in event.evidence}
-    return [event for place, event in enumerate(events) if place >= again.get(event.fault, 0)]
+    restarted_at = {event.fault: position for position, event in enumerate(events) if BEGUN_AGAIN in event.evidence}
+    return [event for position, event in enumerate(events) if position >= restarted_at.get(event.fault, 0)]
 
 
 Row = TypeVar("Row", bound=msgspec.Struct)
@@ -260,31 +260,29 @@ class RowWriter:
 
 
 class TornTail(msgspec.Struct, frozen=True):
-    """What a reader left out at the end of a file, and why."""
+    """The bytes at the end of a file that a reader skipped."""
 
     path: str
     offset: int
     lost_bytes: int
     damaged: bool = False
-    """False: the last block ends early because its writer was killed, and nothing that anybody relied on is lost. True:
-    a whole block does not match its checksum, so the file was changed afterwards."""
+    """False: the last block is incomplete because its writer was killed, and nothing that anybody relied on is lost. True: a
+    complete block does not match its checksum, so the file was changed afterwards."""
 
 
 def read_rows(path: Path, row: type[Row]) -> tuple[list[Row], TornTail | None]:
-    """All rows of a file, and what was torn off its end (None if nothing)."""
+    """All rows of a file, and its torn tail if it has one."""
     data = path.read_bytes()
     decoder = msgspec.msgpack.Decoder(list[row])  # type: ignore[valid-type]
     rows: list[Row] = []
     offset = 0
     view = memoryview(data)
     while offset < len(data):
-        if offset + _HEAD.size > len(data):
-            return rows, TornTail(str(path), offset, len(data) - offset)
-        length, crc = _HEAD.unpack_from(data, offset)
-        payload = view[offset + _HEAD.size : offset + _HEAD.size + length]
+        payload = view[offset + _HEAD.size :]
+        length, crc = _HEAD.unpack_from(data, offset) if offset + _HEAD.size <= len(data) else (len(data), 0)
         if len(payload) < length:
             return rows, TornTail(str(path), offset, len(data) - offset)
-        if zlib.crc32(payload) != crc:
+        if zlib.crc32(payload := payload[:length]) != crc:
             return rows, TornTail(str(path), offset, len(data) - offset, damaged=True)
         rows.extend(decoder.decode(payload))
         offset += _HEAD.size + length
@@ -292,7 +290,7 @@ def read_rows(path: Path, row: type[Row]) -> tuple[list[Row], TornTail | None]:
 
 
 class RecordedRun:
-    """The record of one run, read from its directory. Every part is read when first asked for."""
+    """The record of one run, read from its directory on demand."""
 
     in_memory = False
     """Whether the record exists only in memory, so that nothing of it can be missing."""
@@ -307,8 +305,8 @@ class RecordedRun:
             self.torn.append(torn)
         return rows
 
-    def _files(self, folder: str) -> Iterator[Path]:
-        return iter(sorted((self.directory / folder).glob("*.rows")))
+    def _files(self, folder: str) -> list[Path]:
+        return sorted((self.directory / folder).glob("*.rows"))
 
     def history(self) -> list[Operation]:
         """All client events, ordered by time (writer order among equal times)."""

@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from harness.files import write_atomically
 from nemesis.storm.memory import Memory
 
 SITES, SEARCH = "sites.json", "search.json"
@@ -17,7 +18,7 @@ class Step(msgspec.Struct, frozen=True):
     episodes: int
     sites: int
     pairs: int
-    """Pairs of such a site and a fault kind that have been tried."""
+    """How many pairs of a site and a fault kind have been tried."""
     lines_stalled: int
     lines_covered: int
 
@@ -26,19 +27,16 @@ class Search(msgspec.Struct):
     """What a later campaign needs in order to continue this one."""
 
     system: str = ""
-    """As ``--system`` takes it; empty for an object that was passed to the Python API."""
+    """The system as ``--system`` takes it; empty for an object that was passed to the Python API."""
     name: str = ""
     options: dict[str, Any] = {}
     next_seed: int = 0
     progress: list[Step] = []
-    """One for each run, including those of the campaigns that this one continues."""
+    """One step for each run, including those of the campaigns that this one continues."""
 
 
 def write_json(path: Path, content: object) -> None:
-    """Atomically, since a campaign may be killed at any time."""
-    scratch = path.with_suffix(".tmp")
-    scratch.write_bytes(msgspec.json.encode(content))
-    scratch.replace(path)
+    write_atomically(path, msgspec.json.encode(content))
 
 
 def _read(path: Path, kind: type[T]) -> T | None:

@@ -1,4 +1,4 @@
-"""Money moves between accounts, and all balances are read at once: the total must stay."""
+"""Clients transfer money between accounts and read all balances at once. The total must never change."""
 
 from __future__ import annotations
 
@@ -7,8 +7,7 @@ from typing import ClassVar
 from harness.workloads.workload import Request, Workload
 
 ACCOUNTS = (0, 1, 2, 3, 4)
-MOST = 5
-"""The largest amount that is moved."""
+MAX_AMOUNT = 5
 
 
 class Bank(Workload):
@@ -24,7 +23,7 @@ class Bank(Workload):
             return Request("balances", recorded="read")
         source = self.choose(*ACCOUNTS)
         target = self.choose(*(account for account in ACCOUNTS if account != source))
-        return Request("transfer", None, (source, target, self.choose(*range(1, MOST + 1))))
+        return Request("transfer", None, (source, target, self.choose(*range(1, MAX_AMOUNT + 1))))
 
     def last(self, client: int) -> list[Request]:
         return [Request("balances", recorded="read")]

@@ -11,7 +11,7 @@ from harness import consistency_levels
 from harness.errors import UserError
 from harness.own_files import is_own_file, load_class
 from harness.workloads.bank import Bank
-from harness.workloads.counter import Counting, DownAndUp, StaleCounting
+from harness.workloads.counter import Counting, SignedCounting, StaleCounting
 from harness.workloads.decisions import Decisions
 from harness.workloads.echo import Echo
 from harness.workloads.lock import FencedLocking, Locking
@@ -35,7 +35,7 @@ WORKLOADS: dict[str, type[Workload]] = {
         Broadcast,
         Counting,
         StaleCounting,
-        DownAndUp,
+        SignedCounting,
         Queueing,
         FirstInFirstOut,
         Bank,
@@ -52,23 +52,27 @@ WORKLOADS: dict[str, type[Workload]] = {
 
 
 def find_workload(name: str) -> type[Workload]:
-    """A workload of the list, or ``FILE.py[:Class]``. ``append@serializable,keys=20``: at that level, with that setting;
-    ``register@read=1,write=9``: with that mix. Raises UserError."""
-    name, _, more = name.partition("@")
-    if more:
-        return _changed(find_workload(name), more.split(","))
+    """Look up a bundled workload, or load ``FILE.py[:Class]``. Raises UserError.
+
+    Options follow an ``@``: ``append@serializable,keys=20`` sets a level and a setting, ``register@read=1,write=9`` a mix.
+    """
+    name, _, options = name.partition("@")
+    if options:
+        return _configured(find_workload(name), options.split(","))
     if is_own_file(name):
         return load_class(name, Workload, "a workload")
     if name in WORKLOADS:
         return WORKLOADS[name]
-    there = f"there are {', '.join(WORKLOADS)}, or your own FILE.py:Class"
-    raise UserError(f"unknown workload {name!r}{did_you_mean(name, WORKLOADS)}; {there}")
+    choices = f"there are {', '.join(WORKLOADS)}, or your own FILE.py:Class"
+    raise UserError(f"unknown workload {name!r}{did_you_mean(name, WORKLOADS)}; {choices}")
 
 
 def choose_workload(asked: str, offered: Collection[str], system: str, checks_itself: bool = False) -> str:
-    """The full name of the workload for clients that offer these methods. If ``asked`` holds no name before its ``@``,
-    this is the first workload of the list that fits. One without a model fits only if the system ``checks_itself``, by its
-    logs or digests. Raises UserError."""
+    """The full name of the workload for clients that offer these methods. Raises UserError.
+
+    If ``asked`` has no name before its ``@``, this is the first bundled workload that fits. One without a model fits only
+    if the system ``checks_itself`` by its logs or digests.
+    """
     name, at, options = asked.partition("@")
     methods = ", ".join(sorted(offered)) or "no method"
     if name:
@@ -78,10 +82,10 @@ def choose_workload(asked: str, offered: Collection[str], system: str, checks_it
                 "`torture list workloads` shows what each needs"
             )
         return asked
-    able = {name: one for name, one in WORKLOADS.items() if set(one.needs) <= set(offered)}
-    fitting = [f"{name}{at}{options}" for name, one in able.items() if one.model or checks_itself]
+    supported = {name: one for name, one in WORKLOADS.items() if set(one.needs) <= set(offered)}
+    fitting = [f"{name}{at}{options}" for name, one in supported.items() if one.model or checks_itself]
     if not fitting:
-        unchecked = "".join(f". To check only logs and crashes, pass --workload {name}" for name in able)
+        unchecked = "".join(f". To check only logs and crashes, pass --workload {name}" for name in supported)
         raise UserError(
             f"{system}: its clients offer {methods}, which is not enough to check the results; `torture list workloads` "
             f"shows what each workload needs. Implementing read and write is enough{unchecked}"
@@ -113,11 +117,8 @@ def _share(text: str) -> float | None:
 
 
 def _level(workload: type[Workload], name: str) -> str:
-    levels = (
-        consistency_levels.LEVELS
-        if workload.model in (*consistency_levels.MODELS, "stale-set")
-        else consistency_levels.ISOLATION
-    )
+    is_register_or_set = workload.model in (*consistency_levels.MODELS, "stale-set")
+    levels = consistency_levels.LEVELS if is_register_or_set else consistency_levels.ISOLATION
     if name not in levels and (workload.model == "multi-register" or not is_own_file(workload.model)):
         raise UserError(
             f"workload {workload.name}: unknown level {name!r}{did_you_mean(name, levels)}; the levels are {', '.join(levels)}"
@@ -125,7 +126,7 @@ def _level(workload: type[Workload], name: str) -> str:
     return name
 
 
-def _changed(found: type[Workload], words: list[str]) -> type[Workload]:
+def _configured(found: type[Workload], words: list[str]) -> type[Workload]:
     """The workload with another level, other settings or another mix."""
     changes: dict[str, Any] = {"settings": dict(found.settings)}
     mixable = list(found(lambda: 0.0, "", 1).weights)

@@ -1,4 +1,4 @@
-"""A counter is added to and read."""
+"""Clients add to a counter and read it."""
 
 from __future__ import annotations
 
@@ -17,9 +17,7 @@ class Counting(Workload):
     mix: ClassVar[dict[str, float]] = {"count": 0.5, "increment": 0.5}
     amounts: ClassVar[tuple[int, ...]] = (1, 1, 2, 3)
 
-    def __init__(self, *args: Any, **options: Any) -> None:
-        super().__init__(*args, **options)
-        self._sum = 0
+    _sum = 0
 
     def next(self, client: int) -> Request:
         if self.function() == "count":
@@ -54,7 +52,7 @@ class StaleCounting(Counting):
     model = "stale-counter"
 
 
-class DownAndUp(StaleCounting):
+class SignedCounting(StaleCounting):
     name = "pn-counter"
     about = "a counter with stale reads that is also decremented"
     amounts = (-5, -2, -1, 1, 2, 4)

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Any, ClassVar
+from typing import ClassVar
 
 from harness.workloads.workload import Request, Workload
 
-OPEN = 3
-"""Instances for which values are proposed at a time."""
-ASKED_AGAIN = 30
-"""Instances that are proposed for once more at the end."""
+OPEN_INSTANCES = 3
+"""How many instances receive proposals at a time."""
+FINAL_INSTANCES = 30
+"""How many of the newest instances receive one more proposal at the end."""
 
 
 class Decisions(Workload):
@@ -20,16 +20,16 @@ class Decisions(Workload):
     mix: ClassVar[dict[str, float]] = {"read": 0.3, "cas": 0.7}
     stateless_clients = True
 
-    def __init__(self, *args: Any, **options: Any) -> None:
-        super().__init__(*args, **options)
-        self._asked = 0
+    _requests = 0
 
     def next(self, client: int) -> Request:
-        self._asked += 1
-        newest = self._asked // (2 * self.clients) + OPEN
-        key = f"i{newest - self.choose(*range(OPEN))}"
+        self._requests += 1
+        newest = self._requests // (2 * self.clients) + OPEN_INSTANCES
+        key = f"i{newest - self.choose(*range(OPEN_INSTANCES))}"
         return Request("read", key) if self.function() == "read" else Request("cas", key, (None, self.unique()))
 
     def last(self, client: int) -> list[Request]:
-        newest = self._asked // (2 * self.clients) + OPEN
-        return [Request("cas", f"i{at}", (None, self.unique())) for at in range(max(1, newest - ASKED_AGAIN), newest)]
+        newest = self._requests // (2 * self.clients) + OPEN_INSTANCES
+        return [
+            Request("cas", f"i{at}", (None, self.unique())) for at in range(max(1, newest - FINAL_INSTANCES), newest)
+        ]

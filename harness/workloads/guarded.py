@@ -1,7 +1,8 @@
-"""MultiOps of every shape: any tests in the guard, any operations in both lists.
+"""Generate MultiOps of every shape for the built-in Paxos: any tests in the guard, any operations in both lists.
 
-Transfers and transactions use a few shapes only. Here values and keys are so few that tests hold about as often as they fail,
-and that the parts of one command meet on a key. Each group of keys serves a few commands, so its history is short to search.
+Transfers and transactions use only a few shapes. Here there are so few values and keys that tests hold about as often as
+they fail, and that the parts of one command often share a key. Each group of keys serves only a few commands, so its
+history is quick to search.
 """
 
 from __future__ import annotations
@@ -11,8 +12,8 @@ from typing import Any
 from nemesis.draws import Draw, between, choice
 
 GUARDED = "guarded"
-"""The name in a mix, and the prefix of its keys."""
-COMMANDS_A_GROUP = 12
+"""The workload's name in a mix, and the prefix of its keys."""
+COMMANDS_PER_GROUP = 12
 _TEXTS = ("a", "b", "")
 _NUMBERS = (-1, 0, 1, 2)
 
@@ -23,14 +24,14 @@ class GuardedCommands:
         self._count = 0
 
     def next(self) -> tuple[list[Any], list[Any]]:
-        """The guard and both lists. At least one of the three has a part."""
+        """The next command's guard and its two lists of operations. At least one of the three is not empty."""
         self._count += 1
         tests, then, otherwise = (between(self._draw, 0, 3) for _ in range(3))
         lists = [[self._operation() for _ in range(count)] for count in (then if tests else then + 1, otherwise)]
         return [self._test() for _ in range(tests)], lists
 
     def _key(self) -> str:
-        return f"{GUARDED}{self._count // COMMANDS_A_GROUP}.{between(self._draw, 0, 1)}"
+        return f"{GUARDED}{self._count // COMMANDS_PER_GROUP}.{between(self._draw, 0, 1)}"
 
     def _test(self) -> list[Any]:
         test = choice(self._draw, ("is", "not", "not", "at-least"))

@@ -7,8 +7,8 @@ from typing import Any
 from harness.workloads.bank import ACCOUNTS
 from harness.workloads.workload import Request
 
-MAY_OWE = 20
-"""The overdraft limit. A transfer's guard refuses to exceed it."""
+OVERDRAFT_LIMIT = 20
+"""A transfer's guard refuses to exceed this."""
 
 
 QUEUES = {"queue": "unordered-queue", "fifo-queue": "fifo-queue"}
@@ -38,7 +38,7 @@ def as_command(request: Request) -> tuple[list[Any], list[Any]]:
         return [["at-least", left, 1]], [take, [["delete", queue, None], ["delete", taken, None]]]
     source, target, amount = request.arguments
     move = [["add", _name(source), -amount], ["add", _name(target), amount]]
-    return [["at-least", _name(source), amount - MAY_OWE]], [move, [["read", _name(source), None]]]
+    return [["at-least", _name(source), amount - OVERDRAFT_LIMIT]], [move, [["read", _name(source), None]]]
 
 
 def _name(account: int) -> str:
@@ -69,5 +69,7 @@ def as_operation(asked: Any, answer: Any) -> tuple[str, str, Any, Any]:
     steps = [["r" if f == "read" else f, key, value] for f, key, value in then]
     if answers is None:
         return "multi-register", "txn", steps, None
-    found = [[f, key, told if f == "r" else value] for (f, key, value), told in zip(steps, answers, strict=True)]
+    found = [
+        [f, key, returned if f == "r" else value] for (f, key, value), returned in zip(steps, answers, strict=True)
+    ]
     return "multi-register", "txn", steps, found

@@ -1,15 +1,13 @@
-"""Unique values go through a queue, which is emptied at the end: none may be lost or come twice."""
+"""Clients pass unique values through a queue, which is emptied at the end. No value may be lost or delivered twice."""
 
 from __future__ import annotations
-
-from typing import Any
 
 from harness.workloads.workload import Request, Workload
 
 KEY = "queue"
 LAST_DEQUEUES = 1000
 """Extra final dequeues, because values may be delivered twice. They stop when the queue is empty."""
-TIDE = 200
+PHASE_REQUESTS = 200
 """The queue is alternately filled and emptied for this many requests, so that a crash finds values to lose."""
 SHARES = (0.75, 0.4)
 """The share of enqueues while filling and while emptying."""
@@ -23,13 +21,11 @@ class Queueing(Workload):
     key = KEY
     shares = SHARES
 
-    def __init__(self, *args: Any, **options: Any) -> None:
-        super().__init__(*args, **options)
-        self._asked = 0
+    _requests = 0
 
     def next(self, client: int) -> Request:
-        share = self.shares[self._asked // TIDE % len(self.shares)]
-        self._asked += 1
+        share = self.shares[self._requests // PHASE_REQUESTS % len(self.shares)]
+        self._requests += 1
         if self.draw() < share:
             return Request("enqueue", self.key, (self.unique(),))
         return Request("dequeue", self.key)

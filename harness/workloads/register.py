@@ -13,18 +13,18 @@ from harness.workloads.workload import Request, Workload
 
 KEYS = ("r0", "r1", "r2", "r3", "r4")
 """The first keys of a run."""
-LIVES = (1, 2, 2, 3, 4, 4, 8, 24)
-"""How often a key is written; each key gets one of these. Few writes keep the evidence, many cause contention."""
-SLOWING = 200
-"""The writes per key grow with every this many keys, which limits the final reads of a long run."""
-DELEGATED = 0.7
-"""Share of the reads that pinned readers take over."""
-RECENT = 6
-"""Mean age, in acknowledged writes, of what a pinned reader reads when it does not read the newest."""
+WRITES_PER_KEY = (1, 2, 2, 3, 4, 4, 8, 24)
+"""Each key is written one of these numbers of times. Few writes preserve the evidence, and many cause contention."""
+KEYS_PER_GROWTH_STEP = 200
+"""The writes per key increase after every this many keys, which limits the final reads of a long run."""
+DELEGATED_READ_SHARE = 0.7
+"""The share of the reads that is left to readers that are pinned to one node."""
+MEAN_PROBE_AGE = 6
+"""The mean age, in acknowledged writes, of the key that a pinned reader reads when it does not read the newest."""
 
 
 class Registers(Workload):
-    """``keys``: in use at a time. ``writes``: to one key before it retires; 0: drawn for each key."""
+    """``keys``: how many are in use at a time. ``writes``: how many a key gets before it retires; 0 means random."""
 
     name = "register"
     about = "reads, writes and compare-and-sets; each key is written only a few times"
@@ -40,52 +40,54 @@ class Registers(Workload):
         self._live: dict[int, str] = {}
         """Key slot -> its current key."""
         self._writes_left: dict[str, int] = {}
-        """For every key used so far."""
+        """Key -> its remaining writes, for every key used so far."""
         self._next_number = self.settings.get("keys", len(KEYS))
-        self._places = self._next_number
+        self._slots = self._next_number
         self._acknowledged: list[str] = []
         """The key of each acknowledged change, in order."""
-        self._once_newest: list[str] = []
+        self._sampled_keys: list[str] = []
         """The keys that were the newest at some probe. They sample the run's time evenly, even through a surge of writes."""
         self._values: dict[str, dict[Any, tuple[int, int]]] = {}
         """Key -> acknowledged value -> its serial number, and the number of values that existed when it was acknowledged."""
 
     def next(self, client: int) -> Request:
-        place, function = int(self.draw() * self._places), self.function()
-        key = self._live.get(place) or self._open(place, place)
+        slot, function = int(self.draw() * self._slots), self.function()
+        key = self._live.get(slot) or self._open(slot, slot)
         if function == "read":
             return Request("read", key)
         self._writes_left[key] -= 1
         if self._writes_left[key] <= 0:
-            self._open(place, self._next_number)
+            self._open(slot, self._next_number)
             self._next_number += 1
         if function == "write":
             return Request("write", key, (self.unique(),))
         return Request("cas", key, (self._seen.get(key), self.unique()))
 
-    def _open(self, place: int, number: int) -> str:
-        key = self._live[place] = f"r{number}"
-        retired = self._next_number - self._places
-        self._writes_left[key] = self.settings.get("writes") or self.choose(*LIVES) * (1 + retired // SLOWING)
+    def _open(self, slot: int, number: int) -> str:
+        key = self._live[slot] = f"r{number}"
+        retired = self._next_number - self._slots
+        self._writes_left[key] = self.settings.get("writes") or self.choose(*WRITES_PER_KEY) * (
+            1 + retired // KEYS_PER_GROWTH_STEP
+        )
         return key
 
     def delegate_reads(self) -> float:
-        delegated = DELEGATED * self.weights.get("read", 0.0)
+        delegated = DELEGATED_READ_SHARE * self.weights.get("read", 0.0)
         share = delegated / sum(self.weights.values())
         if delegated:
             self.weights["read"] -= delegated
         return share
 
     def probe(self, node: int) -> Request:
-        """The key that changed last, which exposes a stale node; a recent one; or an older one that a node may have lost."""
+        """Read the key that changed last, which exposes a stale node; a recent one; or an old one that a node may have lost."""
         if not self._acknowledged:
             return Request("read", KEYS[0])
-        if self._once_newest[-1:] != self._acknowledged[-1:]:
-            self._once_newest.append(self._acknowledged[-1])
+        if self._sampled_keys[-1:] != self._acknowledged[-1:]:
+            self._sampled_keys.append(self._acknowledged[-1])
         kind = self.draw()
         if kind >= 0.65:
-            return Request("read", self._once_newest[-int(len(self._once_newest) ** self.draw())])
-        age = 0 if kind < 0.45 else -RECENT * math.log(1 - self.draw())
+            return Request("read", self._sampled_keys[-int(len(self._sampled_keys) ** self.draw())])
+        age = 0 if kind < 0.45 else -MEAN_PROBE_AGE * math.log(1 - self.draw())
         return Request("read", self._acknowledged[max(0, len(self._acknowledged) - 1 - int(age))])
 
     def answered(self, client: int, request: Request, answer: Any) -> None:
@@ -96,10 +98,8 @@ class Registers(Workload):
         elif request.f == "write" or swapped:
             self._seen[request.key] = request.arguments[-1]
             self._acknowledged.append(request.key)
-            if (
-                isinstance(value := request.arguments[-1], str)
-                and (serial := value.removeprefix(self.writer)).isdecimal()
-            ):
+            value = request.arguments[-1]
+            if isinstance(value, str) and (serial := value.removeprefix(self.writer)).isdecimal():
                 self._values.setdefault(request.key, {})[value] = int(serial), self._count
         elif found:
             self._seen[request.key] = found[0]
@@ -115,7 +115,7 @@ class Registers(Workload):
         return values[answer][1] < max(serial for serial, _ in values.values())
 
     def last(self, client: int) -> list[Request]:
-        """Every key, the newest first."""
+        """Read every key, the newest first."""
         return [Request("read", key) for key in reversed(list(self._writes_left) or KEYS)]
 
     def whole(self, answers: list[Any]) -> bool:

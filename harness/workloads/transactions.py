@@ -8,7 +8,7 @@ from harness.workloads.workload import Request, Workload
 
 
 class _Transactions(Workload):
-    """``keys``: in use at a time. ``steps``: the most per transaction. ``writes``: per key; 0 means no limit."""
+    """``keys``: how many are in use at a time. ``steps``: the most per transaction. ``writes``: per key; 0 means no limit."""
 
     needs = ("txn",)
     model = "multi-register"
@@ -17,24 +17,24 @@ class _Transactions(Workload):
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
         self._written: dict[str, int] = {}
-        self._replaced = [0] * self.settings["keys"]
+        self._rotations = [0] * self.settings["keys"]
         """How often each key slot has been rotated."""
 
     def next(self, client: int) -> Request:
-        most = self.settings["steps"]
-        return Request("txn", None, ([self._step() for _ in range(self.choose(*range(1, most + 1)))],))
+        max_steps = self.settings["steps"]
+        return Request("txn", None, ([self._step() for _ in range(self.choose(*range(1, max_steps + 1)))],))
 
     def _step(self) -> list[Any]:
         raise NotImplementedError
 
-    def _place(self) -> int:
-        place: int = self.choose(*range(len(self._replaced)))
-        return place
+    def _slot(self) -> int:
+        slot: int = self.choose(*range(len(self._rotations)))
+        return slot
 
-    def _write(self, f: str, place: int, key: str) -> list[Any]:
+    def _write(self, f: str, slot: int, key: str) -> list[Any]:
         self._written[key] = self._written.get(key, 0) + 1
         if self._written[key] == self.settings["writes"]:
-            self._replaced[place] += 1
+            self._rotations[slot] += 1
         return [f, key, self.unique()]
 
 
@@ -46,14 +46,14 @@ class Appends(_Transactions):
     settings: ClassVar[dict[str, int]] = {"keys": 5, "steps": 4, "writes": 64}
 
     def _step(self) -> list[Any]:
-        place = self._place()
-        key = f"list{place}.{self._replaced[place]}"
-        return ["r", key, None] if self.draw() < 0.5 else self._write("append", place, key)
+        slot = self._slot()
+        key = f"list{slot}.{self._rotations[slot]}"
+        return ["r", key, None] if self.draw() < 0.5 else self._write("append", slot, key)
 
     def last(self, client: int) -> list[Request]:
         return [
-            Request("txn", None, ([["r", f"list{place}.{number}", None]],))
-            for place, latest in enumerate(self._replaced)
+            Request("txn", None, ([["r", f"list{slot}.{number}", None]],))
+            for slot, latest in enumerate(self._rotations)
             for number in range(latest + 1)
         ]
 
@@ -66,13 +66,13 @@ class RegisterTransactions(_Transactions):
     settings: ClassVar[dict[str, int]] = {"keys": 5, "steps": 4, "writes": 0}
 
     def _step(self) -> list[Any]:
-        place = self._place()
-        key = self._key(place)
-        return ["r", key, None] if self.draw() < 0.5 else self._write("w", place, key)
+        slot = self._slot()
+        key = self._key(slot)
+        return ["r", key, None] if self.draw() < 0.5 else self._write("w", slot, key)
 
-    def _key(self, place: int) -> str:
-        before = self._replaced[place]
-        return f"x{place}.{before}" if before else f"x{place}"
+    def _key(self, slot: int) -> str:
+        rotations = self._rotations[slot]
+        return f"x{slot}.{rotations}" if rotations else f"x{slot}"
 
     def last(self, client: int) -> list[Request]:
-        return [Request("txn", None, ([["r", self._key(place), None] for place in range(len(self._replaced))],))]
+        return [Request("txn", None, ([["r", self._key(slot), None] for slot in range(len(self._rotations))],))]

@@ -1,6 +1,6 @@
 """A workload: the requests that clients send, and the model that checks the replies.
 
-A workload is a small class, one file of ``harness/workloads/`` or a user's file::
+A workload is a small class in ``harness/workloads/`` or in a user's file::
 
     class Votes(Workload):
         name = "votes"
@@ -10,8 +10,8 @@ A workload is a small class, one file of ``harness/workloads/`` or a user's file
         def next(self, client):
             return Request("add", "votes", (self.unique(),)) if self.draw() < 0.5 else Request("members", "votes")
 
-The client object that a system gives has plain methods, which may block. ``ask`` calls them. An exception named ``Refused``
-means that the operation definitely did not happen; with any other one it may have happened.
+A system's client object has plain methods, which may block, and ``call_client`` calls them. An exception named ``Refused``
+means that the operation definitely did not happen; after any other one it may have happened.
 """
 
 from __future__ import annotations
@@ -25,43 +25,41 @@ import msgspec
 from nemesis.draws import weighted
 
 METHODS = {
-    "read": "the value of a register; None if it has none: read(key)",
+    "read": "read(key) returns the value of a register, or None",
     "write": "write(key, value)",
-    "cas": "True if the register held the expected value, which is replaced; else False, or (False, value found): "
-    "cas(key, expected, new)",
+    "cas": "cas(key, expected, new) returns True if it replaced the expected value; else False, or (False, value found)",
     "append": "append(key, value)",
-    "add": "add(key, value) to a set",
-    "members": "all of a set: members(key)",
+    "add": "add(key, value) adds to a set",
+    "members": "members(key) returns all elements of a set",
     "increment": "increment(key, by)",
-    "count": "the number of a counter: count(key)",
+    "count": "count(key) returns the value of a counter",
     "enqueue": "enqueue(queue, value)",
-    "dequeue": "the value taken out; None if there was none: dequeue(queue)",
+    "dequeue": "dequeue(queue) returns the removed value, or None if the queue is empty",
     "transfer": "transfer(source, target, amount)",
-    "balances": "{account: balance} of all accounts at once: balances()",
-    "txn": 'the same steps, what was read filled in: txn([["append", key, value], ["r", key, None], ["w", key, value]])',
-    "acquire": "the fence, a rising number, or None: acquire(lock)",
+    "balances": "balances() returns {account: balance} for all accounts at once",
+    "txn": 'txn([["append", key, value], ["r", key, None], ["w", key, value]]) returns the steps with the reads filled in',
+    "acquire": "acquire(lock) returns an increasing fencing token, or None",
     "release": "release(lock)",
-    "send": "the offset in the log: send(topic, value)",
-    "poll": "[[offset, value], …] from an offset on: poll(topic, offset)",
-    "generate": "an identity that was never given before: generate()",
-    "echo": "the value itself: echo(value)",
+    "send": "send(topic, value) returns the offset in the log",
+    "poll": "poll(topic, offset) returns [[offset, value], …] from that offset on",
+    "generate": "generate() returns an id that was never returned before",
+    "echo": "echo(value) returns the value",
 }
 """The client methods that bundled workloads call, and their results."""
 
 
 class Request(msgspec.Struct, frozen=True):
     f: str
-    """The method of the client."""
+    """The name of the client's method."""
     key: Any = None
     """Its first argument, unless None."""
     arguments: tuple[Any, ...] = ()
     """Its further arguments."""
     recorded: str = ""
-    """The function as the history names it, where that is not the method's name."""
+    """The function's name in the history, if it differs from the method's."""
 
     @property
     def function(self) -> str:
-        """The function's name in the history."""
         return self.recorded or self.f
 
     @property
@@ -89,12 +87,12 @@ class Workload:
     level: ClassVar[str | None] = None
     """The isolation level of transactions, or the consistency level of registers and sets; None: the system's."""
     final_reads_agree: ClassVar[bool] = False
-    """A system has not converged before all nodes give equal answers to ``last``."""
+    """Whether the system counts as converged only once all nodes give equal answers to ``last``."""
     mix: ClassVar[dict[str, float]] = {}
     """Method -> its share of the requests, for ``function``. ``--mix`` replaces it."""
     stateless_clients: ClassVar[bool] = False
-    """A client holds nothing between requests, such as a lock or an offset. The harness may then add clients, with numbers from
-    ``clients`` on, and replace one that is still waiting for an answer."""
+    """Whether a client holds nothing between requests, such as a lock or an offset. The harness may then add clients, with
+    numbers from ``clients`` on, and replace one that is still waiting for an answer."""
 
     def __init__(self, draw: Callable[[], float], writer: str = "", clients: int = 1) -> None:
         """``draw``: floats in [0, 1). ``writer``: a prefix, unique in the run, that keeps values unique."""
@@ -113,7 +111,7 @@ class Workload:
         return dict(self.mix)
 
     def function(self) -> str:
-        """A method, drawn according to ``mix``."""
+        """Choose a method at random, according to ``mix``."""
         return weighted(self.draw, self.weights)
 
     def can_probe(self) -> bool:
@@ -134,11 +132,11 @@ class Workload:
         return 0.0
 
     def probe(self, node: int) -> Request | None:
-        """What the reader that is pinned to this node asks next."""
+        """The next request of the reader that is pinned to this node."""
         return None
 
     def answered(self, client: int, request: Request, answer: Any) -> None:
-        """Learn from an answer."""
+        """Called when a request succeeded."""
 
     def refused(self, client: int, request: Request) -> None:
         """Called when a request definitely had no effect."""
@@ -152,8 +150,10 @@ class Workload:
         return False
 
     def is_behind(self, request: Request, answer: Any) -> bool:
-        """Whether this answer to one of ``last`` surely lacks an acknowledged write. It is then asked again for a while, to
-        tell a node that lags from one that lost the write."""
+        """Whether this answer to one of ``last`` certainly lacks an acknowledged write.
+
+        The request is then repeated for a while, to distinguish a node that lags from one that lost the write.
+        """
         return False
 
     def unique(self) -> str:

@@ -38,7 +38,7 @@ LAYERS = (
     {"harness.workloads", "harness.systems"},
     {"harness.maelstrom"},
     {"harness.own_files", "harness.lines", "harness.images"},
-    {"harness.errors", "harness.consistency_levels"},
+    {"harness.errors", "harness.consistency_levels", "harness.files"},
     {"nemesis", "paxos_impl"},
     {"harness.ipc"},
     {"harness.plugins"},

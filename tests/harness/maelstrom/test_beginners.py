@@ -9,7 +9,7 @@ import pytest
 
 from harness.backends.maelstrom.program import said_last
 from harness.errors import UserError
-from harness.maelstrom.beginners import command_at, maelstrom_words, program_at
+from harness.maelstrom.command_line import command_at, maelstrom_words, program_at
 from harness.maelstrom.messages import why_wrong
 
 OPTIONS = ("-w", "--bin", "--nemesis", "--node-count")

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.record.availability import WINDOWS_AT_MOST, availability, window_width_ns
+from harness.record.availability import MAX_WINDOWS, availability, window_width_ns
 
 MS = 1_000_000
 
@@ -15,7 +15,7 @@ MS = 1_000_000
 def test_windows_are_round_and_scale_with_the_run(duration: int) -> None:
     width = window_width_ns(duration)
     assert str(width).rstrip("0") in ("1", "2", "5")
-    assert 48 <= -(-duration // width) <= WINDOWS_AT_MOST
+    assert 48 <= -(-duration // width) <= MAX_WINDOWS
 
 
 def test_a_very_short_run_has_windows_of_a_millisecond() -> None:

@@ -6,6 +6,7 @@ import os
 import shutil
 import subprocess
 import zipfile
+from codecs import BOM_UTF8
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
@@ -30,7 +31,6 @@ INTERPRETERS = {
 }
 COMPILED = (".java", ".kt", ".scala", ".go", ".rs", ".c", ".cc", ".cpp", ".cs", ".hs", ".swift", ".zig")
 SHELL = "/bin/sh"
-BYTE_ORDER_MARK = b"\xef\xbb\xbf"
 
 
 class ProgramError(UserError):
@@ -38,26 +38,28 @@ class ProgramError(UserError):
 
 
 def maelstrom_words(words: Sequence[str], options: Collection[str], note: Callable[[str], None]) -> list[str]:
-    """Normalise the command line: drop Maelstrom's leading ``test``, and replace long dashes with a ``note``. Raises
-    UserError for a flag that would be passed to the program by mistake."""
+    """Normalise the command line: drop Maelstrom's leading ``test``, and replace long dashes, with a ``note``.
+
+    Raises UserError for a flag that would be passed to the program by mistake.
+    """
     words = list(words)
     if words[:1] == ["test"]:
         del words[0]
     elif words and words[0] in OTHER_COMMANDS:
         raise UserError(f"`maelstrom {words[0]}` is not supported: {OTHER_COMMANDS[words[0]]}")
-    for place, word in enumerate(words[: words.index("--") if "--" in words else None]):
+    for position, word in enumerate(words[: words.index("--") if "--" in words else None]):
         if word.startswith(tuple(LONG_DASHES) + tuple(f"-{dash}" for dash in LONG_DASHES)):
             name, equals, value = word.lstrip(LONG_DASHES + "-").partition("=")
-            right = f"-{name}" if len(name) == 1 else f"--{name}"
-            if right not in options:
-                raise UserError(f"{word!r} has a long dash, probably copied from a web page; type {right}")
+            corrected = f"-{name}" if len(name) == 1 else f"--{name}"
+            if corrected not in options:
+                raise UserError(f"{word!r} has a long dash, probably copied from a web page; type {corrected}")
             note(
-                f"{word!r} has a long dash, probably copied from a web page; it is read as {right}, but Maelstrom "
+                f"{word!r} has a long dash, probably copied from a web page; it is read as {corrected}, but Maelstrom "
                 "would ignore it"
             )
-            words[place] = right + equals + value
-        elif words[max(0, place - 1)] in options:
-            continue  # its value
+            words[position] = corrected + equals + value
+        elif words[max(0, position - 1)] in options:
+            continue  # the option's value
         elif f"--{word}" in options:
             raise UserError(f"{word!r} is missing its dashes; type --{word}")
         elif f"-{word.partition('=')[0]}" in options:
@@ -95,7 +97,7 @@ def command_at(name: str) -> tuple[str, ...]:
         raise ProgramError(f"--bin {name} is source code: compile it, and name the executable")
     if not os.access(path, os.X_OK):
         raise ProgramError(f"--bin {name} is not executable; run: chmod +x {name}")
-    if first.startswith(BYTE_ORDER_MARK):
+    if first.startswith(BOM_UTF8):
         raise ProgramError(
             f"--bin {name} has a byte order mark before its #! line; remove it: sed -i '1s/^\\xef\\xbb\\xbf//' {name}"
         )
