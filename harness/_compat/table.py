@@ -162,8 +162,12 @@ NAMES = {
     "harness.backends.boxes.node": {"SCRATCH_PLACES": "harness.backends.boxes.private_files:PRIVATE"}
     | _now_in("harness._compat.retired", "have_own_scratch")
     | _now_in("harness.systems.incarnation", "PROXIES"),
+    "harness.backends.boxes.orders": {
+        "LONG": "harness.backends.launcher:LONG",
+        "MESSAGE_BYTES_MAX": "harness.backends.launcher:MESSAGE_BYTES_MAX",
+    },
     "harness.backends.boxes.supervisor": {"SCRATCH": "harness.backends.boxes.private_files:SCRATCH_OPTIONS"}
-    | _now_in("harness.backends.boxes.orders", "FDS_MAX")
+    | _now_in("harness.backends.launcher", "FDS_MAX")
     | _now_in("harness.ipc.children", "EXIT_CRASHED"),
     "harness.backends.client_processes": _now_in("harness._compat.backends", "WithLoad"),
     "harness.backends.maelstrom.backend": {"MaelstromWorld": "MaelstromBackend"},
@@ -366,7 +370,12 @@ NAMES = {
     "harness.maelstrom.setting": {"USUAL": "DEFAULTS"},
     "harness.paxos.backends.lockstep.simulation": {"LockstepWorld": "LockstepSimulation"},
     "harness.paxos.backends.real.cluster": {"WorldError": "harness.backends.contract:BackendError"},
-    "harness.paxos.backends.real.orders": _now_in("harness.backends.link_proxy", "SWITCHBOARD_ADDRESS"),
+    "harness.paxos.backends.real.orders": {"MESSAGE_BYTES_MAX": "harness.backends.launcher:MESSAGE_BYTES_MAX"}
+    | _now_in("harness.backends.link_proxy", "SWITCHBOARD_ADDRESS"),
+    "harness.paxos.backends.real.power": {
+        "GARBAGE_BYTES_MAX": "harness.backends.boxes.disk.unsynced:GARBAGE_BYTES_MAX",
+        "SECTOR_BYTES": "harness.backends.boxes.disk.unsynced:SECTOR_BYTES",
+    },
     "harness.paxos.backends.real.switchboard": _now_in("harness.backends.link_proxy", "ANSWER_S Line"),
     "harness.paxos.backends.simulated.cluster": _now_in(
         "harness.paxos.backends.simulated.observer", "NETWORK Recording UNRECORDED"

@@ -16,10 +16,7 @@ import resource
 import select
 import signal
 import socket
-import sys
-import traceback
 from collections.abc import Callable, Collection, Sequence
-from contextlib import suppress
 from pathlib import Path
 
 from harness.backends.boxes import orders
@@ -39,6 +36,8 @@ from harness.backends.boxes.orders import Ended, Exited, Failed, Notice, Program
 from harness.backends.boxes.private_files import make_private
 from harness.backends.boxes.sync_calls import forward_syncs, sync_disk
 from harness.backends.endings import CRASHES
+from harness.backends.launcher import receive_request
+from harness.ipc.children import Children
 from harness.record import assertions
 
 CANNOT_RUN = 127
@@ -110,51 +109,33 @@ class _NamedPrograms:
         self._order = order
         self._channel = channel
         self._tell = tell
-        self._parents: dict[int, str] = {}
-        self._wake, wake_far = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
-        signal.signal(signal.SIGCHLD, lambda *_: None)
-        signal.set_wakeup_fd(wake_far, warn_on_full_buffer=False)
+        self._parents: Children[str] = Children()
 
     def run(self, outputs: Sequence[Sequence[int]]) -> int:
         for program, output in zip(self._order.programs, outputs, strict=True):
             self._start(program, output)
         self._tell(Started("node", self._order.node, self._order.incarnation))
         while True:
-            if self._wake in select.select([self._wake, self._channel.fileno()], [], [])[0]:
-                os.read(self._wake, 4096)
-                self._reap()
+            if self._parents.wake in select.select([self._parents.wake, self._channel.fileno()], [], [])[0]:
+                for _, name, code in self._parents.reap():
+                    self._channel.send(
+                        orders.encode(Exited("process", self._order.node, self._order.incarnation, code, name))
+                    )
                 continue
-            order, fds = orders.receive_order(self._channel)
-            if not isinstance(order, Revive):
+            data, fds = receive_request(self._channel)
+            if not data or not isinstance(order := orders.decode_order(data), Revive):
                 return 0
             self._start(order.program, fds)
 
     def _start(self, program: Program, streams: Sequence[int]) -> None:
-        parent = os.fork()
-        if parent == 0:
-            code = CANNOT_RUN
-            try:
-                signal.set_wakeup_fd(-1)
-                signal.signal(signal.SIGCHLD, signal.SIG_DFL)
-                adopt_orphans()
-                if (pid := _spawn(self._order, program, streams, self._tell)) is not None:
-                    code = _wait_for_all(self._order, program.name, pid, self._tell)
-            except BaseException:
-                traceback.print_exc()
-                sys.stderr.flush()
-            finally:
-                os._exit(code)
+        def supervise() -> int:
+            adopt_orphans()
+            pid = _spawn(self._order, program, streams, self._tell)
+            return CANNOT_RUN if pid is None else _wait_for_all(self._order, program.name, pid, self._tell)
+
+        self._parents.fork(program.name, supervise)
         for fd in streams:
             os.close(fd)
-        self._parents[parent] = program.name
-
-    def _reap(self) -> None:
-        with suppress(ChildProcessError):
-            while (ended := os.waitpid(-1, os.WNOHANG))[0]:
-                if name := self._parents.pop(ended[0], ""):
-                    code = os.waitstatus_to_exitcode(ended[1])
-                    notice = Exited("process", self._order.node, self._order.incarnation, code, name)
-                    self._channel.send(orders.encode(notice))
 
 
 def mount_processes() -> None:

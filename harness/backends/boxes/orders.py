@@ -1,25 +1,13 @@
-"""The messages between the harness and the supervisor, sent over one SOCK_SEQPACKET pair.
-
-The kernel attaches the sender's pid to every notice, because a process in a pid namespace does not know its pid on the host.
-"""
+"""The requests that the harness sends to the supervisor, and the notices that come back (see ``backends/launcher.py``)."""
 
 from __future__ import annotations
 
-import os
-import socket
-from collections.abc import Sequence
 from typing import Literal
 
 import msgspec
 
 from harness.images.root import Root
 from nemesis.sites import Sighting
-
-MESSAGE_BYTES_MAX = 1 << 16
-"""Longer orders come in a file of their own, as the last descriptor, behind the message LONG."""
-LONG = b"long"
-FDS_MAX = 250
-"""Descriptors that one message can bring (the kernel's limit is 253)."""
 
 Role = Literal["node", "process", "helper", "switch", "disk"]
 
@@ -204,29 +192,3 @@ Notice = Ready | Started | Ended | Exited | Said | Failed | Surveyed | Reached
 encode = msgspec.msgpack.Encoder().encode
 decode_order = msgspec.msgpack.Decoder(Order).decode
 decode_notice = msgspec.msgpack.Decoder(Notice).decode
-
-
-def send_order(channel: socket.socket, order: Order, fds: Sequence[int] = ()) -> None:
-    """Raises BrokenPipeError or ConnectionResetError if the other end is closed."""
-    data = encode(order)
-    if len(data) <= MESSAGE_BYTES_MAX:
-        socket.send_fds(channel, [data], fds)
-        return
-    with os.fdopen(os.memfd_create("order"), "w+b") as file:
-        file.write(data)
-        file.seek(0)
-        socket.send_fds(channel, [LONG], (*fds, file.fileno()))
-
-
-def receive_order(channel: socket.socket) -> tuple[Order | None, list[int]]:
-    """None when the other end is closed. (If it left messages unread, the socket reports that as a reset.)"""
-    try:
-        data, fds, _, _ = socket.recv_fds(channel, MESSAGE_BYTES_MAX, FDS_MAX)
-    except ConnectionResetError:
-        return None, []
-    for fd in fds:
-        os.set_inheritable(fd, False)
-    if data == LONG:
-        with os.fdopen(fds.pop(), "rb") as file:
-            data = file.read()
-    return (decode_order(data) if data else None), fds

@@ -4,8 +4,6 @@ It consists of two processes, because only the children of the process that crea
 process waits, and the inner one is process 1 of the run. When the harness dies, even by SIGKILL, the kernel kills both, and
 with them every process in the namespace. Mounts and devices disappear with the last process. ``KILLS=100 pytest
 tests/harness/backends/boxes/test_nothing_left.py`` checks this by killing the harness at random moments.
-
-Run as ``python -m harness.backends.boxes.supervisor CONTROL_FD PARENT_PID``. The harness's side is ``Supervisor``.
 """
 
 from __future__ import annotations
@@ -17,10 +15,9 @@ import pickle
 import select
 import signal
 import socket
-import subprocess
 import sys
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -51,7 +48,6 @@ from harness.backends.boxes.network import (
 )
 from harness.backends.boxes.node import close_all_but, mount_processes, run_node
 from harness.backends.boxes.orders import (
-    MESSAGE_BYTES_MAX,
     Began,
     Exited,
     Failed,
@@ -69,17 +65,15 @@ from harness.backends.boxes.orders import (
     Started,
 )
 from harness.backends.boxes.private_files import mount_scratch
+from harness.backends.launcher import LauncherHandle, receive_request, send_notice, send_request
 from harness.backends.output import NodeOutput, open_streams
-from harness.backends.same_code import python
 from harness.errors import HarnessFault
-from harness.ipc.children import Children, print_to, wait_or_kill
+from harness.ipc.children import Children, print_to
 from harness.ipc.seq_queue import SeqQueue
 from harness.record import assertions
 from nemesis.sites import SIGHTINGS_PER_MESSAGE, SiteWatcher
 
 CLIENTS = "clients"
-CLOSE_S = 1.0
-"""How long the supervisor may take to end before it is killed."""
 OUTPUT_BYTES = 1 << 20
 """So much may a program print before it waits for us."""
 
@@ -133,10 +127,10 @@ class _Server:
                 elif fd in self.channels:
                     self._listen_to_init(fd)
                 elif fd == self.control.fileno():
-                    order, fds = orders.receive_order(self.control)
-                    if order is None:
+                    data, fds = receive_request(self.control)
+                    if not data:
                         return
-                    self._obey(order, fds)
+                    self._obey(orders.decode_order(data), fds)
 
     def _obey(self, order: Order, fds: list[int]) -> None:
         try:
@@ -171,10 +165,7 @@ class _Server:
         return self.setup
 
     def _tell(self, notice: Notice) -> None:
-        try:
-            self.control.send(orders.encode(notice))
-        except (BrokenPipeError, ConnectionResetError):
-            return  # the harness is gone: the next recv says so
+        send_notice(self.control, orders.encode(notice))
 
     # -- what all have in common --------------------------------------------------------------------------------------
 
@@ -271,7 +262,7 @@ class _Server:
             if (channel.node, channel.incarnation) == (order.node, order.incarnation):
                 streams = self._open_streams(order, order.program)
                 with suppress(BrokenPipeError, ConnectionResetError):
-                    orders.send_order(channel.end, order, streams)
+                    send_request(channel.end, orders.encode(order), streams)
                 for fd in streams:
                     os.close(fd)
 
@@ -279,11 +270,9 @@ class _Server:
         """It reports the end of a named program, which is passed on when its last output is in the log."""
         channel = self.channels[fd]
         try:
-            data = channel.end.recv(MESSAGE_BYTES_MAX)
+            data, _ = receive_request(channel.end)
         except BlockingIOError:
             return
-        except ConnectionResetError:
-            data = b""
         if data:
             notice = orders.decode_notice(data)
             assert isinstance(notice, Exited)
@@ -372,58 +361,27 @@ class SupervisorError(HarnessFault):
     """The processes of a run cannot be started; the text says why."""
 
 
-class Supervisor:
-    """The harness's side. ``heard``: notices not yet taken, with the pid of who sent them."""
+class Supervisor(LauncherHandle):
+    """The harness's side. Its methods raise SupervisorError if the supervisor is gone."""
+
+    exit_s = 1.0
 
     def __init__(self, log: Path) -> None:
-        near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        near.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
-        self.control = near
         self.heard: deque[tuple[int, Notice]] = deque()
+        """The notices that have not been handled, each with the pid of its sender."""
         self.log = log
         with log.open("ab") as output:
-            self.process = subprocess.Popen(
-                [*python(__spec__.name), str(far.fileno()), str(os.getpid())],
-                pass_fds=(far.fileno(),),
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=output,
-                process_group=0,
-            )
-        far.close()
+            super().__init__(__spec__.name, output=output)
 
     def tell(self, order: Order, fds: tuple[int, ...] = ()) -> None:
-        """Raises SupervisorError if it is gone."""
-        while not select.select([self.control], [self.control], [])[1]:
-            self.listen()  # it may be waiting to be heard before it reads again
-        try:
-            orders.send_order(self.control, order, fds)
-        except (BrokenPipeError, ConnectionResetError):
-            raise SupervisorError(self._gone()) from None
+        self._send(orders.encode(order), fds)
 
-    def listen(self) -> None:
-        """Move all notices that are at hand to ``heard``. Raises SupervisorError if the supervisor is gone."""
-        while select.select([self.control], [], [], 0)[0]:
-            try:
-                data, extra, _, _ = self.control.recvmsg(MESSAGE_BYTES_MAX, socket.CMSG_SPACE(12))
-            except ConnectionResetError:
-                data = b""
-            if not data:
-                raise SupervisorError(self._gone())
-            pid = int.from_bytes(extra[0][2][:4], sys.byteorder)
-            self.heard.append((pid, orders.decode_notice(data)))
+    def _on_notice(self, data: bytes, pid: int, fds: Sequence[int]) -> None:
+        self.heard.append((pid, orders.decode_notice(data)))
 
-    def close(self) -> None:
-        """Have everything killed, and wait until it is gone."""
-        self.control.close()
-        wait_or_kill(self.process, CLOSE_S)
-
-    def _gone(self) -> str:
-        with suppress(subprocess.TimeoutExpired):
-            self.process.wait(timeout=1)
-        lines = self.log.read_text("utf-8", "replace").strip().splitlines()
-        said = f": {lines[-1]}" if lines else ""
-        return f"the supervisor of the boxes has exited (exit code {self.process.poll()}){said}; see {self.log}"
+    def _error(self, how_it_ended: str) -> Exception:
+        said = "".join(f": {line}" for line in self.log.read_text("utf-8", "replace").strip().splitlines()[-1:])
+        return SupervisorError(f"the supervisor of the boxes has exited ({how_it_ended}){said}; see {self.log}")
 
 
 def main() -> None:

@@ -1,10 +1,6 @@
-"""The launcher: a small, single-threaded parent of all processes of a run, which forks on request and reaps.
+"""The launcher of the ``processes`` backend (see ``harness/backends/launcher.py``).
 
-It is a separate process because the kernel's parent-death signal is tied to the forking *thread*, and because forking the
-large harness would be slow. If the harness dies, even by SIGKILL, the kernel kills the launcher and then all its children.
-
-Run as ``python -m harness.paxos.backends.real.launcher CONTROL_FD MEMORY_FD PARENT_PID``. The harness's side is
-``Launcher``.
+If the harness dies, even by SIGKILL, the kernel kills the launcher and then all its children.
 """
 
 from __future__ import annotations
@@ -15,22 +11,22 @@ import os
 import select
 import signal
 import socket
-import subprocess
 import sys
 from collections import deque
+from collections.abc import Sequence
 from pathlib import Path
 
+from harness.backends.launcher import LauncherHandle, receive_request, send_notice
 from harness.backends.link_proxy import SWITCHBOARD_ADDRESS
-from harness.backends.same_code import python
 from harness.errors import HarnessFault
-from harness.ipc.children import Children, die_with_parent, print_to, wait_or_kill
+from harness.ipc.children import Children, die_with_parent, print_to
 from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.backends.real import orders
-from harness.paxos.backends.real.orders import MESSAGE_BYTES_MAX, Exited, Failed, Notice, Setup, Spawn, Started
+from harness.paxos.backends.real.orders import Exited, Failed, Notice, Setup, Spawn, Started
 from nemesis.plan import decode_plan
 
 DEATH_S = 30.0
-"""Longest wait for the launcher to be gone."""
+"""How long the launcher may take to exit."""
 
 
 class _Server:
@@ -53,18 +49,11 @@ class _Server:
                     for pid, child, code in self.children.reap():
                         self._tell(Exited(child.role, child.address, child.incarnation, pid, code))
                     continue
-                data = self._next_order()
+                data, _ = receive_request(self.control)
                 if not data:
                     self._kill_all()
                     return
                 self._obey(orders.decode_order(data))
-
-    def _next_order(self) -> bytes:
-        """Empty when the harness is gone. If it left notices unread, the socket raises an error first."""
-        try:
-            return self.control.recv(MESSAGE_BYTES_MAX)
-        except ConnectionResetError:
-            return b""
 
     def _obey(self, order: Spawn) -> None:
         try:
@@ -72,11 +61,8 @@ class _Server:
         except OSError as error:
             self._tell(Failed(f"cannot start {order.role} {order.address}: {error}"))
 
-    def _tell(self, notice: Notice, fds: list[int] | None = None) -> None:
-        try:
-            socket.send_fds(self.control, [orders.encode(notice)], fds or [])
-        except (BrokenPipeError, ConnectionResetError):
-            return  # the harness is gone: the next recv says so
+    def _tell(self, notice: Notice, fds: Sequence[int] = ()) -> None:
+        send_notice(self.control, orders.encode(notice), fds)
 
     def _spawn(self, order: Spawn) -> None:
         near, far = SeqQueue.pair()
@@ -135,79 +121,44 @@ class LauncherError(HarnessFault):
     """The processes of a run cannot be started; the text says why."""
 
 
-class Launcher:
-    """The harness's side. ``heard``: notices not yet taken."""
+class LauncherGone(LauncherError, EOFError):
+    """The launcher has exited."""
+
+
+class Launcher(LauncherHandle):
+    """The harness's side. Its methods raise LauncherGone if the launcher has exited."""
+
+    exit_s = DEATH_S
 
     def __init__(self, setup: Setup, memory_fd: int) -> None:
-        near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        self.control = near
+        super().__init__(__spec__.name, [memory_fd])
         self.heard: deque[Notice] = deque()
-        with open(os.memfd_create("setup"), "w+b") as given:  # noqa: PTH123 (there is no path)
-            given.write(orders.encode(setup))
-            given.seek(0)
-            self.process = subprocess.Popen(
-                [*python(__spec__.name), str(far.fileno()), str(memory_fd), str(os.getpid())],
-                pass_fds=(far.fileno(), memory_fd),
-                stdin=given,
-                process_group=0,
-            )
-        far.close()
+        """The notices that have not been handled."""
+        self._switchboard: SeqQueue | None = None
+        self._send(orders.encode(setup))
 
     def spawn(self, role: orders.Role, address: int, incarnation: int) -> None:
-        """Raises LauncherError if the launcher is gone."""
-        try:
-            self.control.send(orders.encode(Spawn(role, address, incarnation)))
-        except (BrokenPipeError, ConnectionResetError):
-            raise LauncherError(f"the launcher is gone: {self._last_output(None)}") from None
+        self._send(orders.encode(Spawn(role, address, incarnation)))
 
     def start_switchboard(self, timeout_s: float) -> tuple[Started, SeqQueue]:
-        """The switchboard's pid and the harness's queue to it. Raises LauncherError."""
+        """Return the switchboard's start notice and the harness's queue to it. Raises LauncherError."""
         self.spawn("switchboard", SWITCHBOARD_ADDRESS, 1)
-        if not self._readable(timeout_s):
-            raise LauncherError(f"the launcher did not start the switchboard within {timeout_s:g} s")
-        data, fds = self._receive()
-        notice = orders.decode_notice(data) if data else None
-        if not isinstance(notice, Started) or not fds:
-            raise LauncherError(f"the launcher did not start the switchboard: {self._last_output(notice)}")
-        return notice, SeqQueue.from_fd(fds[0])
+        select.select([self.control], [], [], timeout_s)
+        self.listen()
+        notice = self.heard.popleft() if self.heard else None
+        if not isinstance(notice, Started) or self._switchboard is None:
+            why = notice.text if isinstance(notice, Failed) else f"no answer within {timeout_s:g} s"
+            raise LauncherError(f"the launcher did not start the switchboard: {why}")
+        return notice, self._switchboard
 
-    def listen(self) -> None:
-        """Move all available notices to ``heard``. Raises EOFError if the launcher is gone."""
-        while self._readable(0):
-            data, _ = self._receive()
-            if not data:
-                raise EOFError(f"the launcher is gone: {self._last_output(None)}")
-            self.heard.append(orders.decode_notice(data))
+    def _on_notice(self, data: bytes, pid: int, fds: Sequence[int]) -> None:
+        self.heard.append(orders.decode_notice(data))
+        if fds:
+            self._switchboard = SeqQueue.from_fd(fds[0])
 
-    def close(self) -> None:
-        """Kill everything that is left and wait until it is gone."""
-        self.control.close()
-        wait_or_kill(self.process, DEATH_S)
-
-    def _receive(self) -> tuple[bytes, list[int]]:
-        """The next message and its descriptors; empty if the launcher is gone."""
-        while True:
-            try:
-                data, fds, _, _ = socket.recv_fds(self.control, MESSAGE_BYTES_MAX, 1)
-                return data, fds
-            except ConnectionResetError:  # it ended with orders unread; its earlier messages still arrive
-                continue
-
-    def _readable(self, timeout_s: float) -> bool:
-        return bool(select.select([self.control], [], [], timeout_s)[0])
-
-    def _last_output(self, notice: Notice | None) -> str:
-        if isinstance(notice, Failed):
-            return notice.text
-        try:
-            code = self.process.wait(DEATH_S)
-        except subprocess.TimeoutExpired:
-            return "it has closed its end"
-        if code >= 0:
-            return f"its exit code is {code}"
-        return f"it was killed by signal {-code}, not by the harness" + (
-            "; the kernel does this when memory runs out" if code == -signal.SIGKILL else ""
-        )
+    def _error(self, how_it_ended: str) -> Exception:
+        failures = [notice.text for notice in self.heard if isinstance(notice, Failed)]
+        return LauncherGone(f"the launcher is gone: {failures[0] if failures else how_it_ended}")
 
 
 def main() -> None:
@@ -224,8 +175,8 @@ def main() -> None:
 
     gc.collect()
     gc.freeze()
-    setup = orders.decode_setup(sys.stdin.buffer.read())
-    _Server(control, memory, setup).run()
+    if data := receive_request(control)[0]:
+        _Server(control, memory, orders.decode_setup(data)).run()
 
 
 if __name__ == "__main__":

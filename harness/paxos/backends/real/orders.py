@@ -14,7 +14,7 @@ Role = Literal["switchboard", "agent", "client"]
 
 
 class Setup(msgspec.Struct, frozen=True):
-    """Passed to all children on standard input, since it may exceed a message. ``plan``: JSON, in real time."""
+    """The first request. ``plan`` is JSON, scaled to real time."""
 
     plan: bytes
     directory: str
@@ -57,4 +57,3 @@ encode = msgspec.msgpack.Encoder().encode
 decode_setup = msgspec.msgpack.Decoder(Setup).decode
 decode_order = msgspec.msgpack.Decoder(Spawn).decode
 decode_notice = msgspec.msgpack.Decoder(Notice).decode
-MESSAGE_BYTES_MAX = 1 << 18

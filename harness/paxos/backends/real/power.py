@@ -3,15 +3,15 @@
 SIGKILL alone loses no data, because the page cache survives. So the unsynced bytes and names that the agent's file port
 published in its panel are removed here.
 
-Emulated: loss of unsynced bytes, at the end or by sector, and of unsynced name changes (the latest first). Not emulated: an
-undone truncation, and the loss of bytes that the port wrongly believes to be synced.
+The bytes follow the model of boxes and virtual time (``unsynced.py``). Name changes are undone latest first. Not emulated:
+an undone truncation, and the loss of bytes that the port wrongly believes to be synced.
 """
 
 from __future__ import annotations
 
 from pathlib import Path
-from typing import BinaryIO
 
+from harness.backends.boxes.disk.unsynced import Change, cut
 from harness.paxos.backends.newest_record import newest_record
 from nemesis.draws import Draw, below
 from nemesis.port import Evidence
@@ -19,17 +19,12 @@ from paxos_impl.marker import is_marker
 from paxos_impl.process.files import LIMBO, DiskRecord, NameChange, drop_padding, publish, read_disk_record
 from paxos_impl.process.panel import Panel
 
-GARBAGE_BYTES_MAX = 64
-
-SECTOR_BYTES = 512
-"""The unit that a disk writes atomically."""
-
 
 def cut_power(directory: Path, panel: Panel, unsynced: str, draw: Draw) -> Evidence:
     """Remove unsynced data as ``unsynced`` says (lost, torn, garbled, scattered, kept). The agent must be dead."""
     drop_padding(directory, panel)
     record = read_disk_record(panel)
-    keep = _kept(unsynced, len(record.pending), draw)
+    keep = {"lost": 0, "kept": len(record.pending)}.get(unsynced, below(draw, len(record.pending) + 1))
     for change in reversed(record.pending[keep:]):
         _undo(directory, change)
     for path in _limbo(directory):
@@ -40,19 +35,11 @@ def cut_power(directory: Path, panel: Panel, unsynced: str, draw: Draw) -> Evide
         status = path.stat()
         durable = min(record.durable.get(status.st_ino, 0), status.st_size)
         tail = status.st_size - durable
-        kept = tail if unsynced == "scattered" else _kept(unsynced, tail, draw)
+        appended = [Change(durable, tail, b"", durable, 0)] if tail else []
         with path.open("r+b") as file:
-            file.truncate(durable + kept)
-            if unsynced == "scattered":
-                kept = _scatter(file, durable, status.st_size, draw)
-            if unsynced == "garbled" and tail:
-                noise = bytes(below(draw, 256) for _ in range(min(GARBAGE_BYTES_MAX, tail)))
-                file.seek(durable + below(draw, kept + 1))
-                file.write(noise)
-                garbled += len(noise)
-        survived[status.st_ino] = path.stat().st_size
-        in_doubt += tail
-        lost += tail - kept
+            loss = cut(file.fileno(), status.st_size, appended, unsynced, draw)
+        survived[status.st_ino] = loss.size
+        in_doubt, lost, garbled = in_doubt + tail, lost + loss.lost, garbled + loss.garbled
     publish(panel, DiskRecord(survived, []))
     return {
         "unsynced_bytes": in_doubt,
@@ -100,28 +87,6 @@ def flip_byte(directory: Path, panel: Panel, draw: Draw, newest: bool = False) -
         file.seek(at)
         file.write(bytes([byte ^ 1 << below(draw, 8)]))
     return {"file": path.name, "byte": at}
-
-
-def _kept(unsynced: str, of: int, draw: Draw) -> int:
-    """How much of what was not synced survives."""
-    if unsynced == "lost":
-        return 0
-    return of if unsynced == "kept" else below(draw, of + 1)
-
-
-def _scatter(file: BinaryIO, durable: int, size: int, draw: Draw) -> int:
-    """Lose random unsynced sectors: they read as zeros, or the file ends before them. Returns the bytes kept."""
-    share, start, end, kept = draw(), durable, durable, 0
-    while start < size:
-        behind = min(size, start - start % SECTOR_BYTES + SECTOR_BYTES)
-        if draw() < share:
-            kept, end = kept + behind - start, behind
-        else:
-            file.seek(start)
-            file.write(bytes(behind - start))
-        start = behind
-    file.truncate(end)
-    return kept
 
 
 def _undo(directory: Path, change: NameChange) -> None:

@@ -16,13 +16,11 @@ import errno
 from collections import deque
 from collections.abc import Callable
 
+from harness.backends.boxes.disk.unsynced import GARBAGE_BYTES_MAX, SECTOR_BYTES
 from harness.paxos.backends.newest_record import newest_record
 from paxos_impl.marker import FIRST_MARKER, is_marker
 
 UNSYNCED_MODES = ("lost", "torn", "garbled", "scattered", "kept")
-
-SECTOR_BYTES = 512
-"""The unit that a disk writes atomically."""
 
 SYNCS_TO_SETTLE = 3
 """Bytes count as old after this many later syncs of their file, whose records prove that they were durable."""
@@ -142,7 +140,7 @@ class SimulatedDisk:
             if durable > file.durable:
                 file.earlier.append(file.durable)
                 file.durable = durable
-                file.writes = [] if file.writes == [durable] else _non_default(durable, file.writes)
+                file.writes = [] if file.writes == [durable] else [end for end in file.writes if end > durable]
         if changes:
             for change in self._directory_changes[:changes]:
                 _apply(self._durable_names, change)
@@ -250,7 +248,7 @@ def _garble(file: _File, start: int, kept: int, tail: int, draw: Callable[[], fl
     if kept and draw() < 0.5:
         file.data[start + int(draw() * kept)] ^= 1 << int(draw() * 8)
         return 1
-    noise = bytes(int(draw() * 256) for _ in range(min(64, tail)))
+    noise = bytes(int(draw() * 256) for _ in range(min(GARBAGE_BYTES_MAX, tail)))
     at = start + int(draw() * (kept + 1))
     file.data[at : at + len(noise)] = noise
     return len(noise)
@@ -287,7 +285,3 @@ def _apply(names: dict[str, _File], change: tuple[str, str, _File | None]) -> No
         old, _, name = name.partition("\0")
         names.pop(old, None)
     names[name] = file
-
-
-def _non_default(size: int, ends: list[int]) -> list[int]:
-    return [end for end in ends if end > size]

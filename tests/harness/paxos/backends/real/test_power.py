@@ -67,7 +67,8 @@ def test_torn_keeps_a_prefix_and_garbled_adds_noise_behind_what_was_synced(
         assert left[50:] == b"B" * (len(left) - 50)
         assert evidence["lost_bytes"] == 100 - len(left)
     else:
-        assert evidence["garbled_bytes"] == 50
+        kept, garbled = 50 - evidence["lost_bytes"], evidence["garbled_bytes"]
+        assert left[50:] == b"B" * 50 if kept == 50 else 50 - kept <= garbled <= 50 and left[50:] != b"B" * 50
 
 
 def test_data_surviving_one_power_cut_survives_the_next(files: RealFiles, panel: Panel) -> None:
