@@ -367,6 +367,7 @@ NAMES = {
     },
     "harness.histories.table": {"LOOK_AT": "MAX_HEADER_LINE", "tells": "matches"},
     "harness.histories.task": {"Task": "ReadTask"},
+    "harness.maelstrom.command_line": {"BYTE_ORDER_MARK": "BOM_UTF8"},
     "harness.maelstrom.setting": {"USUAL": "DEFAULTS"},
     "harness.paxos.backends.lockstep.simulation": {"LockstepWorld": "LockstepSimulation"},
     "harness.paxos.backends.real.cluster": {"WorldError": "harness.backends.contract:BackendError"},

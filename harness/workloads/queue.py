@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from harness.workloads.workload import Request, Workload
 
 KEY = "queue"
@@ -21,7 +23,9 @@ class Queueing(Workload):
     key = KEY
     shares = SHARES
 
-    _requests = 0
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        self._requests = 0
 
     def next(self, client: int) -> Request:
         share = self.shares[self._requests // PHASE_REQUESTS % len(self.shares)]
