@@ -162,10 +162,7 @@ NAMES = {
     "harness.backends.boxes.node": {"SCRATCH_PLACES": "harness.backends.boxes.private_files:PRIVATE"}
     | _now_in("harness._compat.retired", "have_own_scratch")
     | _now_in("harness.systems.incarnation", "PROXIES"),
-    "harness.backends.boxes.orders": {
-        "LONG": "harness.backends.launcher:LONG",
-        "MESSAGE_BYTES_MAX": "harness.backends.launcher:MESSAGE_BYTES_MAX",
-    },
+    "harness.backends.boxes.orders": _now_in("harness.backends.launcher", "LONG MESSAGE_BYTES_MAX"),
     "harness.backends.boxes.supervisor": {"SCRATCH": "harness.backends.boxes.private_files:SCRATCH_OPTIONS"}
     | _now_in("harness.backends.launcher", "FDS_MAX")
     | _now_in("harness.ipc.children", "EXIT_CRASHED"),
@@ -185,6 +182,7 @@ NAMES = {
     },
     "harness.checkers.blackbox.recovery": {"LOSES_ITS_DISK": "LOSES_DATA"},
     "harness.checkers.blackbox.set_up": {"REACH_DISKS": "DISK_FAULTS", "SURELY": "MIN_FAILURES"},
+    "harness.checkers.case": {"MOST_VIOLATIONS": "MAX_VIOLATIONS"},
     "harness.checkers.linearizability.backtracking": {"Waiting": "Postponed"},
     "harness.checkers.linearizability.choice": {
         "COUNTS": "COUNTER_FUNCTIONS",
@@ -368,15 +366,15 @@ NAMES = {
     "harness.histories.table": {"LOOK_AT": "MAX_HEADER_LINE", "tells": "matches"},
     "harness.histories.task": {"Task": "ReadTask"},
     "harness.maelstrom.command_line": {"BYTE_ORDER_MARK": "BOM_UTF8"},
+    "harness.maelstrom.messages": {"why_wrong": "explain_malformed"},
     "harness.maelstrom.setting": {"USUAL": "DEFAULTS"},
     "harness.paxos.backends.lockstep.simulation": {"LockstepWorld": "LockstepSimulation"},
     "harness.paxos.backends.real.cluster": {"WorldError": "harness.backends.contract:BackendError"},
-    "harness.paxos.backends.real.orders": {"MESSAGE_BYTES_MAX": "harness.backends.launcher:MESSAGE_BYTES_MAX"}
+    "harness.paxos.backends.real.orders": _now_in("harness.backends.launcher", "MESSAGE_BYTES_MAX")
     | _now_in("harness.backends.link_proxy", "SWITCHBOARD_ADDRESS"),
-    "harness.paxos.backends.real.power": {
-        "GARBAGE_BYTES_MAX": "harness.backends.boxes.disk.unsynced:GARBAGE_BYTES_MAX",
-        "SECTOR_BYTES": "harness.backends.boxes.disk.unsynced:SECTOR_BYTES",
-    },
+    "harness.paxos.backends.real.power": _now_in(
+        "harness.backends.boxes.disk.unsynced", "GARBAGE_BYTES_MAX SECTOR_BYTES"
+    ),
     "harness.paxos.backends.real.switchboard": _now_in("harness.backends.link_proxy", "ANSWER_S Line"),
     "harness.paxos.backends.simulated.cluster": _now_in(
         "harness.paxos.backends.simulated.observer", "NETWORK Recording UNRECORDED"
@@ -492,6 +490,11 @@ NAMES = {
 """Current module -> old name -> ``module:name``, or just ``name`` if it is in the same module."""
 
 MEMBERS = {
+    "harness.checkers.case": {
+        "Case.places": "clients",
+        "Case.floors_before_cut": "compacted_before_cut",
+        "Case.misled": "excused",
+    },
     "harness.checkers.linearizability.backtracking": {
         "Alternatives.come_back": "backtrack",
         "Alternatives.wait": "postpone",
@@ -526,6 +529,7 @@ MEMBERS = {
     "harness.paxos.oracles.decisions": {"Decisions.standing": "progress"},
     "harness.paxos.oracles.electorate": {"Electorate.obey": "apply_decree"},
     "harness.paxos.oracles.leaderships": {"Snapshots.heard": "are_reported"},
+    "harness.workloads.workload": {"Workload.whole": "is_complete"},
     "nemesis.faults.messages": {"Tally.evidence": "harness._compat.retired:evidence"},
     "paxos_impl.agent": {
         "Agent.household": "local",

@@ -38,7 +38,7 @@ Learner = tuple[str, int]
 OperationName = tuple[int, int]
 """(process, seq) of an operation, (client, seq) of its command."""
 
-MOST_VIOLATIONS = 20
+MAX_VIOLATIONS = 20
 """The maximum number of violations that a checker lists. Its stats have the full count."""
 
 
@@ -148,7 +148,7 @@ class Case:
         return not self.run.torn
 
     @cached_property
-    def places(self) -> Mapping[int, int]:
+    def clients(self) -> Mapping[int, int]:
         """Process number -> client, if that is known; otherwise ``roster.client_of`` derives it."""
         return {} if self._simulated is None else dict(self._simulated.evidence["clients"])
 
@@ -330,7 +330,7 @@ class Case:
         return found
 
     @cached_property
-    def misled(self) -> frozenset[int]:
+    def excused(self) -> frozenset[int]:
         """Indexes of the calls whose wrong results are fully explained by an entry that a fault corrupted."""
         return plugin_for(self.plan).excused_calls(self)
 
@@ -418,19 +418,19 @@ class Case:
         return {name: slot for name, (_, slot) in last.items()}
 
     @cached_property
-    def floors_before_cut(self) -> dict[str, int]:
+    def compacted_before_cut(self) -> dict[str, int]:
         """Agent -> the slot up to which it had compacted its log when the final power cut began; empty if there was none."""
         if self.final_cut is None:
             return {}
         begin_ns, _ = self.final_cut
-        floors: dict[str, tuple[int, int]] = {}
+        compacted: dict[str, tuple[int, int]] = {}
         for (name, incarnation), rows in sorted(self.trace.items()):
             for row in rows:
                 if row.time_ns < begin_ns and row.kind in ("recovered", "restored", "cut"):
-                    before = floors.get(name, (-1, 0))
-                    floor = max(row.slot, before[1]) if before[0] == incarnation else row.slot
-                    floors[name] = (incarnation, floor)
-        return {name: floor for name, (_, floor) in floors.items()}
+                    before = compacted.get(name, (-1, 0))
+                    slot = max(row.slot, before[1]) if before[0] == incarnation else row.slot
+                    compacted[name] = (incarnation, slot)
+        return {name: slot for name, (_, slot) in compacted.items()}
 
     @cached_property
     def final_cut(self) -> tuple[int, int] | None:
@@ -500,7 +500,7 @@ def pair(operations: Sequence[Operation]) -> tuple[dict[OperationName, Call], li
         opened.node, opened.error = op.node, op.error
         if op.type != "info":
             opened.ret_ns = op.time_ns
-    return calls, problems[:MOST_VIOLATIONS]
+    return calls, problems[:MAX_VIOLATIONS]
 
 
 def _operation_name(op: Operation) -> str:
@@ -526,7 +526,7 @@ def conclude(
     stats = dict(stats or {})
     if violations:
         stats["violations"] = len(violations)
-    kept = tuple(violations[:MOST_VIOLATIONS])
+    kept = tuple(violations[:MAX_VIOLATIONS])
     if problems:
         text = f"the record is incomplete ({problems[0]})"
         if violations:

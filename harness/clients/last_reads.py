@@ -78,7 +78,7 @@ class LastReads:
         if not (system.quiet_s or system.final_reads_once or weak):  # else the run repeats all reads
             self._await_catch_up(client, answers)
         with suppress(TypeError, ValueError):  # the checkers report an answer of the wrong shape
-            if answers and workload.whole(answers):
+            if answers and workload.is_complete(answers):
                 self._whole[name] = answers
         self._states[name] = "answered"
         close(client.connection)

@@ -100,7 +100,7 @@ def export_run(directory: Path, target: Path) -> None:
     """Write a run's history in the format that the target's suffix names. Raises UserError."""
     case = Case(RecordedRun(directory), load_plan(directory / "plan.json"))
     # Local reads may be stale by design. A result that a corrupted log entry explains counts as indeterminate.
-    excused = {(call.process, call.seq) for call in case.calls if call.index in case.misled}
+    excused = {(call.process, call.seq) for call in case.calls if call.index in case.excused}
     history = [
         msgspec.structs.replace(op, type="info") if op.type == "ok" and (op.process, op.seq) in excused else op
         for op in case.operations

@@ -1,4 +1,4 @@
-"""Explain mistakes on the command line and programs that cannot start. For a running node, see ``messages.why_wrong``."""
+"""Explain command-line mistakes and programs that cannot start. For a running node, see ``messages``."""
 
 from __future__ import annotations
 

@@ -39,7 +39,7 @@ class Head(msgspec.Struct):
 
 
 read_envelope = msgspec.json.Decoder(Envelope).decode
-"""Raises one of ``UNREADABLE`` for a malformed line; ``why_wrong`` explains it."""
+"""Raises one of ``UNREADABLE`` for a malformed line; ``explain_malformed`` explains it."""
 read_head = msgspec.json.Decoder(Head).decode
 encode = msgspec.json.Encoder().encode
 
@@ -49,7 +49,7 @@ def line_of(number: int, source: str, dest: str, body: bytes | msgspec.Raw) -> b
     return b'{"id":%d,"src":"%b","dest":"%b","body":%b}\n' % (number, source.encode(), dest.encode(), bytes(body))
 
 
-def why_wrong(line: bytes) -> tuple[str, str]:
+def explain_malformed(line: bytes) -> tuple[str, str]:
     """(kind of mistake, a sentence) for a line that ``read_envelope`` refuses."""
     shown = repr(line[:SHOWN].decode(errors="replace")) + (" …" if len(line) > SHOWN else "")
     try:

@@ -36,7 +36,7 @@ class Counting(Workload):
         if request.f == "increment":
             self._sum += request.arguments[0]
 
-    def whole(self, answers: list[Any]) -> bool:
+    def is_complete(self, answers: list[Any]) -> bool:
         return bool(answers[0] == self._sum)
 
 

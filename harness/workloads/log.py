@@ -56,5 +56,5 @@ class Logs(Workload):
         polled = {value for _, value in answer or ()}
         return any(topic == request.key and value not in polled for value, topic in self._sent.items())
 
-    def whole(self, answers: list[Any]) -> bool:
+    def is_complete(self, answers: list[Any]) -> bool:
         return self._sent.keys() <= {value for polled in answers for _, value in polled or ()}

@@ -118,7 +118,7 @@ class Registers(Workload):
         """Read every key, the newest first."""
         return [Request("read", key) for key in reversed(list(self._writes_left) or KEYS)]
 
-    def whole(self, answers: list[Any]) -> bool:
+    def is_complete(self, answers: list[Any]) -> bool:
         return not any(map(self.is_behind, self.last(0), answers))
 
 

@@ -36,9 +36,9 @@ class Sets(Workload):
             self._added.add(request.arguments[0])
 
     def is_behind(self, request: Request, answer: Any) -> bool:
-        return not self.whole([answer])
+        return not self.is_complete([answer])
 
-    def whole(self, answers: list[Any]) -> bool:
+    def is_complete(self, answers: list[Any]) -> bool:
         return self._added <= set(answers[0] or ())
 
 

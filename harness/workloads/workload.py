@@ -145,7 +145,7 @@ class Workload:
         """The requests to send one by one after all faults, such as a final read."""
         return []
 
-    def whole(self, answers: list[Any]) -> bool:
+    def is_complete(self, answers: list[Any]) -> bool:
         """Whether these answers to ``last`` are known to contain everything acknowledged, so that there is no need to wait."""
         return False
 

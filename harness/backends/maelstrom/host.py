@@ -44,10 +44,10 @@ from harness.maelstrom.messages import (
     UNREADABLE,
     Envelope,
     encode,
+    explain_malformed,
     line_of,
     read_envelope,
     read_head,
-    why_wrong,
 )
 from harness.maelstrom.services import Services
 from harness.maelstrom.setting import MESSAGES_LOG, Setting, read_setting
@@ -355,7 +355,7 @@ class Host:
                 message = read_envelope(line)
                 head = read_head(message.body)
             except UNREADABLE:
-                self._mistake(program, *why_wrong(line))
+                self._mistake(program, *explain_malformed(line))
                 continue
             self._on_message(program, message, str(head.type), head.in_reply_to)
         if len(program.rest) > LONGEST_LINE:

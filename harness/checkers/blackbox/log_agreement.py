@@ -20,7 +20,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from harness.checkers.blackbox.facts import LOSES_DATA, declared, notes, verifications
-from harness.checkers.case import MOST_VIOLATIONS, Case, conclude
+from harness.checkers.case import MAX_VIOLATIONS, Case, conclude
 from harness.checkers.recording import Recording, listed, seconds, shortened
 from harness.record.log_lines import LogLine, Logs
 from harness.record.results import CheckResult, Verdict, Violation
@@ -112,7 +112,7 @@ def _conflicts(run: Recording, name: str, found: Iterable[Claim]) -> Iterator[Vi
             )
             violation = run.violation(text, before, line, rule="agreement/two-values", anomaly="Divergence")
         yield replace(violation, values=(one, two), details={"pattern": name, "key": key})
-        if len(reported) > MOST_VIOLATIONS:
+        if len(reported) > MAX_VIOLATIONS:
             return
 
 

@@ -48,7 +48,7 @@ def check(case: Case) -> CheckResult:
 
 def _excusing_corruption(case: Case) -> list[Call]:
     """The calls, with results that came from a corrupted log entry treated as unknown."""
-    return [replace(call, type="info", ret_ns=None) if call.index in case.misled else call for call in case.calls]
+    return [replace(call, type="info", ret_ns=None) if call.index in case.excused else call for call in case.calls]
 
 
 def histories_of(calls: Iterable[Call]) -> list[tuple[History, Model]]:

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from harness.checkers.case import MOST_VIOLATIONS, Case, rule_of_problem
+from harness.checkers.case import MAX_VIOLATIONS, Case, rule_of_problem
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.rows import Ballot
 
@@ -48,7 +48,7 @@ def check(case: Case) -> CheckResult:
             for part, found in case.problems.items()
             for problem in found
         )
-        return CheckResult(NAME, Verdict.FAIL, problems[0], violations[:MOST_VIOLATIONS], counts, ABOUT)
+        return CheckResult(NAME, Verdict.FAIL, problems[0], violations[:MAX_VIOLATIONS], counts, ABOUT)
     if problems:
         more = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""
         return CheckResult(

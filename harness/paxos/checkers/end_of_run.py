@@ -120,12 +120,12 @@ class _InMemoryRun(RecordedRun):
 def case_of(
     plan: Plan, ledger: Ledger, history: list[Operation], faults: list[FaultEvent], places: Mapping[int, int]
 ) -> Case:
-    """``places``: process number of the history -> logical client."""
+    """``clients``: process number of the history -> logical client."""
     case = Case(_InMemoryRun(history, faults), plan)
     case.deterministic = True
-    case.places = places
+    case.clients = places
     case.positions_before_cut = {ledger.names[agent]: slot for agent, slot in ledger.before_cut.items()}
-    case.floors_before_cut = {ledger.names[agent]: slot for agent, slot in ledger.floor_before_cut.items()}
+    case.compacted_before_cut = {ledger.names[agent]: slot for agent, slot in ledger.floor_before_cut.items()}
     # The log holds the agents' own command objects, whose fields have the same names as recorded ones.
     case.log = {slot: ledger.log[slot] for slot in sorted(ledger.log)}
     case.applied_rows = ledger.applied

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from harness.checkers.case import MOST_VIOLATIONS, SEEN, Case
+from harness.checkers.case import MAX_VIOLATIONS, SEEN, Case
 from harness.paxos.oracles.all_oracles import OnlineOracles
 from harness.record.results import CheckResult, Verdict, Violation
 from nemesis.plan import changes_members
@@ -51,7 +51,7 @@ def check(case: Case) -> CheckResult:
     if situations is None:
         situations = list(oracles.situations.all_reached())
     stats = {"events": len(rows), "judged_until_ns": until, "situations": situations}
-    found, seen = tuple(oracles.violations[:MOST_VIOLATIONS]), tuple(_noted_by_simulator(case))
+    found, seen = tuple(oracles.violations[:MAX_VIOLATIONS]), tuple(_noted_by_simulator(case))
     if seen or (found and not _trace_has_gaps(case)):
         found = tuple(sorted(found + seen, key=lambda one: one.time_ns))
         return CheckResult(NAME, Verdict.FAIL, found[0].sentence, found, stats, ABOUT)

@@ -144,7 +144,7 @@ def _asked_after(case: Case, healed: int) -> dict[int, list[Call]]:
         if call.call_ns >= healed and call.f in KNOWN:
             process = call.process
             if process not in asked_by:
-                asked_by[process] = asked.setdefault(case.places.get(process, client_of(process)), [])
+                asked_by[process] = asked.setdefault(case.clients.get(process, client_of(process)), [])
             asked_by[process].append(call)
     return asked
 
@@ -176,7 +176,7 @@ def _no_progress(
         yield Violation(
             rule="liveness/no-progress",
             sentence=(
-                f"{_who(calls, bool(case.places))} sent {len(calls)} requests after the faults were healed and got no "
+                f"{_who(calls, bool(case.clients))} sent {len(calls)} requests after the faults were healed and got no "
                 f"answer within {bound / 1e9:g} s"
             ),
             time_ns=healed + bound,
@@ -290,7 +290,7 @@ def _uncompacted_logs(case: Case, healed: int) -> Iterable[Violation]:
     excused = {name for row in case.faults if row.kind in _DELAYS_COMPACTION for name in row.targets}
     excused |= _left_broken(case, healed) | without_memory(case)
     slack = 2 * (limits.keep_slots + 2 * limits.snapshot_every) + SLOTS_ON_THE_WAY
-    floors = case.floors_before_cut
+    floors = case.compacted_before_cut
     for name, slot in case.positions_before_cut.items():
         floor = floors.get(name, 0)
         if name not in excused and slot - floor > slack and slot - _next_snapshot(case, floor) > slack:

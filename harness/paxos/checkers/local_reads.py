@@ -56,7 +56,7 @@ def _differing(case: Case, reads: list[Call]) -> Iterable[Violation]:
     """Wrong answers, in the order of the slots that they name."""
     for call in sorted(reads, key=lambda call: call.seen):
         expected = case.replay.local[call.index]
-        if call.result != expected and call.index not in case.misled:
+        if call.result != expected and call.index not in case.excused:
             yield Violation(
                 rule="local-reads/value-differs",
                 sentence=f"{call.name} returned {shown(call.result)}; "

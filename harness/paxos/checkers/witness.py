@@ -63,7 +63,7 @@ def _replay(case: Case) -> list[Violation]:
             differs = difference(call.f, call.result, call.applied, call.seen, outcome)
             if (
                 differs is not None
-                and call.index not in case.misled
+                and call.index not in case.excused
                 and not _is_explained(call, case.replay.again.get(call.index, ()))
             ):
                 found.append(

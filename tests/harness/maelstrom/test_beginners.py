@@ -10,7 +10,7 @@ import pytest
 from harness.backends.maelstrom.program import said_last
 from harness.errors import UserError
 from harness.maelstrom.command_line import command_at, maelstrom_words, program_at
-from harness.maelstrom.messages import why_wrong
+from harness.maelstrom.messages import explain_malformed
 
 OPTIONS = ("-w", "--bin", "--nemesis", "--node-count")
 
@@ -134,6 +134,6 @@ def test_crash_reason_comes_before_the_stack_trace(tmp_path: Path) -> None:
     ],
 )
 def test_line_that_is_not_a_message_is_explained(line: bytes, kind: str, told: str) -> None:
-    found = why_wrong(line)
+    found = explain_malformed(line)
     assert found[0] == kind
     assert told in found[1]
