@@ -19,11 +19,11 @@ from harness.checkers.model import LIST_BOUND, KeyValueModel, Outcome, differenc
         ({"tombstone": "v3"}, "{'tombstone': 'v3'}"),
     ],
 )
-def test_a_value_in_a_sentence_is_short_and_tells_which_it_is(value: Any, text: str) -> None:
+def test_values_in_messages_are_short_but_identifiable(value: Any, text: str) -> None:
     assert shown(value) == text
 
 
-def test_values_and_answers_do_not_change_with_the_store() -> None:
+def test_earlier_values_and_results_are_not_mutated_by_later_commands() -> None:
     model, written = KeyValueModel(), ["a"]
     model.step("write", "k", written, None)
     answer = model.step("read", "k", None, None).value
@@ -32,7 +32,7 @@ def test_values_and_answers_do_not_change_with_the_store() -> None:
     assert model.step("read", "k", None, None).value == ["a", "b"]
 
 
-def test_lists_are_bounded_as_those_of_the_store() -> None:
+def test_model_bounds_lists_like_the_real_store() -> None:
     model = KeyValueModel()
     for number in range(LIST_BOUND + 2):
         length = model.step("append", "k", number, None).seen
@@ -40,7 +40,7 @@ def test_lists_are_bounded_as_those_of_the_store() -> None:
     assert model.step("read", "k", None, None).value[0] == 2
 
 
-def test_a_compare_and_set_that_took_place_found_what_it_expected() -> None:
+def test_successful_cas_must_have_found_its_expected_value() -> None:
     outcome = Outcome(applied=True, seen="old")
     assert difference("cas", None, True, "old", outcome) is None
     assert difference("cas", None, True, None, outcome) is None, "a record need not tell it"

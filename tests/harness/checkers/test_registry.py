@@ -1,4 +1,4 @@
-"""What the checkers say of a whole recorded run: a good one, and the same run bent in one place."""
+"""All checkers on a recorded run: a correct one, and the same run with one defect."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def rules_of(case: Case) -> set[str]:
     return {violation.rule for result in registry.check_case(case) for violation in result.violations}
 
 
-def test_a_good_run_passes_every_check(good: Any) -> None:
+def test_correct_run_passes_every_check(good: Any) -> None:
     results = results_of(good.case())
     assert {name: result.summary for name, result in results.items() if result.verdict is not Verdict.PASS} == {}
     assert results["witness"].stats["answers"] == 5
@@ -28,13 +28,13 @@ def test_a_good_run_passes_every_check(good: Any) -> None:
     assert all(result.about for result in results.values())
 
 
-def test_a_run_is_judged_from_its_directory(good: Any) -> None:
+def test_run_is_checked_from_its_directory(good: Any) -> None:
 
     verdicts = {result.verdict for result in registry.judge(RecordedRun(good.write()), good.plan)}
     assert verdicts == {Verdict.PASS}
 
 
-def test_a_checkers_exception_is_an_error_never_a_pass(good: Any) -> None:
+def test_checker_exception_is_an_error_and_not_a_pass(good: Any) -> None:
     def broken(case: Case) -> CheckResult:
         raise ZeroDivisionError("oops")
 
@@ -44,7 +44,7 @@ def test_a_checkers_exception_is_an_error_never_a_pass(good: Any) -> None:
     assert "ZeroDivisionError" in result.stats["traceback"]
 
 
-def test_learners_that_disagree(good: Any, replace_row: Any) -> None:
+def test_disagreeing_learners_violate_agreement(good: Any, replace_row: Any) -> None:
     other = (Command(1, 99, 1, "write", "k", "other"),)
     replace_row(good.decided["r2", 0], "chosen", 2, value=other)
     case = good.case()
@@ -57,14 +57,14 @@ def test_learners_that_disagree(good: Any, replace_row: Any) -> None:
     assert "decision/two-values" in rules_of(case)
 
 
-def test_one_learner_that_changes_its_mind_after_a_restart(good: Any) -> None:
+def test_learner_that_changes_a_value_after_restart_violates_agreement(good: Any) -> None:
     good.decided["r0", 1].append(AgentEvent(good.tick(), "chosen", None, 3, ()))
     result = results_of(good.case())["agreement"]
     assert result.verdict is Verdict.FAIL
     assert "the same learner after a restart" in result.summary
 
 
-def test_relearning_the_same_value_is_fine(good: Any) -> None:
+def test_relearning_the_same_value_is_legal(good: Any) -> None:
     known = next(row for row in good.decided["r0", 0] if row.kind == "chosen" and row.slot == 3)
     good.decided["r1", 1].append(AgentEvent(good.tick(), "chosen", None, 3, known.value))
     assert results_of(good.case())["agreement"].verdict is Verdict.PASS
@@ -78,12 +78,12 @@ def test_relearning_the_same_value_is_fine(good: Any) -> None:
         (Command(1, 1, 1, "write", "other key", "a"), "validity/altered"),
     ],
 )
-def test_values_nobody_asked_for(good: Any, command: Command, rule: str) -> None:
+def test_unrequested_value_violates_validity(good: Any, command: Command, rule: str) -> None:
     good.choose(command)
     assert rule in rules_of(good.case())
 
 
-def test_a_value_chosen_before_it_was_asked_for(builder: Any) -> None:
+def test_value_chosen_before_its_request_violates_validity(builder: Any) -> None:
     builder.choose(Command(1, 1, 1, "write", "k", "a"))
     builder.complete(builder.invoke(1, "write", "k", "a"))
     assert "validity/too-early" in rules_of(builder.case())
@@ -97,13 +97,13 @@ def test_no_ops_and_session_commands_are_valid(builder: Any) -> None:
     assert rules_of(builder.case()) == set()
 
 
-def test_a_command_executed_twice(good: Any) -> None:
+def test_command_executed_twice_is_a_violation(good: Any) -> None:
     first = next(row for row in good.decided["r0", 0] if row.kind == "chosen").value[0]
     good.choose(first)
     assert rules_of(good.case()) >= {"exactly-once/executed-twice"}
 
 
-def test_a_command_chosen_twice_and_skipped(builder: Any) -> None:
+def test_command_chosen_twice_and_skipped_once_is_legal(builder: Any) -> None:
     command = builder.operate(1, "write", "k", "a")
     builder.operate(2, "write", "k", "b")
     builder.choose(command, skips=[[0, "duplicate"]])
@@ -114,7 +114,7 @@ def test_a_command_chosen_twice_and_skipped(builder: Any) -> None:
     assert results_of(case)["exactly-once"].stats["chosen_again"] == 1
 
 
-def test_a_command_skipped_as_a_duplicate_of_nothing(builder: Any) -> None:
+def test_command_skipped_as_duplicate_without_an_original_is_a_violation(builder: Any) -> None:
     command = builder.invoke(1, "write", "k", "a")
     builder.choose(command, skips=[[0, "duplicate"]])
     builder.complete(command)
@@ -122,7 +122,7 @@ def test_a_command_skipped_as_a_duplicate_of_nothing(builder: Any) -> None:
     assert rules_of(builder.case()) >= {"exactly-once/swallowed", "durability/acknowledged-not-chosen"}
 
 
-def test_an_expired_command_is_not_executed(builder: Any) -> None:
+def test_expired_command_is_not_executed(builder: Any) -> None:
     command = builder.invoke(1, "write", "k", "a")
     builder.choose(command, skips=[[0, "expired"]])
     builder.complete(command, "info")
@@ -131,7 +131,7 @@ def test_an_expired_command_is_not_executed(builder: Any) -> None:
     assert rules_of(builder.case()) == set()
 
 
-def test_learners_that_skip_differently(good: Any, replace_row: Any) -> None:
+def test_learners_that_skip_different_commands_are_a_violation(good: Any, replace_row: Any) -> None:
     replace_row(good.decided["r1", 0], "applied", 2, extra=[14, [[0, "duplicate"]]])
     result = results_of(good.case())["applied-order"]
     assert result.violations[0].rule == "applied-order/outcomes-differ"
@@ -139,13 +139,13 @@ def test_learners_that_skip_differently(good: Any, replace_row: Any) -> None:
 
 
 @pytest.mark.parametrize(("slot", "rule"), [(3, "applied-order/gap"), (1, "applied-order/repeated")])
-def test_slots_applied_out_of_order(good: Any, replace_row: Any, slot: int, rule: str) -> None:
+def test_slots_applied_out_of_order_are_a_violation(good: Any, replace_row: Any, slot: int, rule: str) -> None:
     known = next(row for row in good.decided["r1", 0] if row.kind == "applied" and row.slot == slot)
     replace_row(good.decided["r1", 0], "applied", 2, slot=slot, value=known.value, extra=known.extra)
     assert rule in rules_of(good.case())
 
 
-def test_a_snapshot_lets_a_learner_skip_slots(good: Any) -> None:
+def test_snapshot_lets_a_learner_skip_slots(good: Any) -> None:
     rows = good.decided["r2", 0]
     rows[:] = [row for row in rows if row.slot in (0, 1, 5)]
     at = max(row.time_ns for row in rows if row.slot == 1)
@@ -156,25 +156,25 @@ def test_a_snapshot_lets_a_learner_skip_slots(good: Any) -> None:
     assert results_of(case)["applied-order"].stats["states_compared"] == 2
 
 
-def test_an_older_snapshot_over_newer_state(good: Any) -> None:
+def test_installing_an_older_snapshot_over_newer_state_is_a_violation(good: Any) -> None:
     good.decided["r2", 1].append(AgentEvent(good.tick(), "installed", None, 2, None, 9))
     assert rules_of(good.case()) >= {"applied-order/installed-backwards", "decision/order"}
 
 
-def test_states_that_differ_after_the_same_slot(good: Any) -> None:
+def test_different_states_after_the_same_slot_are_a_violation(good: Any) -> None:
     for name, digest in (("r0", 1), ("r1", 2)):
         good.on(name, "stopped", extra={"commit": 5, "state_digest": digest})
     assert rules_of(good.case()) >= {"applied-order/states-differ", "decision/states"}
 
 
-def test_an_acknowledged_write_that_was_never_chosen(good: Any) -> None:
+def test_acknowledged_write_that_was_never_chosen_is_a_violation(good: Any) -> None:
     good.complete(good.invoke(3, "write", "k", "lost"))
     result = results_of(good.case())["durability"]
     assert [v.rule for v in result.violations] == ["durability/acknowledged-not-chosen"]
     assert result.violations[0].operations[0]["value"] == "lost"
 
 
-def test_an_acknowledged_write_that_does_not_come_back(good: Any) -> None:
+def test_acknowledged_write_missing_after_power_loss_is_a_violation(good: Any) -> None:
     for name in ("r0", "r1"):
         rows = good.decided[name, 1]
         rows[0] = AgentEvent(rows[0].time_ns, "started", extra={"role": "replica", "commit": 3})
@@ -184,7 +184,7 @@ def test_an_acknowledged_write_that_does_not_come_back(good: Any) -> None:
     assert result.violations[0].agents == ("r0", "r1")
 
 
-def test_a_minority_that_lags_loses_nothing(good: Any) -> None:
+def test_lagging_minority_is_not_data_loss(good: Any) -> None:
     rows = good.decided["r1", 1]
     rows[0] = AgentEvent(rows[0].time_ns, "started", extra={"role": "replica", "commit": 3})
     case = good.case()
@@ -192,7 +192,7 @@ def test_a_minority_that_lags_loses_nothing(good: Any) -> None:
     assert "liveness/not-converged" in rules_of(case)
 
 
-def test_a_stale_read(good: Any) -> None:
+def test_stale_read_is_a_violation(good: Any) -> None:
     good.operate(9, "read", "k", None, value="a")
     result = results_of(good.case())["witness"]
     assert result.violations[0].rule == "witness/answer-differs"
@@ -207,12 +207,12 @@ def test_a_stale_read(good: Any) -> None:
         ({"applied": True, "seen": "q"}, False),
     ],
 )
-def test_answers_of_compare_and_set(good: Any, answer: dict[str, Any], fine: bool) -> None:
+def test_cas_results_are_checked_against_the_log(good: Any, answer: dict[str, Any], fine: bool) -> None:
     good.operate(9, "cas", "k", ["q", "r"], **answer)
     assert ("witness/answer-differs" not in rules_of(good.case())) is fine
 
 
-def test_an_operation_reported_as_failed_that_took_place(builder: Any) -> None:
+def test_failed_operation_that_took_effect_is_a_violation(builder: Any) -> None:
     command = builder.invoke(1, "write", "k", "a")
     builder.choose(command)
     builder.complete(command, "fail")
@@ -220,7 +220,7 @@ def test_an_operation_reported_as_failed_that_took_place(builder: Any) -> None:
     assert "witness/failed-but-executed" in rules_of(builder.case())
 
 
-def test_a_log_that_breaks_real_time_order(builder: Any) -> None:
+def test_log_that_breaks_real_time_order_is_a_violation(builder: Any) -> None:
     early = builder.invoke(1, "write", "k", "a")
     builder.complete(early)
     late = builder.invoke(2, "write", "j", "b")
@@ -234,7 +234,7 @@ def test_a_log_that_breaks_real_time_order(builder: Any) -> None:
     assert len(result.violations[0].because) == 2
 
 
-def test_a_client_that_gets_no_answer_after_the_heal(good: Any) -> None:
+def test_client_without_a_reply_after_the_heal_violates_liveness(good: Any) -> None:
     good.invoke(8, "write", "k", "q")
     good.now += 2_000_000_000
     good.operate(7, "write", "k", "later")
@@ -243,7 +243,7 @@ def test_a_client_that_gets_no_answer_after_the_heal(good: Any) -> None:
     assert "client 8" in violations[0].sentence
 
 
-def test_a_client_that_first_asks_when_the_time_is_nearly_up_owes_no_answer(good: Any) -> None:
+def test_request_just_before_the_deadline_need_not_be_answered(good: Any) -> None:
     good.now += 1_900_000_000
     good.invoke(8, "write", "k", "q")
     good.now += 200_000_000
@@ -251,7 +251,7 @@ def test_a_client_that_first_asks_when_the_time_is_nearly_up_owes_no_answer(good
     assert "liveness/no-progress" not in rules_of(good.case())
 
 
-def test_what_was_given_up_while_leaders_settled_tells_nothing_of_progress_in_virtual_time(good: Any) -> None:
+def test_request_abandoned_during_election_is_not_a_liveness_violation_in_virtual_time(good: Any) -> None:
     """With a small load a client may ask only once after the heal, while a leader is still being elected. Giving up
     then is no lack of progress."""
     given_up = good.invoke(8, "write", "k", "q")
@@ -266,7 +266,7 @@ def test_what_was_given_up_while_leaders_settled_tells_nothing_of_progress_in_vi
     assert not [v for v in results_of(case)["liveness"].violations if v.rule == "liveness/no-progress"]
 
 
-def test_an_expired_session_tells_nothing_of_progress(good: Any) -> None:
+def test_expired_session_is_not_a_liveness_violation(good: Any) -> None:
     """A client that left a session behind may push out another client's. "Session expired" is then the only answer
     that one gets, and no lack of progress."""
     expired = good.invoke(8, "write", "k", "q")
@@ -281,14 +281,14 @@ def test_an_expired_session_tells_nothing_of_progress(good: Any) -> None:
     assert "liveness/no-progress" in rules_of(good.case())
 
 
-def test_logical_clients_that_the_run_saw_without_progress(good: Any) -> None:
+def test_logical_client_without_progress_violates_liveness(good: Any) -> None:
     for progressed in (True, False):
         good.faults.append(FaultEvent(good.tick(), "note", -1, "settled", (), {"every_client_progressed": progressed}))
         assert ("liveness/no-progress" in rules_of(good.case())) is not progressed
         good.directory = good.directory.with_name("again")
 
 
-def test_without_a_heal_or_an_operation_after_it_liveness_cannot_be_told(builder: Any) -> None:
+def test_liveness_is_inconclusive_without_a_heal_or_a_later_operation(builder: Any) -> None:
     builder.operate(1, "write", "k", "a")
     assert results_of(builder.case())["liveness"].verdict is Verdict.INCONCLUSIVE
     builder.heal()
@@ -298,7 +298,7 @@ def test_without_a_heal_or_an_operation_after_it_liveness_cannot_be_told(builder
 # An incomplete record: INCONCLUSIVE, never FAIL.
 
 
-def test_damage_in_the_middle_of_the_history(good: Any) -> None:
+def test_corruption_in_the_middle_of_the_history_is_detected(good: Any) -> None:
     path = good.write() / "history" / "clients.rows"
     data = bytearray(path.read_bytes())
     data[20] ^= 0xFF
@@ -310,7 +310,7 @@ def test_damage_in_the_middle_of_the_history(good: Any) -> None:
     assert results["validity"].verdict is Verdict.INCONCLUSIVE
 
 
-def test_a_torn_last_block_is_no_damage(good: Any) -> None:
+def test_torn_last_block_is_not_corruption(good: Any) -> None:
     path = good.write() / "decided" / "r0.0.rows"
     path.write_bytes(path.read_bytes() + b"\x90\x01\x00\x00")
 
@@ -319,7 +319,7 @@ def test_a_torn_last_block_is_no_damage(good: Any) -> None:
     assert results["record"].stats["torn_tails"] == 1
 
 
-def test_a_history_torn_after_the_run_came_to_its_end(good: Any) -> None:
+def test_torn_history_of_a_finished_run_is_detected(good: Any) -> None:
     """Its answers would be taken for lost ones: whatever passes, passes with less to show."""
     path = good.write() / "history" / "clients.rows"
     path.write_bytes(path.read_bytes()[:-7])
@@ -328,7 +328,7 @@ def test_a_history_torn_after_the_run_came_to_its_end(good: Any) -> None:
     assert "last block" in record.summary
 
 
-def test_a_slot_that_no_log_holds(good: Any) -> None:
+def test_slot_missing_from_every_log_is_detected(good: Any) -> None:
     for rows in good.decided.values():
         rows[:] = [row for row in rows if row.slot != 1]
     results = results_of(good.case())
@@ -337,20 +337,20 @@ def test_a_slot_that_no_log_holds(good: Any) -> None:
     assert "durability/acknowledged-not-chosen" in results["durability"].stats["suspicions"]
 
 
-def test_a_log_without_its_start(good: Any) -> None:
+def test_log_without_its_start_row_is_detected(good: Any) -> None:
     good.decided["r1", 1].pop(0)
     results = results_of(good.case())
     assert "r1.1.rows" in results["record"].summary
     assert results["durability"].verdict is Verdict.INCONCLUSIVE
 
 
-def test_what_came_up_before_the_final_power_cut_is_told(builder: Any) -> None:
+def test_run_without_faults_reaches_no_coverage_points(builder: Any) -> None:
     builder.operate(1, "write", "k", "a")
     builder.finish()
     assert results_of(builder.case())["invariants"].stats["situations"] == []
 
 
-def test_a_leader_that_restarted_is_a_situation_that_came_up(builder: Any) -> None:
+def test_leader_restart_is_reported_as_a_coverage_point(builder: Any) -> None:
     builder.operate(1, "write", "k", "a")
     builder.restart("r0")
     builder.lead((2, 1))
@@ -358,7 +358,7 @@ def test_a_leader_that_restarted_is_a_situation_that_came_up(builder: Any) -> No
     assert results_of(builder.case())["invariants"].stats["situations"] == ["leader restarts"]
 
 
-def test_a_trace_cut_at_its_bound(good: Any) -> None:
+def test_trace_truncated_at_its_limit_is_detected(good: Any) -> None:
     rows = good.trace["r1", 0]
     del rows[3:]
     rows.append(AgentEvent(rows[-1].time_ns + 1, "bounded", extra=3))
@@ -367,7 +367,7 @@ def test_a_trace_cut_at_its_bound(good: Any) -> None:
     assert "limit" in result.summary
 
 
-def test_a_history_that_does_not_pair(good: Any) -> None:
+def test_history_with_unpairable_events_is_detected(good: Any) -> None:
     good.history.append(Operation("ok", good.tick(), 44, 1, "write", "k", "a"))
     results = results_of(good.case())
     assert "not in flight" in results["record"].summary
@@ -375,7 +375,7 @@ def test_a_history_that_does_not_pair(good: Any) -> None:
 
 
 @pytest.mark.parametrize(("told", "fine"), [("a", True), ("b", True), ("c", False)])
-def test_a_read_chosen_twice_may_return_what_stood_at_either_place(good: Any, told: str, fine: bool) -> None:
+def test_read_chosen_twice_may_return_the_value_at_either_position(good: Any, told: str, fine: bool) -> None:
     """A read that is asked for again is read again, and the client takes the answer that comes first."""
     good.operate(5, "write", "again", "a")
     read = good.invoke(6, "read", "again")
@@ -388,7 +388,7 @@ def test_a_read_chosen_twice_may_return_what_stood_at_either_place(good: Any, to
 
 
 @pytest.mark.parametrize("recovers", [False, True])
-def test_reads_alone_are_no_recovery(good: Any, recovers: bool) -> None:
+def test_successful_reads_alone_do_not_count_as_recovery(good: Any, recovers: bool) -> None:
     for number in range(3):
         good.complete(good.invoke(8, "write", "k", f"q{number}"), "fail", error="no quorum")
     good.operate(8, "write" if recovers else "read", "k", "later" if recovers else None)

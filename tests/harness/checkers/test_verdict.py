@@ -45,7 +45,7 @@ def test_results_can_be_written_and_read_back(directory: Path) -> None:
     assert results.environment == {"cpus": 2}
 
 
-def test_counts_and_metrics(directory: Path) -> None:
+def test_results_include_counts_and_metrics(directory: Path) -> None:
     results = assemble(directory, Plan())
     assert results.counts["by_type"] == {"ok": 1, "info": 1}
     assert results.counts["errors"] == {"timeout": 1}
@@ -53,7 +53,7 @@ def test_counts_and_metrics(directory: Path) -> None:
     assert results.duration_ns == 20_000_000
 
 
-def test_a_run_without_logs_is_no_pass(directory: Path) -> None:
+def test_run_without_learner_logs_does_not_pass(directory: Path) -> None:
     results = assemble(directory, Plan())
     assert results.verdict is Verdict.FAIL or results.verdict is Verdict.INCONCLUSIVE
     assert results.verdict is Verdict.INCONCLUSIVE
@@ -61,13 +61,13 @@ def test_a_run_without_logs_is_no_pass(directory: Path) -> None:
     assert results.sentence.startswith("record")
 
 
-def test_an_interrupted_run_is_told_as_such(directory: Path) -> None:
+def test_interrupted_run_is_reported_as_interrupted(directory: Path) -> None:
     results = assemble(directory, Plan(), interrupted=True)
     assert results.exit_code == 130
     assert "Interrupted" in results.sentence
 
 
-def test_a_fault_that_did_not_land_is_in_the_results(directory: Path) -> None:
+def test_fault_without_effect_appears_in_the_results(directory: Path) -> None:
     writer = RowWriter(directory / "faults" / "n.rows")
     writer.write([FaultEvent(1, "begin", 0, "kill", ("r0",), {"unsupported": "no"})])
     writer.close()
@@ -77,7 +77,7 @@ def test_a_fault_that_did_not_land_is_in_the_results(directory: Path) -> None:
     assert results.checks[-1].verdict is Verdict.INCONCLUSIVE
 
 
-def test_quantiles_are_of_the_nearest_rank() -> None:
+def test_quantiles_use_the_nearest_rank() -> None:
     assert verdict.quantiles(list(range(1, 101))) == {"p50": 50, "p90": 90, "p99": 99, "p99.9": 100, "max": 100}
     assert verdict.quantiles([5]) == dict.fromkeys(("p50", "p90", "p99", "p99.9", "max"), 5)
     assert verdict.quantiles([]) == {}

@@ -75,19 +75,21 @@ def judged(path: Path, report: Report) -> Verdict:
         ),
     ],
 )
-def test_what_a_key_holds_after_requests(tmp_path: Path, report: Report, right: str, wrong: str) -> None:
+def test_requests_are_translated_to_single_key_operations(
+    tmp_path: Path, report: Report, right: str, wrong: str
+) -> None:
     assert judged(tmp_path, [*report, get(9, "a", right)]) is Verdict.PASS
     assert judged(tmp_path, [*report, get(9, "a", wrong)]) is Verdict.FAIL
 
 
-def test_a_key_may_be_gone_with_its_lease(tmp_path: Path) -> None:
+def test_revoking_a_lease_may_delete_its_keys(tmp_path: Path) -> None:
     revoked = row(2, {"Type": "leaseRevoke", "LeaseRevoke": {"LeaseID": 7}}, {"LeaseRevoke": {}})
     for end in (None, "1"):
         assert judged(tmp_path, [txn(1, put_step("a", "1", 7)), revoked, get(3, "a", end)]) is Verdict.PASS
     assert judged(tmp_path, [txn(1, put_step("a", "1")), revoked, get(3, "a", None)]) is Verdict.FAIL
 
 
-def test_a_conditional_transaction_on_several_keys_without_an_answer(tmp_path: Path) -> None:
+def test_indeterminate_conditional_transaction_may_affect_each_of_its_keys(tmp_path: Path) -> None:
     asked = {
         "Conditions": [{"Key": "c", "ExpectedRevision": 1}],
         "OperationsOnSuccess": [put_step("a", "1"), put_step("b", "2")],
@@ -97,7 +99,7 @@ def test_a_conditional_transaction_on_several_keys_without_an_answer(tmp_path: P
     assert judged(tmp_path, [lost, get(2, "a", "1"), get(3, "a", None)]) is Verdict.FAIL
 
 
-def test_what_concerns_no_single_key_is_left_out(tmp_path: Path) -> None:
+def test_requests_without_a_single_key_are_skipped(tmp_path: Path) -> None:
     several = row(
         1, {"Type": "range", "Range": {"Start": "a", "End": "b"}}, {"Range": {"KVs": held("a", "5"), "Count": 1}}
     )

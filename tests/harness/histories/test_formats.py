@@ -1,4 +1,4 @@
-"""Histories of other tools: read, judged, written, and what is said of files that are broken."""
+"""Reading, checking and exporting the histories of other tools, and the messages for malformed files."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def shown(ops: list[Op]) -> list[str]:
     return [show(op) for op in ops]
 
 
-def test_edn_one_map_a_line(tmp_path: Path) -> None:
+def test_edn_with_one_map_per_line_is_read(tmp_path: Path) -> None:
     history = read_history(write(tmp_path / "history.edn", EDN))
     assert shown(history.ops) == [
         "write 3 by client 0",
@@ -77,13 +77,13 @@ def test_edn_one_map_a_line(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("opening", "closing"), [("[", "]"), ("(", ")")])
-def test_edn_in_a_vector_or_list(tmp_path: Path, opening: str, closing: str) -> None:
+def test_edn_in_a_vector_or_list_is_read(tmp_path: Path, opening: str, closing: str) -> None:
     lines = [line for line in EDN.splitlines() if line[0] != ";"]
     path = write(tmp_path / "h.edn", opening + " ".join(lines) + closing)
     assert shown(read_history(path).ops) == shown(read_history(write(tmp_path / "2.edn", EDN)).ops)
 
 
-def test_edn_in_small_pieces_is_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_edn_result_does_not_depend_on_chunk_size(monkeypatch: pytest.MonkeyPatch) -> None:
     text = EDN + '{:type :invoke, :f :write, :value "a}\\"\n;b", :process 9, :extra {:nested [{:a #{1 2}}]}}\n'
     whole = list(jepsen_edn.client_events(io.BytesIO(text.encode()), "x", []))
     for piece in (7, 40, 100):
@@ -94,7 +94,7 @@ def test_edn_in_small_pieces_is_the_same(monkeypatch: pytest.MonkeyPatch) -> Non
     assert whole[-1].value == 'a}"\n;b'
 
 
-def test_edn_tags_discards_numbers_and_characters() -> None:
+def test_edn_tags_discards_numbers_and_characters_are_parsed() -> None:
     text = '#jepsen.history.Op{:process 1, :type :invoke, :f :write, :value [1.5 -2 12N 3M \\a #_ :gone #{7} #inst "2014"]}'
     (event,) = jepsen_edn.client_events(io.BytesIO(text.encode()), "x", [])
     assert event.value == (1.5, -2, 12, 3.0, "a", frozenset({7}), "2014")
@@ -114,20 +114,20 @@ def test_edn_tags_discards_numbers_and_characters() -> None:
         "\ufeff{%s}",
     ],
 )
-def test_what_stands_in_front_of_a_form_is_dropped(text: str) -> None:
+def test_edn_tags_and_metadata_before_a_form_are_dropped(text: str) -> None:
     data = text % ":type :invoke, :f :write, :value ^String 5, :process 1"
     (event,) = jepsen_edn.client_events(io.BytesIO(data.encode()), "x", [])
     assert (event.type, event.f, event.value, event.process) == ("invoke", "write", 5, 1)
 
 
-def test_a_byte_order_mark_is_no_part_of_a_history(tmp_path: Path) -> None:
+def test_byte_order_mark_is_ignored(tmp_path: Path) -> None:
     for name, text in (("h.edn", EDN), ("h.jsonl", NATIVE)):
         path = tmp_path / name
         path.write_bytes(b"\xef\xbb\xbf" + text.encode())
         assert check_file(path).verdict is Verdict.PASS
 
 
-def test_plain_lines_are_read_as_the_full_reader_reads_them(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_edn_fast_path_agrees_with_the_full_parser(monkeypatch: pytest.MonkeyPatch) -> None:
     """Of several shapes, with strings, vectors, tags, brackets around and lines that are not plain among them."""
     lines = [
         "[{:type :invoke, :f :read, :value nil, :process 0, :time 1, :index 0}",
@@ -147,12 +147,12 @@ def test_plain_lines_are_read_as_the_full_reader_reads_them(monkeypatch: pytest.
     assert [event.value for event in quick] == [None, (1, (2, None)), "a b", (1, (2, None)), frozenset({1}), -1.5, 7]
 
 
-def test_only_the_value_is_taken_from_the_quick_lines() -> None:
+def test_edn_fast_path_ignores_unused_fields() -> None:
     text = "{:type :fail, :process 1, :f :read, :error [:no :f 2], :value 3}\n" * 2
     assert [event.f for event in jepsen_edn.client_events(io.BytesIO(text.encode()), "x", [])] == ["read", "read"]
 
 
-def test_a_torn_last_operation_is_left_out_and_told(tmp_path: Path) -> None:
+def test_torn_last_operation_is_skipped_with_a_note(tmp_path: Path) -> None:
     history = read_history(write(tmp_path / "h.edn", EDN + "{:type :invoke, :f :wri"))
     assert any("incomplete" in note for note in history.notes)
     history = read_history(write(tmp_path / "h.jsonl", NATIVE + '{"type": "invo'))
@@ -182,12 +182,12 @@ def test_a_torn_last_operation_is_left_out_and_told(tmp_path: Path) -> None:
         ("empty", "", 1, "empty"),
     ],
 )
-def test_a_bad_line_is_told_with_its_number(tmp_path: Path, name: str, text: str, line: int, what: str) -> None:
+def test_bad_line_is_reported_with_its_line_number(tmp_path: Path, name: str, text: str, line: int, what: str) -> None:
     with pytest.raises(FormatError, match=f"line {line}: .*{what}"):
         read_history(write(tmp_path / name, text))
 
 
-def test_the_text_of_a_log(tmp_path: Path) -> None:
+def test_jepsen_log_is_read(tmp_path: Path) -> None:
     """Its failed compare-and-set ran and differed; a failure by timeout may have happened."""
     path = write(tmp_path / "jepsen.log", LOG)
     assert sniff(path) == "jepsen-log"
@@ -202,7 +202,7 @@ def test_the_text_of_a_log(tmp_path: Path) -> None:
     assert len(read_history(path, fails="did-not-happen").ops) == 3
 
 
-def test_native_lines(tmp_path: Path) -> None:
+def test_native_json_lines_are_read(tmp_path: Path) -> None:
     path = write(tmp_path / "h.jsonl", NATIVE)
     history = read_history(path)
     assert history.times_are_ns
@@ -212,7 +212,7 @@ def test_native_lines(tmp_path: Path) -> None:
     assert check_file(path).violations[0].rule == "linearizability/failed-on-a-match"
 
 
-def test_keys_in_the_value_or_in_a_field(tmp_path: Path) -> None:
+def test_keys_are_read_from_the_value_or_from_a_field(tmp_path: Path) -> None:
     text = "".join(
         f"{{:type :{type_}, :f :{f}, :value {value}, :process {process}}}\n"
         for type_, f, value, process in [
@@ -231,7 +231,7 @@ def test_keys_in_the_value_or_in_a_field(tmp_path: Path) -> None:
         read_history(write(tmp_path / "bad.edn", EDN), key_field="value")
 
 
-def test_a_field_for_keys_that_no_operation_has_is_a_mistake(tmp_path: Path) -> None:
+def test_key_field_that_no_operation_has_is_an_error(tmp_path: Path) -> None:
     """Else two registers would be judged as one."""
     for name, text, kind in (("h.edn", EDN, "edn"), ("h.log", LOG, "jepsen-log"), ("h.jsonl", NATIVE, "native")):
         with pytest.raises(
@@ -240,7 +240,7 @@ def test_a_field_for_keys_that_no_operation_has_is_a_mistake(tmp_path: Path) -> 
             check_file(write(tmp_path / name, text), key_field="kye")
 
 
-def test_reading_nothing_can_be_taken_loosely(tmp_path: Path) -> None:
+def test_nil_read_can_be_treated_as_unknown(tmp_path: Path) -> None:
     text = EDN.replace(":type :ok, :f :read, :value 3", ":type :ok, :f :read, :value nil") + "".join(
         f"{{:type :{type_}, :f :read, :value nil, :process 1}}\n" for type_ in ("invoke", "ok")
     )
@@ -252,7 +252,7 @@ def test_reading_nothing_can_be_taken_loosely(tmp_path: Path) -> None:
     assert "--nothing strict" in told.stats["notes"][0]
 
 
-def test_the_first_value(tmp_path: Path) -> None:
+def test_init_option_sets_the_initial_value(tmp_path: Path) -> None:
     text = "{:type :invoke, :f :read, :process 0}\n{:type :ok, :f :read, :value 5, :process 0}\n"
     path = write(tmp_path / "h.edn", text)
     assert check_file(path).verdict is Verdict.FAIL
@@ -276,7 +276,7 @@ def test_the_first_value(tmp_path: Path) -> None:
         ([("txn", "[[:w x 1]]", "[[:w x 1]]"), ("txn", "[[:r x nil]]", "[[:r x 2]]")], "multi-register", Verdict.FAIL),
     ],
 )
-def test_every_model_from_a_file(
+def test_every_model_can_check_a_history_file(
     tmp_path: Path, lines: list[tuple[str, str, str]], model: str, verdict: Verdict
 ) -> None:
     text = "".join(
@@ -319,7 +319,7 @@ def one_by_one(*calls: tuple[str, str, str]) -> str:
         ),
     ],
 )
-def test_models_that_the_answers_tell(
+def test_model_is_inferred_from_the_results(
     tmp_path: Path, calls: list[tuple[str, str, str]], model: str, verdict: Verdict
 ) -> None:
     path = write(tmp_path / "h.edn", one_by_one(*calls))
@@ -327,7 +327,7 @@ def test_models_that_the_answers_tell(
     assert check_file(path).verdict is verdict
 
 
-def test_queues_must_be_named_if_it_matters(tmp_path: Path) -> None:
+def test_queue_model_must_be_named_if_the_verdict_depends_on_it(tmp_path: Path) -> None:
     calls = [("enqueue", "1", "1"), ("enqueue", "2", "2"), ("dequeue", "nil", "2")]
     path = write(tmp_path / "h.edn", one_by_one(*calls))
     result = check_file(path)
@@ -339,7 +339,7 @@ def test_queues_must_be_named_if_it_matters(tmp_path: Path) -> None:
     assert check_file(path, model="unordered-queue").verdict is Verdict.FAIL
 
 
-def test_first_values_of_several_registers(tmp_path: Path) -> None:
+def test_init_option_sets_initial_values_of_several_registers(tmp_path: Path) -> None:
     path = write(tmp_path / "h.edn", one_by_one(("txn", "[[:r :x nil] [:r :y nil]]", "[[:r :x 0] [:r :y 0]]")))
     assert check_file(path).verdict is Verdict.FAIL
     for text in ("{:x 0 :y 0}", '{"x": 0, "y": 0}', "0"):
@@ -350,7 +350,7 @@ def test_first_values_of_several_registers(tmp_path: Path) -> None:
     assert check_file(again, init=ANY).verdict is Verdict.FAIL
 
 
-def test_a_first_value_for_a_model_that_does_not_fit_is_the_users_mistake(tmp_path: Path) -> None:
+def test_init_option_with_an_unsuitable_model_is_a_user_error(tmp_path: Path) -> None:
     rows = [("invoke", "cas", "[1 2]"), ("ok", "cas", "[1 2]"), ("invoke", "write", "3"), ("ok", "write", "3")]
     text = "\n".join(f"{{:type :{type_}, :process 0, :f :{f}, :value {value}}}" for type_, f, value in rows)
     path = write(tmp_path / "h.edn", text)
@@ -359,7 +359,7 @@ def test_a_first_value_for_a_model_that_does_not_fit_is_the_users_mistake(tmp_pa
             check_file(path, model="multi-register", init=parse_init(init))
 
 
-def test_what_an_illegal_history_could_mean_otherwise_is_told(tmp_path: Path) -> None:
+def test_illegal_history_suggests_interpretations_that_make_it_legal(tmp_path: Path) -> None:
     path = write(tmp_path / "h.edn", one_by_one(("read", "nil", "0"), ("write", "1", "1")))
     assert check_file(path).violations[0].details["legal_if"] == ["it began with 0 (--init 0)"]
     path = write(tmp_path / "h.edn", one_by_one(("write", "1", "1"), ("read", "nil", "nil")))
@@ -368,7 +368,7 @@ def test_what_an_illegal_history_could_mean_otherwise_is_told(tmp_path: Path) ->
     assert "legal_if" not in check_file(path).violations[0].details
 
 
-def test_names_of_clients(tmp_path: Path) -> None:
+def test_clients_can_have_string_names(tmp_path: Path) -> None:
     """Only the nemesis is no client."""
     text = edn_of(
         ("info", "start", "nil", ":nemesis"),
@@ -382,7 +382,7 @@ def test_names_of_clients(tmp_path: Path) -> None:
     assert check_file(path).verdict is Verdict.FAIL
 
 
-def test_an_operation_may_end_after_it_had_ended_in_info(tmp_path: Path) -> None:
+def test_operation_may_complete_after_an_info_event(tmp_path: Path) -> None:
     text = edn_of(
         ("invoke", "write", "1", "0"),
         ("info", "write", ":timeout", "0"),
@@ -395,13 +395,13 @@ def test_an_operation_may_end_after_it_had_ended_in_info(tmp_path: Path) -> None
     assert check_file(path, nothing="strict").verdict is Verdict.FAIL
 
 
-def test_the_value_that_a_completion_names_is_the_one_that_counts(tmp_path: Path) -> None:
+def test_completion_value_overrides_invocation_value(tmp_path: Path) -> None:
     path = write(tmp_path / "h.edn", one_by_one(("write", "1", "2"), ("read", "nil", "2")))
     assert check_file(path).verdict is Verdict.PASS
     assert any("completes as 2" in note for note in read_history(path).notes)
 
 
-def test_logs_of_newer_versions(tmp_path: Path) -> None:
+def test_logs_of_newer_jepsen_versions_are_read(tmp_path: Path) -> None:
     """A date and a worker in front, an error behind: what failed with an error did not run."""
     lines = [
         "java.lang.Exception: something else",
@@ -422,7 +422,7 @@ def test_logs_of_newer_versions(tmp_path: Path) -> None:
     assert check_file(path).verdict is Verdict.FAIL
 
 
-def test_keys_in_values_without_a_read(tmp_path: Path) -> None:
+def test_keyed_values_are_detected_without_any_read(tmp_path: Path) -> None:
     sets = [("cas", "[1 [nil 3]]", "[1 [nil 3]]"), ("cas", "[2 [nil 3]]", "[2 [nil 3]]")]
     path = write(tmp_path / "h.edn", one_by_one(*sets))
     assert {op.key for op in read_history(path).ops} == {1, 2}
@@ -432,7 +432,7 @@ def test_keys_in_values_without_a_read(tmp_path: Path) -> None:
     assert {op.key for op in read_history(pairs).ops} == {None}
 
 
-def test_keys_in_values_of_a_history_that_reads_only_at_its_end(tmp_path: Path) -> None:
+def test_keyed_values_are_detected_when_reads_come_only_at_the_end(tmp_path: Path) -> None:
     adds = [f"{{:process 0, :type :{kind}, :f :add, :value [k {i}]}}" for i in range(150) for kind in ("invoke", "ok")]
     end = [
         "{:process 0, :type :invoke, :f :read, :value [k nil]}",
@@ -460,14 +460,14 @@ TRANSACTIONS = """\
 """
 
 
-def test_transactions_may_leave_out_what_goes_without_saying(tmp_path: Path) -> None:
+def test_transactions_may_omit_function_and_read_values(tmp_path: Path) -> None:
     """``:f :txn``, and the value of a read that is not known yet, or never."""
     for model in ("auto", "multi-register"):
         assert check_file(write(tmp_path / "h.edn", TRANSACTIONS % "[1 2]"), model=model).verdict is Verdict.PASS
         assert check_file(write(tmp_path / "h.edn", TRANSACTIONS % "[2 1]"), model=model).verdict is Verdict.FAIL
 
 
-def test_what_is_no_transaction_is_told(tmp_path: Path) -> None:
+def test_malformed_transaction_is_reported(tmp_path: Path) -> None:
     lines = "{:process 1, :type :invoke, :f :txn, :value %s}\n{:process 1, :type :ok, :f :txn, :value %s}\n"
     for strange in ("{:from 1, :to 2}", "[[:cas x [1 2]]]", "[[:w x]]", "nil"):
         path = write(tmp_path / "h.edn", lines % (strange, strange))
@@ -478,7 +478,7 @@ def test_what_is_no_transaction_is_told(tmp_path: Path) -> None:
     assert check_file(path).verdict is Verdict.PASS
 
 
-def test_true_and_one_differ(tmp_path: Path) -> None:
+def test_true_and_1_are_different_values(tmp_path: Path) -> None:
     edn_lines = "{:process 1, :type :%s, :f :%s, :value %s}"
     for told, verdict in (("true", Verdict.PASS), ("1", Verdict.FAIL)):
         rows = [("invoke", "write", "true"), ("ok", "write", "true"), ("invoke", "read", "nil"), ("ok", "read", told)]
@@ -489,7 +489,7 @@ def test_true_and_one_differ(tmp_path: Path) -> None:
     assert check_file(write(tmp_path / "h.edn", locked), init=parse_init("false")).verdict is Verdict.PASS
 
 
-def test_models_that_do_not_fit(tmp_path: Path) -> None:
+def test_model_that_does_not_fit_the_history_is_refused(tmp_path: Path) -> None:
     path = write(tmp_path / "h.edn", EDN)
     with pytest.raises(ValueError, match="unknown model 'regster'"):
         make_model("regster")
@@ -508,7 +508,7 @@ def recorded() -> list[Operation]:
     ]
 
 
-def test_a_recorded_history_can_be_exported_and_judged_again(tmp_path: Path) -> None:
+def test_recorded_history_can_be_exported_and_checked_again(tmp_path: Path) -> None:
     export.write_native(tmp_path / "h.jsonl", recorded())
     assert check_file(tmp_path / "h.jsonl").verdict is Verdict.PASS
     assert shown(read_history(tmp_path / "h.jsonl").ops)[1] == "cas x b to c (failed, found a) by client 1"
@@ -519,26 +519,26 @@ def test_a_recorded_history_can_be_exported_and_judged_again(tmp_path: Path) -> 
     assert edn.parse(edn.TOKEN.findall(export.edn_value({"tombstone": "a"})), 0)[0] == {"tombstone": "a"}
 
 
-def test_the_schema_of_native_lines_is_up_to_date() -> None:
+def test_native_json_schema_is_up_to_date() -> None:
     path = Path(__file__).parents[3] / "docs" / "native-history.schema.json"
     assert json.loads(path.read_text()) == native.schema()
     assert "time_ns" in str(native.schema())
 
 
-def test_no_answer_is_not_nothing(tmp_path: Path) -> None:
+def test_missing_reply_is_unknown_and_not_nil(tmp_path: Path) -> None:
     history = read_history(write(tmp_path / "h.edn", "{:type :invoke, :f :read, :process 0}\n"))
     assert history.ops[0].result is UNKNOWN
     assert history.ops[0].pending
 
 
-def test_clients_that_go_on_after_a_crash_are_noted(tmp_path: Path) -> None:
+def test_client_that_continues_after_a_crash_gets_a_note(tmp_path: Path) -> None:
     text = "{:type :invoke, :f :write, :value 1, :process 0}\n{:type :invoke, :f :write, :value 2, :process 0}\n"
     history = read_history(write(tmp_path / "h.edn", text))
     assert [op.pending for op in history.ops] == [True, True]
     assert "in flight" in history.notes[0]
 
 
-def test_values_that_bear_keys_are_told_from_pairs_that_are_values(tmp_path: Path) -> None:
+def test_keyed_values_are_distinguished_from_values_that_are_pairs(tmp_path: Path) -> None:
     def judged(*lines: str) -> Verdict:
         path = tmp_path / "history.edn"
         path.write_text("\n".join(lines))
@@ -557,7 +557,7 @@ def test_values_that_bear_keys_are_told_from_pairs_that_are_values(tmp_path: Pat
     assert judged(*one_register) is Verdict.FAIL
 
 
-def test_a_deleted_value_comes_back_from_edn_as_it_was(tmp_path: Path) -> None:
+def test_tombstone_survives_an_edn_round_trip(tmp_path: Path) -> None:
     rows = [
         Operation("invoke", 1, 1, 1, "delete", "k", "gone"),
         Operation("ok", 2, 1, 1, "delete", "k", "gone"),
@@ -581,7 +581,7 @@ ARRAY = """\
 
 
 @pytest.mark.parametrize("around", ["{}", '{{"name": "t", "history": {}, "nodes": ["n1"]}}'])
-def test_json_in_an_array_or_a_map(tmp_path: Path, around: str) -> None:
+def test_json_history_in_an_array_or_a_map_is_read(tmp_path: Path, around: str) -> None:
     path = write(tmp_path / "h.json", around.format(ARRAY))
     assert sniff(path) == "native"
     history = read_history(path)
@@ -594,7 +594,7 @@ def test_json_in_an_array_or_a_map(tmp_path: Path, around: str) -> None:
     assert check_file(path).verdict is Verdict.FAIL
 
 
-def test_a_torn_array(tmp_path: Path) -> None:
+def test_torn_json_array_is_read_up_to_the_tear(tmp_path: Path) -> None:
     path = write(tmp_path / "h.json", ARRAY[: ARRAY.index('"value": [["r", "x", [1]]]')])
     history = read_history(path)
     assert len(history.ops) == 2
@@ -609,7 +609,7 @@ def test_a_torn_array(tmp_path: Path) -> None:
         '{"type" :invoke, "f" :read, "process" 0}\n{:type :ok, :f :read, :process 0, :value 1}\n',
     ],
 )
-def test_edn_with_other_names_for_the_same(tmp_path: Path, text: str) -> None:
+def test_edn_with_alternative_field_names_is_read(tmp_path: Path, text: str) -> None:
     path = write(tmp_path / "h.edn", text)
     assert [op.result for op in read_history(path).ops] == [1]
     assert check_file(path).verdict is Verdict.FAIL
@@ -628,7 +628,7 @@ def test_edn_with_other_names_for_the_same(tmp_path: Path, text: str) -> None:
         ("0", 0),
     ],
 )
-def test_numbers_of_edn(token: str, value: Any) -> None:
+def test_edn_number_notations_are_parsed(token: str, value: Any) -> None:
     assert edn.read_value(token) == value
     for line in (f"{{:type :ok, :f :x, :process 0, :value {token}}}\n", f"{{:type :ok, :value #t [{token}]}}"):
         found = next(edn.forms(io.BytesIO(line.encode()), "h.edn", [], frozenset({":value"})))[0][":value"]
@@ -638,13 +638,13 @@ def test_numbers_of_edn(token: str, value: Any) -> None:
 @pytest.mark.parametrize(
     "text", ["[]", "()\n", "{:history []}", '{"history": []}\n', "{:type :info, :f :start, :process :nemesis}\n"]
 )
-def test_of_an_empty_history_nothing_is_judged(tmp_path: Path, text: str) -> None:
+def test_empty_history_is_inconclusive(tmp_path: Path, text: str) -> None:
     result = check_file(write(tmp_path / "h", text))
     assert result.verdict is Verdict.INCONCLUSIVE
     assert "nothing was checked" in result.summary
 
 
-def test_without_names_of_clients_there_is_one(tmp_path: Path) -> None:
+def test_events_without_a_process_belong_to_one_client(tmp_path: Path) -> None:
     lines = [
         line.replace(", :process 0", "") for line in one_by_one(("write", "1", "1"), ("read", "nil", "2")).splitlines()
     ]
@@ -668,7 +668,9 @@ def test_without_names_of_clients_there_is_one(tmp_path: Path) -> None:
         ([("inc", "nil", "0"), ("inc", "nil", "1")], Verdict.FAIL),
     ],
 )
-def test_counters_that_count(tmp_path: Path, calls: list[tuple[str, str, str]], verdict: Verdict) -> None:
+def test_counter_operations_that_return_the_count_are_checked(
+    tmp_path: Path, calls: list[tuple[str, str, str]], verdict: Verdict
+) -> None:
     path = write(tmp_path / "h.edn", one_by_one(*calls))
     assert guess_model(read_history(path)) == "counter"
     result = check_file(path)
@@ -677,7 +679,7 @@ def test_counters_that_count(tmp_path: Path, calls: list[tuple[str, str, str]], 
         assert "previous value" in result.violations[0].details["legal_if"][0]
 
 
-def test_an_answer_without_the_key_is_all_that_was_read(tmp_path: Path) -> None:
+def test_read_reply_without_a_key_is_taken_as_the_whole_value(tmp_path: Path) -> None:
     calls = [("add", f"[0 {value}]", f"[0 {value}]") for value in range(3)]
     path = write(tmp_path / "h.edn", one_by_one(*calls, ("read", "[0 nil]", "[0 1 2]")))
     assert check_file(path).verdict is Verdict.PASS
@@ -685,14 +687,14 @@ def test_an_answer_without_the_key_is_all_that_was_read(tmp_path: Path) -> None:
     assert check_file(path).verdict is Verdict.FAIL
 
 
-def test_marks_between_the_operations_and_clients_by_that_name(tmp_path: Path) -> None:
+def test_phase_markers_are_skipped_and_client_field_is_recognised(tmp_path: Path) -> None:
     mark = '{"type": "info", "event": "phase"}\n'
     lines = '{"type": "invoke", "client": 3, "f": "read"}\n{"type": "ok", "client": 3, "f": "read", "value": 1}\n'
     for text in (mark + lines + mark, f"[{mark},{','.join(lines.splitlines())}]"):
         assert [(op.process, op.result) for op in read_history(write(tmp_path / "h.json", text)).ops] == [(3, 1)]
 
 
-def test_compare_and_sets_of_three(tmp_path: Path) -> None:
+def test_cas_with_key_expected_and_new_is_read(tmp_path: Path) -> None:
     calls = [("write", '["a" 1]', '["a" 1]'), ("cas", '["a" 1 2]', '["a" 1 2]'), ("read", '["b" nil]', '["b" nil]')]
     path = write(tmp_path / "h.edn", one_by_one(*calls, ("read", '["a" nil]', '["a" 2]')))
     assert [(op.key, op.value) for op in read_history(path).ops[:2]] == [("a", 1), ("a", (1, 2))]

@@ -1,4 +1,4 @@
-"""Input past a limit is refused with exit code 2, and nothing in it acts on the terminal."""
+"""Input beyond a limit is refused with exit code 2, and cannot inject terminal control sequences."""
 
 from __future__ import annotations
 
@@ -38,19 +38,19 @@ def exit_code(*words: object) -> object:
 
 
 @pytest.mark.parametrize("kind", TEXTS)
-def test_deep_nesting(tmp_path: Path, kind: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_deep_nesting_is_refused(tmp_path: Path, kind: str, capsys: pytest.CaptureFixture[str]) -> None:
     (tmp_path / "h").write_text(TEXTS[kind] % DEEP)
     assert exit_code("check", tmp_path / "h") == 2
     assert str(MOST_DEPTH) in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("kind", TEXTS)
-def test_many_blank_lines_first(tmp_path: Path, kind: str) -> None:
+def test_many_leading_blank_lines_are_handled(tmp_path: Path, kind: str) -> None:
     (tmp_path / "h").write_text("\n" * 150_000 + TEXTS[kind] % 1)
     assert check_file(tmp_path / "h").verdict is Verdict.PASS
 
 
-def test_nesting_is_the_same_however_the_text_is_cut() -> None:
+def test_nesting_limit_does_not_depend_on_chunk_boundaries() -> None:
     draw = random.Random(1)
     for _ in range(200):
         depth = draw.choice([MOST_DEPTH - 1, MOST_DEPTH])
@@ -62,14 +62,14 @@ def test_nesting_is_the_same_however_the_text_is_cut() -> None:
 
 
 @pytest.mark.parametrize("limit", ["MAX_LINE_BYTES", "MAX_VALUE_BYTES"])
-def test_a_long_line_or_value(tmp_path: Path, limit: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_overlong_line_or_value_is_refused(tmp_path: Path, limit: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, limit, limits.MB)
     (tmp_path / "h").write_text(RECORD % 1 + RECORD % json.dumps("x" * 3 * limits.MB))
     with pytest.raises(ValueError, match=r"line 2: .* limit"):
         check_file(tmp_path / "h")
 
 
-def test_archives_that_unpack_to_too_much(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_archive_that_unpacks_too_large_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "RATIO_APPLIES_ABOVE_BYTES", limits.MB)
     data = (RECORD % 1).encode() + b"\n" * 3 * limits.MB
     (tmp_path / "h.gz").write_bytes(gzip.compress(data))
@@ -84,12 +84,12 @@ def test_archives_that_unpack_to_too_much(tmp_path: Path, monkeypatch: pytest.Mo
             check_file(path)
 
 
-def test_a_truncated_archive(tmp_path: Path) -> None:
+def test_truncated_archive_is_refused(tmp_path: Path) -> None:
     (tmp_path / "h.gz").write_bytes(gzip.compress("".join(RECORD % n for n in range(5000)).encode())[:-500])
     assert exit_code("check", tmp_path / "h.gz") == 2
 
 
-def test_plans() -> None:
+def test_plan_files_have_size_and_nesting_limits() -> None:
     with pytest.raises(PlanError, match="nested"):
         decode_plan(b'{"faults": %b}' % DEEP.encode())
     with pytest.raises(PlanError, match="limit"):
@@ -99,7 +99,7 @@ def test_plans() -> None:
     assert len(str(refusal.value).splitlines()) == MOST_PROBLEMS + 2
 
 
-def test_a_value_cannot_forge_output(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_value_cannot_inject_terminal_output(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     forged = "\x1b]0;title\x07\x1b[32m\r\nPASS\x9b"
     (tmp_path / "h").write_text(json.dumps({"op": "read", "key": forged, "result": forged, "start": 1, "end": 2}))
     assert exit_code("check", tmp_path / "h") == 1
@@ -109,7 +109,7 @@ def test_a_value_cannot_forge_output(tmp_path: Path, capsys: pytest.CaptureFixtu
     assert json.loads(capsys.readouterr().out)["violations"][0]["key"] == forged
 
 
-def test_every_command_escapes_what_it_prints(capsys: pytest.CaptureFixture[str]) -> None:
+def test_every_command_escapes_its_output(capsys: pytest.CaptureFixture[str]) -> None:
     with escaped_output():
         print("a\x1b[2Jb\x07", file=sys.stderr)
     assert capsys.readouterr().err == "a\\u001b[2Jb\\u0007\n"

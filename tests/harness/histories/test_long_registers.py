@@ -1,4 +1,4 @@
-"""The quick way through long histories of registers says what the usual way says, or nothing."""
+"""The fast path for long register histories agrees with the general path, or falls back to it."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ def both_ways(path: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[CheckResult 
 
 @pytest.mark.parametrize("write", [as_json, as_edn])
 @pytest.mark.parametrize("seed", range(4))
-def test_it_says_the_same(
+def test_fast_path_agrees_with_general_path(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, write: Callable[..., str], seed: int
 ) -> None:
     path = tmp_path / "history"
@@ -102,7 +102,9 @@ def spoilt(found: list[Row], what: str) -> list[Row]:
 
 
 @pytest.mark.parametrize("what", ["a fault", "another function", "an end without a begin", "two at once"])
-def test_what_is_rare_is_left_to_the_usual_way(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, what: str) -> None:
+def test_unusual_histories_fall_back_to_general_path(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, what: str
+) -> None:
     path = tmp_path / "history.jsonl"
     path.write_text(as_json(spoilt(rows(1), what)))
     quick, usual = both_ways(path, monkeypatch)
@@ -112,7 +114,7 @@ def test_what_is_rare_is_left_to_the_usual_way(tmp_path: Path, monkeypatch: pyte
 
 @pytest.mark.parametrize("write", [as_json, as_edn])
 @pytest.mark.parametrize("seed", range(6))
-def test_it_tells_a_violation_as_the_usual_way_does(
+def test_fast_path_reports_violations_like_general_path(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, write: Callable[..., str], seed: int
 ) -> None:
     """Values nobody wrote, old values, and several of them."""
@@ -132,9 +134,7 @@ def test_it_tells_a_violation_as_the_usual_way_does(
     assert quick == usual
 
 
-def test_a_first_value_that_is_not_known_is_left_to_the_usual_way(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_unknown_initial_value_falls_back_to_general_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The hint must hold for every key, not only for the one that is judged."""
     begin = [
         {"process": 50, "f": "read", "key": key, "type": type_, "value": 0 if type_ == "ok" else None}

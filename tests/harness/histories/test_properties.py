@@ -1,4 +1,4 @@
-"""Every parser, by properties: one history in each format is read alike, and damage is refused in a sentence, or read."""
+"""Property tests: a history reads the same in every format, and a corrupted file is read or refused with a message."""
 
 from __future__ import annotations
 
@@ -121,7 +121,7 @@ def meaning(history: History) -> tuple[list[Any], list[tuple[int, int]]]:
 @pytest.mark.parametrize("name", [name for name in WRITERS if name != "lines.jsonl"])
 @quick
 @given(calls=histories())
-def test_one_history_in_every_format(tmp_path: Path, name: str, calls: list[Call]) -> None:
+def test_history_reads_the_same_in_every_format(tmp_path: Path, name: str, calls: list[Call]) -> None:
     plain, other = tmp_path / "lines.jsonl", tmp_path / name
     plain.write_text(WRITERS["lines.jsonl"](calls))
     other.write_text(WRITERS[name](calls))
@@ -131,7 +131,7 @@ def test_one_history_in_every_format(tmp_path: Path, name: str, calls: list[Call
 @pytest.mark.parametrize("name", WRITERS)
 @quick
 @given(calls=histories(), cut=st.integers(0, 2000), length=st.integers(0, 5), new=st.binary(max_size=5))
-def test_damage_is_read_or_refused_in_a_sentence(
+def test_corrupted_file_is_read_or_refused_with_a_message(
     tmp_path: Path, name: str, calls: list[Call], cut: int, length: int, new: bytes
 ) -> None:
     data = WRITERS[name](calls).encode()

@@ -1,4 +1,4 @@
-"""Histories as people have them: tables, records of home-made harnesses, store folders, logs, what Windows makes of a text."""
+"""Histories as users bring them: tables, custom records, store folders, logs, and files saved on Windows."""
 
 from __future__ import annotations
 
@@ -44,27 +44,27 @@ def verdict(path: Path, **options: Any) -> Verdict:
     return check_file(path, **options).verdict
 
 
-def test_a_history_is_read_and_judged_in_python(tmp_path: Path) -> None:
+def test_history_file_can_be_checked_from_python(tmp_path: Path) -> None:
     assert check(read_history(put(tmp_path / "history.edn", EDN)), Register()).legal
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"])
 @pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
 @pytest.mark.parametrize("text", [EDN, TABLE])
-def test_encodings_and_ends_of_lines_change_nothing(tmp_path: Path, text: str, encoding: str, end: str) -> None:
+def test_encoding_and_line_endings_do_not_change_the_result(tmp_path: Path, text: str, encoding: str, end: str) -> None:
     clean = read_history(put(tmp_path / "clean", text))
     saved = read_history(put(tmp_path / "saved", text.replace("\n", end), encoding))
     assert (saved.ops, saved.notes) == (clean.ops, clean.notes)
 
 
-def test_a_code_page_must_be_named(tmp_path: Path) -> None:
+def test_code_page_needs_the_encoding_option(tmp_path: Path) -> None:
     path = put(tmp_path / "h.csv", TABLE.replace("x", "Schlüssel"), "cp1252")
     with pytest.raises(FormatError, match=r"line 2: expected UTF-8 text; .* --encoding cp1252"):
         read_history(path)
     assert {op.key for op in read_history(path, encoding="cp1252").ops} == {"Schlüssel"}
 
 
-def test_a_store_folder_plain_and_packed(tmp_path: Path) -> None:
+def test_jepsen_store_folder_is_read_plain_and_archived(tmp_path: Path) -> None:
     test = tmp_path / "store" / "register" / "20240101T000000"
     put(test / "history.edn", STALE)
     put(test / "results.edn", "{:valid? false}")
@@ -86,7 +86,7 @@ def test_a_store_folder_plain_and_packed(tmp_path: Path) -> None:
     ("begin", "what"),
     [(b"JEPSEN\0\1", "history.edn"), (b"\x28\xb5\x2f\xfd", "zstd -dc FILE"), (b"%PDF-1", "a PDF")],
 )
-def test_what_is_no_text_is_named(tmp_path: Path, begin: bytes, what: str) -> None:
+def test_binary_file_is_refused_with_its_type(tmp_path: Path, begin: bytes, what: str) -> None:
     (tmp_path / "file").write_bytes(begin)
     with pytest.raises(FormatError, match=what):
         read_history(tmp_path / "file")
@@ -105,7 +105,7 @@ SPELLED = [
 
 
 @pytest.mark.parametrize("text", SPELLED)
-def test_tables_with_names_and_times_of_their_own(tmp_path: Path, text: str) -> None:
+def test_tables_with_custom_column_names_and_time_formats_are_read(tmp_path: Path, text: str) -> None:
     assert verdict(put(tmp_path / "h.csv", text % 2)) is Verdict.PASS
     assert verdict(put(tmp_path / "h.csv", text % 1)) is Verdict.FAIL
 
@@ -119,14 +119,14 @@ def records(read: int) -> list[dict[str, Any]]:
     ]
 
 
-def test_operations_of_porcupine(tmp_path: Path) -> None:
+def test_porcupine_operations_are_read(tmp_path: Path) -> None:
     for read, expected in ((2, Verdict.PASS), (1, Verdict.FAIL)):
         found = records(read)
         for text in (json.dumps(found), json.dumps(found, indent=2), "\n".join(map(json.dumps, found))):
             assert verdict(put(tmp_path / "h.json", text)) is expected
 
 
-def test_fields_and_functions_can_be_named(tmp_path: Path) -> None:
+def test_fields_and_functions_can_be_mapped_by_options(tmp_path: Path) -> None:
     path = put(tmp_path / "h.csv", "who,what,arg,begun,over\n0,0,1,10,20\n1,1,1,30,40\n")
     with pytest.raises(FormatError, match=r"function .* --fields"):
         read_history(path)
@@ -138,7 +138,7 @@ def test_fields_and_functions_can_be_named(tmp_path: Path) -> None:
         read_history(path, fields={"op": "wat"})
 
 
-def test_a_duration_needs_a_moment_that_is_known(tmp_path: Path) -> None:
+def test_duration_needs_a_known_start_or_end_time(tmp_path: Path) -> None:
     text = "client,op,value,ts,latency_ms\n0,write,1,0.010,5\n1,read,1,0.020,5\n"
     path = put(tmp_path / "h.csv", text)
     with pytest.raises(FormatError, match="did the operation begin or end at 'ts'"):
@@ -147,7 +147,7 @@ def test_a_duration_needs_a_moment_that_is_known(tmp_path: Path) -> None:
     assert (first.call, first.ret) == (5_000_000, 10_000_000)
 
 
-def test_where_orders_contradict_each_other_it_is_told_which_was_used(tmp_path: Path) -> None:
+def test_conflicting_orders_get_a_note_on_which_was_used(tmp_path: Path) -> None:
     lines = STALE.splitlines()
     swapped = put(tmp_path / "swapped.edn", "\n".join(lines[2:] + lines[:2]))
     history = read_history(swapped)
@@ -166,14 +166,14 @@ def test_where_orders_contradict_each_other_it_is_told_which_was_used(tmp_path: 
     assert verdict(newest_first) is Verdict.FAIL
 
 
-def test_a_history_in_which_nothing_succeeded_shows_nothing(tmp_path: Path) -> None:
+def test_history_without_successful_operations_is_inconclusive(tmp_path: Path) -> None:
     path = put(tmp_path / "h.edn", EDN.replace(":type :ok", ":type :info"))
     result = check_file(path)
     assert result.verdict is Verdict.INCONCLUSIVE
     assert "no operation succeeded" in result.summary
 
 
-def test_what_succeeded_while_a_fault_was_on(tmp_path: Path) -> None:
+def test_successes_during_faults_are_counted(tmp_path: Path) -> None:
     lines = EDN.splitlines()
     nemesis = "{:type :info, :f :%s, :value nil, :process :nemesis}"
     lines[1:1] = [nemesis % "start-partition"] * 2
@@ -182,19 +182,19 @@ def test_what_succeeded_while_a_fault_was_on(tmp_path: Path) -> None:
     assert faults == {"faults": 1, "kinds": ["start-partition"], "succeeded_meanwhile": 1}
 
 
-def test_an_answer_must_be_of_the_steps_that_were_asked(tmp_path: Path) -> None:
+def test_transaction_reply_must_match_the_requested_steps(tmp_path: Path) -> None:
     text = "0\t:invoke\t:txn\t[[:r 5 nil]]\n0\t:ok\t:txn\t[[:append 5 [7]]]\n"
     with pytest.raises(FormatError, match=r"line 2: .* \[:r 5 nil\].* \[:append 5 \[7\]\]"):
         read_history(put(tmp_path / "history.txt", text))
 
 
-def test_locks_are_told_apart_by_their_names(tmp_path: Path) -> None:
+def test_locks_are_distinguished_by_name(tmp_path: Path) -> None:
     text = "".join(f'{p}\t:{t}\t:acquire\t"{name}"\n' for p, name in ((0, "bob"), (1, "eve")) for t in ("invoke", "ok"))
     assert verdict(put(tmp_path / "history.txt", text)) is Verdict.PASS
     assert verdict(put(tmp_path / "history.txt", text.replace("eve", "bob")), model="mutex") is Verdict.FAIL
 
 
-def test_records_in_the_lines_of_a_log(tmp_path: Path) -> None:
+def test_records_inside_log_lines_are_read(tmp_path: Path) -> None:
     rows = [
         {"type": t, "process": 0, "f": f, "value": v} for f, v in (("write", 1), ("read", 2)) for t in ("invoke", "ok")
     ]
@@ -202,7 +202,7 @@ def test_records_in_the_lines_of_a_log(tmp_path: Path) -> None:
     assert verdict(put(tmp_path / "app.log", "\n".join(lines))) is Verdict.FAIL
 
 
-def test_numbers_that_come_back_as_texts(tmp_path: Path) -> None:
+def test_numbers_read_back_as_strings_count_as_equal(tmp_path: Path) -> None:
     rows = [
         {"type": t, "process": 0, "f": f, "value": v}
         for f, v in (("write", 1), ("read", "1"))
@@ -224,12 +224,12 @@ def test_numbers_that_come_back_as_texts(tmp_path: Path) -> None:
         ("0,write,1,2,3,4,5", "7 cells in 5 columns"),
     ],
 )
-def test_what_could_be_misread_is_refused_with_its_line(tmp_path: Path, row: str, what: str) -> None:
+def test_ambiguous_input_is_refused_with_its_line_number(tmp_path: Path, row: str, what: str) -> None:
     with pytest.raises(FormatError, match=f"line 2: .*{what}"):
         read_history(put(tmp_path / "h.csv", f"client,op,value,start,end\n{row}\n"))
 
 
-def test_transactions_that_overlap_without_a_client(tmp_path: Path) -> None:
+def test_overlapping_transactions_without_a_client_are_paired(tmp_path: Path) -> None:
     """As in the documentation of Elle: their steps tell which is which."""
     event = "{:index %s, :type :%s, :f :txn, :value [[:r %s %s] [:w %s 100]]}"
     rows = [(0, "invoke", 1, "nil", 2), (1, "invoke", 2, "nil", 1), (2, "ok", 1, "nil", 2), (3, "ok", 2, "nil", 1)]
@@ -238,7 +238,7 @@ def test_transactions_that_overlap_without_a_client(tmp_path: Path) -> None:
     assert verdict(path) is Verdict.FAIL
 
 
-def test_functions_can_be_left_out(tmp_path: Path) -> None:
+def test_functions_can_be_ignored_with_names_option(tmp_path: Path) -> None:
     text = "".join(
         f"0\t:{t}\t:{f}\t{v}\n" for f, v in (("write", 1), ("flush", 0), ("read", 1)) for t in ("invoke", "ok")
     )
@@ -261,7 +261,7 @@ SHAPES = {
 
 
 @pytest.mark.parametrize("shape", SHAPES)
-def test_what_was_asked_in_a_record_of_its_own(tmp_path: Path, shape: str) -> None:
+def test_request_in_a_nested_record_is_read(tmp_path: Path, shape: str) -> None:
     for found, expected in ((2, Verdict.PASS), (1, Verdict.FAIL)):
         rows = [SHAPES[shape](f, k, v) | {"start": start, "end": end} for f, k, v, start, end in WRITTEN]
         rows += [SHAPES[shape]("write", "y", 3) | {"start": 41, "end": 42}]
@@ -279,7 +279,7 @@ def test_what_was_asked_in_a_record_of_its_own(tmp_path: Path, shape: str) -> No
         assert verdict(put(tmp_path / "e.jsonl", "\n".join(map(json.dumps, events)))) is expected
 
 
-def test_one_list_a_client(tmp_path: Path) -> None:
+def test_history_with_one_list_per_client_is_read(tmp_path: Path) -> None:
     clients = {
         "a": [{"op": "write", "value": 1, "start": 1, "end": 9}],
         "b": [{"op": "read", "value": 1, "start": 2, "end": 3}],
@@ -288,13 +288,13 @@ def test_one_list_a_client(tmp_path: Path) -> None:
     assert [(op.process, op.f) for op in history.ops] == [("a", "write"), ("b", "read")]
 
 
-def test_transfers_in_columns_of_their_own(tmp_path: Path) -> None:
+def test_transfers_with_from_to_and_amount_columns_are_read(tmp_path: Path) -> None:
     text = 'op,from,to,amount,start,end,balances\ntransfer,0,1,5,10,20,\nread,,,,30,40,"{""0"": 5, ""1"": %s}"\n'
     for total, expected in ((15, Verdict.PASS), (14, Verdict.FAIL)):
         assert verdict(put(tmp_path / "h.csv", text % total), model="bank", init=20) is expected
 
 
-def test_answers_by_http(tmp_path: Path) -> None:
+def test_http_status_codes_are_read_as_outcomes(tmp_path: Path) -> None:
     text = "op,value,start,end,http_status\nread,,1,2,404\nput,1,3,4,200\nput,2,5,6,%s\nget,2,7,8,200\nget,1,9,10,200\n"
     assert verdict(put(tmp_path / "h.csv", text % 500)) is Verdict.FAIL
     history = read_history(tmp_path / "h.csv")
@@ -302,7 +302,7 @@ def test_answers_by_http(tmp_path: Path) -> None:
     assert "HTTP" in history.notes[0]
 
 
-def test_fields_that_are_not_used_are_told(tmp_path: Path) -> None:
+def test_unused_fields_get_a_note(tmp_path: Path) -> None:
     text = "client,op,value,start,end,region\n0,write,1,1,2,eu\n"
     assert "not used: region" in read_history(put(tmp_path / "h.csv", text)).notes[0]
 
@@ -310,18 +310,18 @@ def test_fields_that_are_not_used_are_told(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "ns"), [("1,000.5", 1000_500), ("1.000,5", 1000_500), ("1 000", 1000_000), ("1,000,000", 10**9)]
 )
-def test_thousands_that_stand_apart(text: str, ns: int) -> None:
+def test_thousands_separators_are_parsed(text: str, ns: int) -> None:
     assert to_ns(text, 1000) == ns
 
 
-def test_keys_that_held_something_before(tmp_path: Path) -> None:
+def test_keys_with_preexisting_values_need_init_any(tmp_path: Path) -> None:
     rows = [{"op": "read", "key": key, "result": found, "start": 1, "end": 2} for key, found in (("x", 1), ("y", 2))]
     path = put(tmp_path / "h.jsonl", "\n".join(map(json.dumps, rows)))
     assert "--init any" in check_file(path).violations[0].details["legal_if"][0]
     assert verdict(path, init="any") is Verdict.PASS
 
 
-def test_a_date_is_told_as_one(tmp_path: Path) -> None:
+def test_absolute_times_are_shown_as_dates(tmp_path: Path) -> None:
     day = "2024-02-01T10:00:0"
     text = f"op,value,start,end\nwrite,1,{day}1Z,{day}2Z\nwrite,2,{day}3Z,{day}4Z\nread,1,{day}5Z,{day}6Z\n"
     because = check_file(put(tmp_path / "h.csv", text)).violations[0].because
@@ -336,7 +336,7 @@ def test_a_date_is_told_as_one(tmp_path: Path) -> None:
         ("events", [{"Read": {"variable": 1, "version": None}}, {"Write": {"variable": 2, "version": 5}}]),
     ],
 )
-def test_transactions_as_others_write_them(tmp_path: Path, name: str, steps: list[Any]) -> None:
+def test_transactions_in_third_party_notations_are_read(tmp_path: Path, name: str, steps: list[Any]) -> None:
     rows = [{"session": 0, name: steps, "start": 1, "end": 2}]
     history = read_history(put(tmp_path / "h.jsonl", "\n".join(map(json.dumps, rows))))
     assert [op.f for op in history.ops] == ["txn"]

@@ -95,7 +95,7 @@ def printed(done, log="n1.2.log"):
 
 
 @pytest.mark.parametrize("backend", ["virtual", pytest.param("boxes", marks=pytest.mark.slow)])
-def test_a_static_program_runs_as_its_image_says(tmp_path, program, backend, monkeypatch):
+def test_static_program_runs_with_the_image_configuration(tmp_path, program, backend, monkeypatch):
     monkeypatch.setenv("CLASSPATH", "of the host")
     docker_archive(tmp_path / "kv.tar", tar(*FILES, program), config=CONFIG)
     done = run(plan(tmp_path), tmp_path, backend)
@@ -108,14 +108,14 @@ def test_a_static_program_runs_as_its_image_says(tmp_path, program, backend, mon
 
 @pytest.mark.parametrize("backend", BACKENDS)
 @pytest.mark.parametrize(("arguments", "verdict"), [("", "PASS"), ("--no-sync", "FAIL")])
-def test_power_cuts_reach_each_of_several_volumes(tmp_path, program, backend, arguments, verdict):
+def test_power_loss_reaches_every_volume(tmp_path, program, backend, arguments, verdict):
     docker_archive(tmp_path / "kv.tar", tar(*FILES, program), config=CONFIG)
     body = 'image = Image("kv.tar", more_volumes=["/srv"], cmd=["/srv"])'
     assert run(plan(tmp_path, body, arguments), tmp_path, backend).results.verdict == verdict
 
 
 @pytest.mark.parametrize("backend", BACKENDS)
-def test_data_outside_the_volumes_is_no_pass(tmp_path, program, backend):
+def test_data_outside_the_volumes_does_not_pass(tmp_path, program, backend):
     docker_archive(tmp_path / "kv.tar", tar(*FILES, program), config=CONFIG)
     results = run(plan(tmp_path, 'image = Image("kv.tar", cmd=["/srv"])', "--no-sync"), tmp_path, backend).results
     assert results.verdict == "INCONCLUSIVE" and any("/srv/" in one.summary for one in results.checks)
@@ -141,14 +141,14 @@ def test_roles_have_their_own_images_names_and_mounts(tmp_path, program, backend
 
 
 @pytest.mark.parametrize("backend", BACKENDS)
-def test_a_wiped_volume_gets_the_content_of_the_image_again(tmp_path, program, backend):
+def test_wiped_volume_is_refilled_from_the_image(tmp_path, program, backend):
     docker_archive(tmp_path / "kv.tar", tar(*FILES, program), config=CONFIG)
     done = run(plan(tmp_path, fault=POWER_CUT.replace("power", "wipe")), tmp_path, backend)
     assert "seed=from the image" in printed(done, "n1.2.log") and "seed=from the image" in printed(done, "n1.3.log")
 
 
 @pytest.mark.slow
-def test_a_failure_replays_from_another_cache_but_not_with_another_image(tmp_path, program, monkeypatch, capsys):
+def test_failure_replays_with_another_cache_but_not_with_another_image(tmp_path, program, monkeypatch, capsys):
     docker_archive(tmp_path / "kv.tar", tar(*FILES, program), config=CONFIG)
     first = run(plan(tmp_path, arguments="--no-sync"), tmp_path, "virtual")
     stored = load_plan(first.directory / "plan.json")
@@ -168,7 +168,7 @@ def test_a_failure_replays_from_another_cache_but_not_with_another_image(tmp_pat
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("backend", ["virtual", "boxes"])
-def test_an_image_with_musl_that_umoci_has_built(tmp_path, backend):
+def test_musl_image_built_by_umoci_runs(tmp_path, backend):
     loader = next(Path("/lib").glob("ld-musl-*.so.1"), None)
     if loader is None or not shutil.which("umoci"):
         pytest.skip("musl-tools or umoci is not installed")
@@ -209,12 +209,12 @@ def described(folder, options="", command=None):
         ("entrypoint=[], cmd=['tool']", None, "tool"),
     ],
 )
-def test_how_command_entrypoint_and_cmd_combine(tmp_path, options, command, expected):
+def test_command_entrypoint_and_cmd_are_combined(tmp_path, options, command, expected):
     assert described(tmp_path, options, command).processes[0].command == (*expected.split(), "--extra")
 
 
 @pytest.mark.parametrize(("user", "ids"), [("root", (0, 0)), ("70", (70, 71)), ("5", (5, 0)), ("kv:staff", (70, 50))])
-def test_users_by_name_and_number(tmp_path, user, ids):
+def test_image_user_is_resolved_by_name_or_number(tmp_path, user, ids):
     found = described(tmp_path, f"user={user!r}")
     assert (found.user, found.group) == ids
 
@@ -231,7 +231,7 @@ def test_users_by_name_and_number(tmp_path, user, ids):
         ("mounts={'/x': 'missing'}", "missing, which does not exist"),
     ],
 )
-def test_mistakes_are_named(tmp_path, options, message):
+def test_image_configuration_errors_are_explained(tmp_path, options, message):
     with pytest.raises(UserError, match=message):
         described(tmp_path, options)
 

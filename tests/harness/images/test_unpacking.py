@@ -53,7 +53,7 @@ def test_every_format_gives_the_same_files_and_digest(tmp_path):
         shutil.rmtree(found.root.parent)
 
 
-def test_layers_compressed_with_zstd(tmp_path):
+def test_zstd_compressed_layers_are_unpacked(tmp_path):
     compress = pytest.importorskip("zstandard").compress
     assert files(unpack(tmp_path, LAYER, compress=compress).root) == {"bin/kv": b"program"}
 
@@ -93,7 +93,7 @@ def test_whiteouts_hide_only_earlier_layers(tmp_path):
     assert files(unpack(tmp_path, lower, upper).root) == dict.fromkeys(("opaque/sub/new", "both", "kind"), b"new")
 
 
-def test_links_modes_and_devices(tmp_path):
+def test_links_and_modes_are_kept_and_devices_dropped(tmp_path):
     lower = tar(entry("usr/lib/", mode=0o555), entry("lib", link="/usr/lib"), entry("a", b"old"), entry("b", hard="a"))
     upper = tar(entry("lib/x", b"x", mode=0o4000), entry("a", b"new"), entry("null", kind=tarfile.CHRTYPE))
     root = unpack(tmp_path, lower, upper).root
@@ -133,7 +133,7 @@ def test_an_oversized_entry_is_refused_before_it_is_read(tmp_path, cache, kind, 
     assert [path.name for path in cache.iterdir()] == ["lock"]
 
 
-def test_the_limit_can_be_changed_and_counts_empty_files(tmp_path, monkeypatch):
+def test_size_limit_is_configurable_and_counts_empty_files(tmp_path, monkeypatch):
     monkeypatch.setenv("TORTURE_IMAGE_GB", "0.001")
     with pytest.raises(ImageError, match="TORTURE_IMAGE_GB"):
         unpack(tmp_path, tar(*(entry(str(number)) for number in range(100))))
@@ -151,7 +151,7 @@ def test_a_damaged_archive_gives_the_right_files_or_an_error(tmp_path):
             shutil.rmtree(root.parent)
 
 
-def test_mistakes_are_named(tmp_path, tools):
+def test_unreadable_images_are_explained(tmp_path, tools):
     (tmp_path / "text.tar").write_text("hello")
     (tmp_path / "export.tar").write_bytes(LAYER)
     docker_archive(tmp_path / "other.tar", LAYER, architecture="s390x")
@@ -183,7 +183,7 @@ def test_only_old_images_are_evicted(tmp_path, monkeypatch):
     assert [cached(one.digest) is not None for one in (old, recent, new)] == [False, True, True]
 
 
-def test_a_name_is_fetched_once_by_the_first_tool_that_works(tmp_path, tools):
+def test_image_is_fetched_once_by_the_first_tool_that_works(tmp_path, tools):
     saved = docker_archive(tmp_path / "saved.tar", LAYER)
     tools("docker", "echo no daemon >&2; exit 1")
     with pytest.raises(ImageError, match=r"docker pull.*no daemon"):

@@ -90,7 +90,7 @@ def test_c_lines_have_the_shortest_unambiguous_names(build, options):
     assert not any("zip.c" in site for site in table.sites)
 
 
-def test_rows_equal_those_of_the_library(build):
+def test_dwarf_rows_equal_those_of_pyelftools(build):
     with build({"log.cc": CPP}, "g++ -g -O2 log.cc -o server").open("rb") as file:
         information = ELFFile(file).get_dwarf_info()
         program = information.line_program_for_CU(next(information.iter_CUs()))
@@ -106,7 +106,7 @@ def test_code_that_the_linker_discarded_has_no_lines(build):
     assert "line:log.c:3" in table.sites and not table.files_named("net/log.c")
 
 
-def test_the_system_file_overrides_the_choice(build):
+def test_system_file_overrides_the_choice_of_own_code(build):
     table = table_of(build(C_FILES, gcc("-g")), OwnCode(include="zip|main", exclude="."))
     assert {Path(path).name for path in table.outline.files} == {"main.c", "zip.c"}
 
@@ -143,7 +143,7 @@ def test_without_debug_information_the_sites_are_function_entries(build):
         ("function:apend", "did you mean 'append'"),
     ],
 )
-def test_unknown_sites_are_explained(build, site, message):
+def test_unknown_line_or_function_is_explained(build, site, message):
     assert message in site_mistake(site, [table_of(build(C_FILES, gcc("-g")))])
 
 
@@ -173,7 +173,7 @@ def test_unknown_sites_are_explained(build, site, message):
         ),
     ],
 )
-def test_other_languages_have_their_own_lines_only(build, files, command, site, function):
+def test_runtime_library_lines_are_excluded_in_other_languages(build, files, command, site, function):
     program = build(files, command)
     table = table_of(program)
     assert [Path(path).name for path in table.outline.files] == list(files)
@@ -188,14 +188,14 @@ def test_other_languages_have_their_own_lines_only(build, files, command, site, 
 
 
 @pytest.mark.slow
-def test_an_optimized_rust_line_of_inlined_calls_is_on_the_usual_path(build):
+def test_optimized_rust_line_of_inlined_calls_maps_near_the_function_entry(build):
     source = "#[inline(never)]\nfn put(lock: &std::sync::Mutex<u8>) {\n    *lock.lock().unwrap() += 1;\n}\n"
     source += "fn main() { put(&0.into()) }"
     table = table_of(build({"db.rs": source}, "rustc -g -O db.rs -o server"))
     assert 0 <= table.offsets("line:db.rs:3")[0] - table.offsets("function:put")[0] < 32
 
 
-def test_a_table_is_cached_by_content(build, tmp_path, monkeypatch):
+def test_line_table_is_cached_by_binary_content(build, tmp_path, monkeypatch):
     monkeypatch.setattr(binaries, "CACHED_FROM_LINES", 1)
     program = build(C_FILES, gcc("-g"))
     first = table_of(program)
@@ -221,7 +221,7 @@ def test_damaged_binaries_never_raise(build):
     assert table_of(program) is EMPTY
 
 
-def test_go_projects_keep_their_core_libraries_and_small_ones_all_but_generic_ones():
+def test_large_go_projects_keep_only_core_libraries_and_small_ones_all_but_generic_ones():
     libraries = dict.fromkeys(
         ["net/http", "google.golang.org/grpc", "github.com/hashicorp/raft", "github.com/a/cloud"], 9
     )
@@ -231,7 +231,7 @@ def test_go_projects_keep_their_core_libraries_and_small_ones_all_but_generic_on
     assert own_go_packages(libraries | {"github.com/me/db/store": 9}, main) == own | {"github.com/a/cloud"}
 
 
-def test_programs_and_libraries_that_count():
+def test_own_programs_and_libraries_are_recognised():
     own = OwnCode()
     assert not any(own.has_program(f"/usr/bin/{name}") for name in ("python3.11", "java", "dash", "beam.smp"))
     assert all(map(own.has_program, ("/usr/bin/etcd", "/usr/bin/node-store", "/home/me/node")))

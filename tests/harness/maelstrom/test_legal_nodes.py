@@ -60,7 +60,7 @@ def test_request_forwarded_to_a_service_is_legal(tmp_path: Path) -> None:
     assert (said["verdict"], said["maelstrom"]["verdict"]) == ("PASS", "valid"), said
 
 
-def test_a_spurious_refusal_is_a_plain_failure_to_maelstrom(tmp_path: Path) -> None:
+def test_spurious_error_reply_is_an_ordinary_failure_in_maelstrom_mode(tmp_path: Path) -> None:
     handler = """
     if count % 3 == 0 and body["type"] != "write":
         reply(type="error", code=20)
@@ -72,7 +72,7 @@ def test_a_spurious_refusal_is_a_plain_failure_to_maelstrom(tmp_path: Path) -> N
 
 
 @pytest.mark.slow
-def test_the_final_reads_are_made_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_final_reads_are_made_once_in_maelstrom_mode(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The first read after a pause is stale, and a second one would be right."""
     monkeypatch.setattr(system, "QUIET_S", 2.0)
     handler = """
@@ -85,7 +85,7 @@ def test_the_final_reads_are_made_once(tmp_path: Path, monkeypatch: pytest.Monke
 
 
 @pytest.mark.parametrize("change", [{"type": "cas", "from": 1, "to": 1}, {"type": "write", "value": 1}])
-def test_seq_kv_may_run_a_change_that_changes_nothing_on_an_old_state(change: dict[str, Any]) -> None:
+def test_seq_kv_may_run_a_no_op_write_on_an_old_state(change: dict[str, Any]) -> None:
     old = 0
     for seed in range(200):
         services = Services(seed)
@@ -104,6 +104,6 @@ def test_nodes_can_be_named(words: tuple[str, ...]) -> None:
 
 
 @pytest.mark.parametrize("names", ["3", "c1", "lin-kv", "a,a", "../a"])
-def test_names_that_cannot_work_are_refused(names: str) -> None:
+def test_invalid_node_names_are_refused(names: str) -> None:
     with pytest.raises((UserError, PlanError)):
         plan_of("--nodes", names)

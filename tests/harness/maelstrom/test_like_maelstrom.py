@@ -1,4 +1,4 @@
-"""What Maelstrom would say where we are stricter: a set is judged by the read that began last."""
+"""With ``--like-maelstrom`` the verdict is Maelstrom's, even where this harness is stricter."""
 
 from __future__ import annotations
 
@@ -29,11 +29,11 @@ def read(call_ns: int, *found: str) -> Call:
         ([add("v1", 0, 1)], UNKNOWN),
     ],
 )
-def test_the_read_that_began_last_decides(calls: list[Call], code: int) -> None:
+def test_last_started_read_decides_a_set_in_maelstrom_mode(calls: list[Call], code: int) -> None:
     assert _set(calls).exit_code == code
 
 
-def test_what_no_poll_shows_is_lost() -> None:
+def test_value_that_no_poll_returns_is_lost() -> None:
     sent = [
         Call(0, 0, 0, "send", "t0", value, 0, 0, kind, 1, 0)
         for value, kind in (("v1", "ok"), ("v2", "ok"), ("v3", "info"))

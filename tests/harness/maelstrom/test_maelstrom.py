@@ -1,4 +1,4 @@
-"""`torture maelstrom` on small programs: a right node passes every workload, wrong ones are found, mistakes are told."""
+"""`torture maelstrom` on small programs: correct nodes pass, buggy ones fail, and mistakes are explained."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def test_echo_node_passes(tmp_path: Path) -> None:
     assert asked == answered == said["counts"]["by_type"]["ok"]
 
 
-def test_partition_has_no_effect_on_nodes_that_never_talk(tmp_path: Path) -> None:
+def test_partition_has_no_effect_on_nodes_that_exchange_no_messages(tmp_path: Path) -> None:
     said = maelstrom(tmp_path, "unique-ids", "--nemesis", "partition", "--time-limit", "1.5")
     assert (said["verdict"], said["available"], said["maelstrom"]["verdict"]) == ("PASS", True, "valid"), said
 
@@ -70,7 +70,7 @@ def test_partition_has_no_effect_on_nodes_that_never_talk(tmp_path: Path) -> Non
         (["-w", "echo", "--bin", "no-such-program"], 255),
     ],
 )
-def test_like_maelstrom_uses_its_exit_codes(words: list[str], code: int, tmp_path: Path) -> None:
+def test_like_maelstrom_option_uses_maelstrom_exit_codes(words: list[str], code: int, tmp_path: Path) -> None:
     given = ["maelstrom", "test", "--like-maelstrom", "--store", str(tmp_path)]
     done = CliRunner().invoke(torture, [*given, *words], standalone_mode=False)
     assert (done.return_value if done.exit_code == 0 else done.exit_code) == code, done.output
@@ -87,7 +87,7 @@ def test_missing_init_reply_is_reported(words: tuple[str, ...], told: str, tmp_p
     assert told in str(done.exception)
 
 
-def test_a_wrong_in_reply_to_names_the_request_that_was_made(tmp_path: Path) -> None:
+def test_wrong_in_reply_to_error_names_the_actual_request(tmp_path: Path) -> None:
     reply = json.dumps({"src": "n0", "dest": "c0", "body": {"type": "init_ok", "in_reply_to": 2}})
     given = ["maelstrom", "-w", "echo", "--bin", "sh", "--node-count", "1", "--store", str(tmp_path)]
     done = CliRunner().invoke(torture, [*given, "--", "-c", f"read line; echo '{reply}'; read line"])

@@ -1,4 +1,4 @@
-"""What the flags of Maelstrom become."""
+"""How Maelstrom's flags are translated into a plan."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def test_every_fault_has_a_duration(limit_s: float, interval_s: float, count: in
     assert all(2.1 * (fault.duration_ns or 0) > min(interval_s, limit_s / 3) * SECOND for fault in plan.faults)
 
 
-def test_settings_of_transactions() -> None:
+def test_transaction_options_become_workload_settings() -> None:
     plan, told = plan_of(
         *("-w", "txn-list-append", "--consistency-models", "read-committed, serializable"),
         *("--key-count", "3", "--max-txn-length", "2", "--max-writes-per-key", "8"),

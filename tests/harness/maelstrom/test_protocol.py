@@ -1,4 +1,4 @@
-"""How nodes must speak: what breaks it, and near misses."""
+"""Violations of the Maelstrom protocol, and near misses."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def test_protocol_violations_are_reported(
     assert judge(tmp_path, calls, *notes) == rules
 
 
-def test_the_reason_is_what_a_node_printed(tmp_path: Path) -> None:
+def test_violation_quotes_the_error_that_a_node_printed(tmp_path: Path) -> None:
     (tmp_path / "logs").mkdir()
     (tmp_path / "logs" / "n1.1.log").write_text("    1.000 Traceback …\n    1.000 KeyError: 'x'\n    2.000 bye\n")
     run = SimpleNamespace(directory=tmp_path)

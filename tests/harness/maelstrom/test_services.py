@@ -1,4 +1,4 @@
-"""The services that nodes may ask, and who is whose neighbour."""
+"""Maelstrom's services and topologies."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def test_lin_kv_is_a_single_store(name: str) -> None:
     assert ask(services, name, type="read", key="x") == {"type": "read_ok", "value": 1, "in_reply_to": 1}
 
 
-def test_a_sequential_read_may_be_old_but_never_goes_back() -> None:
+def test_seq_kv_read_may_be_stale_but_never_goes_backwards() -> None:
     services = Services(3)
     for value in range(100):
         ask(services, "seq-kv", "writer", type="write", key="x", value=value)
@@ -38,7 +38,7 @@ def test_a_sequential_read_may_be_old_but_never_goes_back() -> None:
     assert ask(services, "seq-kv", "reader", type="read", key="x")["value"] == 99, "whoever has written sees all"
 
 
-def test_last_write_wins_shows_old_values_for_a_while() -> None:
+def test_lww_kv_returns_stale_values_for_a_while() -> None:
     services = Services(1)
     ask(services, "lww-kv", type="write", key="x", value=1)
     answers = [ask(services, "lww-kv", type="read", key="x").get("value") for _ in range(200)]
@@ -59,7 +59,7 @@ def test_topologies_give_the_expected_neighbours() -> None:
     assert neighbours("total", names)["n0"] == names[1:]
 
 
-def test_setting_round_trips() -> None:
+def test_setting_round_trips_through_its_words() -> None:
     words = ("broadcast", "topology=line", "latency=100", "./node.py", "latency=2")
     setting = read_setting(words)
     assert (setting.latency_ms, setting.command) == (100, ("./node.py", "latency=2"))

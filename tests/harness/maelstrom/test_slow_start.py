@@ -68,7 +68,7 @@ def test_others_wait_until_a_node_has_read_init() -> None:
     assert len(planned) == 2
 
 
-def test_a_fault_is_over_when_the_node_is_ready_again(tmp_path: Path) -> None:
+def test_fault_ends_when_the_node_is_ready_again(tmp_path: Path) -> None:
     """Else who starts slowly would be judged while it still does."""
     program = tmp_path / "node.py"
     program.write_text(SLOW_NODE)
@@ -84,7 +84,7 @@ def test_a_fault_is_over_when_the_node_is_ready_again(tmp_path: Path) -> None:
         world.close()
 
 
-def test_a_program_that_flushes_is_not_told_to_flush(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_program_that_flushes_gets_no_advice_to_flush(monkeypatch: pytest.MonkeyPatch) -> None:
     """Not even if the harness is so slow that it finds the program idle before it has seen the reply."""
 
     def late_look(*_: object) -> bool:

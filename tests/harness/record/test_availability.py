@@ -12,17 +12,17 @@ MS = 1_000_000
 
 
 @given(st.integers(50 * MS, 10**16))
-def test_windows_are_round_and_scale_with_the_run(duration: int) -> None:
+def test_window_width_is_round_and_scales_with_the_run(duration: int) -> None:
     width = window_width_ns(duration)
     assert str(width).rstrip("0") in ("1", "2", "5")
     assert 48 <= -(-duration // width) <= MAX_WINDOWS
 
 
-def test_a_very_short_run_has_windows_of_a_millisecond() -> None:
+def test_very_short_run_has_millisecond_windows() -> None:
     assert window_width_ns(1) == MS
 
 
-def test_an_outage_is_a_window_in_which_something_waited_and_nothing_succeeded() -> None:
+def test_outage_is_a_window_with_waiting_operations_and_no_success() -> None:
     found = availability([(1 * MS, 2 * MS, True), (12 * MS, 35 * MS, True), (41 * MS, 42 * MS, True)], 50 * MS, 10 * MS)
     assert found.tried == (True, True, True, True, True)
     assert found.succeeded == (True, False, False, True, True)
@@ -31,7 +31,7 @@ def test_an_outage_is_a_window_in_which_something_waited_and_nothing_succeeded()
     assert found.share == pytest.approx(3 / 5)
 
 
-def test_outages_apart_are_two_and_the_last_ends_with_the_run() -> None:
+def test_separate_outages_are_counted_apart_and_the_last_ends_with_the_run() -> None:
     found = availability([(1 * MS, 25 * MS, True), (31 * MS, 48 * MS, False)], 48 * MS, 10 * MS)
     assert found.outages == ((0, 20 * MS), (30 * MS, 40 * MS))
     never = availability([(1 * MS, 48 * MS, False), (45 * MS, 48 * MS, False)], 48 * MS, 10 * MS)
@@ -39,7 +39,7 @@ def test_outages_apart_are_two_and_the_last_ends_with_the_run() -> None:
     assert never.share == 0.0
 
 
-def test_a_quiet_window_is_no_outage_and_nothing_counts_after_the_load() -> None:
+def test_idle_window_is_not_an_outage_and_windows_after_the_load_do_not_count() -> None:
     found = availability(
         [(1 * MS, 2 * MS, True), (31 * MS, 33 * MS, True), (32 * MS, 95 * MS, False)], 100 * MS, 10 * MS
     )
@@ -47,13 +47,13 @@ def test_a_quiet_window_is_no_outage_and_nothing_counts_after_the_load() -> None
     assert found.share == 1.0
 
 
-def test_nothing_counts_after_the_final_heal() -> None:
+def test_windows_after_the_final_heal_do_not_count() -> None:
     found = availability([(1 * MS, 2 * MS, True), (55 * MS, 95 * MS, False)], 100 * MS, 10 * MS, until_ns=30 * MS)
     assert found.outages == ()
     assert found.share == 1.0
 
 
-def test_no_operation_means_no_share() -> None:
+def test_availability_is_none_without_operations() -> None:
     found = availability([], 10 * MS, MS)
     assert found.share is None
     assert found.outages == ()

@@ -1,4 +1,4 @@
-"""Which commit the running code is: that of its own checkout, and no other."""
+"""The commit of the running code is that of its own checkout, never that of another repository."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def repository(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def test_a_checkout_tells_its_commit_also_in_a_hook_of_another_repository(
+def test_own_commit_is_found_even_inside_a_hook_of_another_repository(
     repository: Path, monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     monkeypatch.setattr(asked, "PACKAGE_ROOT", repository)
@@ -32,9 +32,7 @@ def test_a_checkout_tells_its_commit_also_in_a_hook_of_another_repository(
     assert git(repository, "rev-parse", "HEAD").startswith(own_commit())
 
 
-def test_the_repository_that_it_is_installed_in_is_not_its_own(
-    repository: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_enclosing_repository_is_not_taken_for_own_commit(repository: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     installed = repository / "venv" / "site-packages"
     installed.mkdir(parents=True)
     monkeypatch.setattr(asked, "PACKAGE_ROOT", installed)

@@ -14,7 +14,7 @@ from harness.record.state_file import append
     [(b"", b""), (b"1\n", b"1\n"), (b'1\n{"torn', b"1\n"), (b'{"torn', b"")],
     ids=["empty", "whole", "torn", "nothing whole"],
 )
-def test_a_row_that_is_added_is_not_lost_with_a_torn_one(tmp_path: Path, before: bytes, after: bytes) -> None:
+def test_appended_row_survives_a_torn_previous_row(tmp_path: Path, before: bytes, after: bytes) -> None:
     state = tmp_path / "state.jsonl"
     state.write_bytes(before)
     append(state, 2)
@@ -22,6 +22,6 @@ def test_a_row_that_is_added_is_not_lost_with_a_torn_one(tmp_path: Path, before:
     assert state.read_bytes() == after + b"2\n3\n"
 
 
-def test_the_first_row_makes_the_file(tmp_path: Path) -> None:
+def test_first_row_creates_the_file(tmp_path: Path) -> None:
     append(tmp_path / "state.jsonl", {"a": 1})
     assert (tmp_path / "state.jsonl").read_bytes() == b'{"a":1}\n'

@@ -1,4 +1,4 @@
-"""The store: fresh directories, the link to the newest, and messages for whatever is not there."""
+"""The store: new run directories, the link to the newest, and messages for missing files."""
 
 from __future__ import annotations
 
@@ -24,27 +24,27 @@ from nemesis.plan import Plan, PlanError
 from paxos_impl import messages
 
 
-def test_each_run_gets_a_directory_of_its_own(tmp_path: Path) -> None:
+def test_each_run_gets_its_own_directory(tmp_path: Path) -> None:
     made = [new_run_directory(tmp_path, "test", 7) for _ in range(3)]
     assert len(set(made)) == 3
     assert {path.parent for path in made} == {tmp_path / "test"}
     assert all(path.is_dir() and "-7" in path.name for path in made)
 
 
-def test_a_store_that_is_a_file_is_the_users_mistake(tmp_path: Path) -> None:
+def test_store_path_that_is_a_file_is_a_user_error(tmp_path: Path) -> None:
     (tmp_path / "store").write_text("")
     with pytest.raises(UserError, match=r"cannot create a run directory in .*store.*--store DIR"):
         new_run_directory(tmp_path / "store", "test", 0)
 
 
 @pytest.mark.skipif(os.geteuid() == 0, reason="root may write everywhere")
-def test_a_store_that_cannot_be_written_is_the_users_mistake(tmp_path: Path) -> None:
+def test_unwritable_store_is_a_user_error(tmp_path: Path) -> None:
     (tmp_path / "store").mkdir(mode=0o500)
     with pytest.raises(UserError, match=r"Permission denied.*--store"):
         new_run_directory(tmp_path / "store", "test", 0)
 
 
-def test_latest_points_at_the_newest(tmp_path: Path) -> None:
+def test_latest_link_points_to_the_newest_run(tmp_path: Path) -> None:
     for _ in range(2):
         directory = new_run_directory(tmp_path, "test", 1)
         link_latest(tmp_path, directory)
@@ -53,7 +53,7 @@ def test_latest_points_at_the_newest(tmp_path: Path) -> None:
     assert sorted(path.name for path in tmp_path.iterdir()) == ["latest", "test"]
 
 
-def test_a_store_without_links_goes_without(tmp_path: Path) -> None:
+def test_store_works_without_symbolic_links(tmp_path: Path) -> None:
     directory = new_run_directory(tmp_path, "test", 1)
     (tmp_path / "latest").mkdir()
     link_latest(tmp_path, directory)
@@ -72,14 +72,14 @@ def test_a_store_without_links_goes_without(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_what_is_no_run_directory_is_told(tmp_path: Path, make: object, message: str) -> None:
+def test_path_that_is_not_a_run_directory_is_reported(tmp_path: Path, make: object, message: str) -> None:
     path = tmp_path / "run"
     make(path)  # type: ignore[operator]
     with pytest.raises(UserError, match=message):
         find_run(path)
 
 
-def test_the_newest_run_is_told_by_its_own_name(tmp_path: Path) -> None:
+def test_latest_resolves_to_the_real_run_directory(tmp_path: Path) -> None:
     run = tmp_path / "torture" / "20260101T000000-7"
     run.mkdir(parents=True)
     (run / "plan.json").write_text("{}")
@@ -95,13 +95,13 @@ def test_a_plan_is_loaded_from_a_file_or_from_a_run(tmp_path: Path) -> None:
         load_plan_or_run(tmp_path / "nothing")
 
 
-def test_a_bad_plan_says_where_it_is_bad(tmp_path: Path) -> None:
+def test_invalid_plan_error_says_where_the_problem_is(tmp_path: Path) -> None:
     (tmp_path / "plan.json").write_text('{"faults": [{"kind": "kil", "at_ns": 1}]}')
     with pytest.raises(PlanError, match=r"(?s)plan\.json.*faults\[0\].*kil"):
         load_plan_or_run(tmp_path)
 
 
-def test_the_environment_names_versions_and_nobody(tmp_path: Path) -> None:
+def test_environment_records_versions_but_no_host_or_user_name(tmp_path: Path) -> None:
     facts = environment()
     write_environment(tmp_path, facts)
     assert read_environment(tmp_path) == facts
@@ -109,14 +109,14 @@ def test_the_environment_names_versions_and_nobody(tmp_path: Path) -> None:
     assert os.uname().nodename not in str({key: value for key, value in facts.items() if key != "command"})
 
 
-def test_a_missing_environment_is_empty_and_a_damaged_one_is_told(tmp_path: Path) -> None:
+def test_missing_environment_is_empty_and_damaged_one_is_reported(tmp_path: Path) -> None:
     assert read_environment(tmp_path) == {}
     (tmp_path / "env.json").write_text("{")
     with pytest.raises(UserError, match=r"env\.json is damaged"):
         read_environment(tmp_path)
 
 
-def test_rows_are_written_as_a_real_run_writes_them(tmp_path: Path) -> None:
+def test_in_memory_rows_are_written_in_the_format_of_a_real_run(tmp_path: Path) -> None:
     history = [Operation("invoke", number, 1, number, "read", "k") for number in range(3000)]
     faults = [FaultEvent(5, "begin", 0, "kill", ("r0",), {"killed": 1})]
     events = [
@@ -133,7 +133,7 @@ def test_rows_are_written_as_a_real_run_writes_them(tmp_path: Path) -> None:
     assert run.torn == []
 
 
-def test_readers_see_small_numbers_of_clients_and_the_program_calls_them_the_same() -> None:
+def test_client_names_are_short_and_the_same_in_reports_and_messages() -> None:
     ours = [(messages.FIRST_CLIENT_ADDRESS + place) << messages.CLIENT_SERIAL_BITS | 3 for place in range(3)]
     assert [client_name(number) for number in ours] == ["3", "3b", "3c"]
     assert [messages.client_name(number) for number in ours] == ["3", "3b", "3c"]

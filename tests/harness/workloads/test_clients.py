@@ -121,7 +121,7 @@ def test_followers_that_decline_need_not_answer_the_final_reads(error: Exception
     clients.system.before = lambda node: None  # lets the readers end
 
 
-def test_a_node_that_served_and_now_fails_is_not_taken_for_a_follower() -> None:
+def test_node_that_served_and_then_fails_is_not_mistaken_for_a_follower() -> None:
     def broken(node: int) -> None:
         if node == 2:
             raise ValueError("table is corrupt")
@@ -137,7 +137,7 @@ def test_a_node_that_served_and_now_fails_is_not_taken_for_a_follower() -> None:
     store.before = lambda node: None
 
 
-def test_an_async_client_of_the_whole_cluster() -> None:
+def test_async_client_of_the_whole_cluster_is_supported() -> None:
     class AsyncConnection(Connection):
         async def read(self, key: str) -> Any:
             await asyncio.sleep(0)
@@ -164,26 +164,26 @@ def test_an_async_client_of_the_whole_cluster() -> None:
     assert {row.node for row in rows} == {-1}
 
 
-def test_keys_retire_and_all_are_read_at_the_end() -> None:
+def test_keys_are_rotated_and_all_are_read_at_the_end() -> None:
     workload = find_workload("register@keys=2,writes=3")(random.Random(1).random, "v")
     written = Counter(request.key for request in (workload.next(0) for _ in range(400)) if request.f != "read")
     assert max(written.values()) == 3
     assert {request.key for request in workload.last(0)} >= written.keys()
 
 
-def test_a_mix_chooses_a_workload_that_has_its_functions() -> None:
+def test_mix_selects_a_workload_that_has_its_functions() -> None:
     name = choose_workload(with_options("", None, "add=1"), ("read", "write", "add", "members"), "store")
     workload = find_workload(name)(random.Random(1).random, "v")
     assert {workload.next(0).f for _ in range(50)} == {"add"}
 
 
 @pytest.mark.parametrize("mix", ["read", "read=x", "read=-1", "read=0", "cas=1", "read=nan"])
-def test_a_mix_that_cannot_be_served_is_refused(mix: str) -> None:
+def test_unsupported_mix_is_refused(mix: str) -> None:
     with pytest.raises(UserError, match="mix"):
         choose_workload(with_options("", None, mix), ("read", "write"), "store")
 
 
-def test_a_surge_sends_changes_to_one_node_until_it_ends() -> None:
+def test_surge_sends_writes_to_one_node_until_it_ends() -> None:
     with load(Store()) as (clients, rows):
         clients.surge("0", 2, clients=20, rate=2000)
         until(clients, lambda: len({row.process for row in rows if row.node == 2 and row.f == "write"}) > 20)
@@ -192,7 +192,7 @@ def test_a_surge_sends_changes_to_one_node_until_it_ends() -> None:
         until(clients, lambda: all(client.role != "surge" for client in clients._clients))
 
 
-def test_paused_clients_stop_after_a_success_while_the_others_go_on() -> None:
+def test_paused_clients_stop_after_a_success_while_others_continue() -> None:
     with load(Store()) as (clients, rows):
         clients.pause(0)
         until(clients, lambda: clients.paused >= 3)

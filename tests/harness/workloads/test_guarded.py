@@ -1,4 +1,4 @@
-"""MultiOps of any shape, judged by the history alone."""
+"""MultiOps of any shape, checked by the client history alone."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class EmptyIsNothing(KeyValueStore):
         return super().test_holds(test, found or None, operand)
 
 
-def test_clients_see_a_wrong_guard_and_nothing_wrong_in_a_right_one() -> None:
+def test_history_check_finds_a_wrong_guard_and_accepts_a_correct_one() -> None:
     plan = Plan(duration_ns=SECOND, settle_ns=SECOND, workload=Workload(mix={"guarded": 1.0}))
     assert client_view(plan, CORRECT) == ""
     assert client_view(plan, replace(CORRECT, store=EmptyIsNothing)).startswith("linearizability/")

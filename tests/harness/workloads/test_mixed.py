@@ -24,7 +24,7 @@ def intents(workload: Workload, seed: int = 1) -> list[Intent]:
     return [mixed.next() for _ in range(DRAWS)]
 
 
-def test_functions_come_in_the_shares_of_the_mix() -> None:
+def test_function_frequencies_follow_the_mix() -> None:
     counts = Counter(intent.f for intent in intents(Workload()))
     total = sum(DEFAULT_MIX.values())
     for f, share in DEFAULT_MIX.items():
@@ -37,7 +37,7 @@ def test_weights_need_not_add_up_to_one() -> None:
     assert counts["read"] / DRAWS == pytest.approx(0.75, abs=0.02)
 
 
-def test_the_highest_draw_is_a_function_too() -> None:
+def test_highest_random_value_still_selects_a_function() -> None:
     mixed = MixedWorkload(Workload(mix={"read": 0.1, "write": 0.2, "cas": 0.7}), lambda: 1.0 - 2**-53, "w")
     assert mixed.next().f == "cas"
 
@@ -48,7 +48,7 @@ def test_every_value_is_unique_and_names_its_writer() -> None:
     assert all(value.startswith("w") for value in values)
 
 
-def test_appended_keys_are_never_written_otherwise() -> None:
+def test_append_keys_are_never_overwritten() -> None:
     found = intents(Workload())
     appended = {intent.key for intent in found if intent.f == "append"}
     written = {intent.key for intent in found if intent.f in ("write", "cas", "delete")}
@@ -57,7 +57,7 @@ def test_appended_keys_are_never_written_otherwise() -> None:
     assert appended <= read and written <= read
 
 
-def test_transactions_and_appends_beside_them_have_lists_of_their_own() -> None:
+def test_transactions_and_plain_appends_use_separate_lists() -> None:
     found = intents(Workload(mix={"append": 1.0, "txn": 1.0}, keys=3))
     alone = {intent.key for intent in found if intent.f == "append"}
     together = {key for intent in found if intent.f == "multi" for _, key, _ in intent.value[0]}
@@ -65,7 +65,7 @@ def test_transactions_and_appends_beside_them_have_lists_of_their_own() -> None:
     assert not alone & together
 
 
-def test_a_compare_and_set_expects_what_was_seen_last_or_now_and_then_nothing() -> None:
+def test_cas_expects_the_last_seen_value_or_occasionally_nil() -> None:
     mixed = MixedWorkload(Workload(keys=1, mix={"cas": 1.0}), Random(1).random, "w")
     assert mixed.next().expected is None
     mixed.saw("key0", "seen")
@@ -74,7 +74,7 @@ def test_a_compare_and_set_expects_what_was_seen_last_or_now_and_then_nothing() 
     assert 0.05 < expected[None] / DRAWS < 0.15
 
 
-def test_no_list_grows_long_and_the_last_reads_ask_for_all_of_them() -> None:
+def test_lists_stay_short_and_final_reads_cover_all_of_them() -> None:
     mixed = MixedWorkload(Workload(keys=2, mix={"append": 0.5, "read": 0.5}), Random(1).random, "w")
     found = [mixed.next() for _ in range(DRAWS)]
     lengths = Counter(intent.key for intent in found if intent.f == "append")
@@ -83,7 +83,7 @@ def test_no_list_grows_long_and_the_last_reads_ask_for_all_of_them() -> None:
     assert {intent.key for intent in mixed.reads()} == {*lengths, "key0", "key1"}
 
 
-def test_every_function_meets_every_key_if_lists_are_not_apart() -> None:
+def test_all_functions_share_all_keys_if_lists_are_not_separate() -> None:
     keys: dict[str, set[str]] = {}
     for intent in intents(Workload(lists_apart=False)):
         keys.setdefault(intent.f, set()).add(intent.key)
@@ -91,7 +91,7 @@ def test_every_function_meets_every_key_if_lists_are_not_apart() -> None:
 
 
 @pytest.mark.parametrize(("bug", "broken"), [(None, set()), ("G08", {"bank"}), ("G06", {"multi-register"})])
-def test_transactions_and_transfers_are_judged_by_their_own_models(bug: str | None, broken: set[str]) -> None:
+def test_transactions_and_transfers_are_checked_by_their_own_models(bug: str | None, broken: set[str]) -> None:
     """On the simulated cluster of our Paxos, by the history of the clients alone."""
     parts = CORRECT if bug is None else plant(find(bug))
     mix = {"txn": 0.5, "bank": 0.4, "write": 0.1}
@@ -107,6 +107,6 @@ def test_transactions_and_transfers_are_judged_by_their_own_models(bug: str | No
     assert {name for name, legal in found.items() if not legal} == broken
 
 
-def test_a_set_is_kept_as_lists_that_are_read() -> None:
+def test_set_is_stored_as_lists() -> None:
     mixed = MixedWorkload(Workload(mix=MIXES["set"]), Random(1).random, "w")
     assert {intent.key[:4] for intent in (mixed.next() for _ in range(200))} == {"list"}

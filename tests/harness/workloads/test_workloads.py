@@ -1,4 +1,4 @@
-"""Every workload of the list on a system that does everything right."""
+"""Every bundled workload on a correct system."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.harness.workloads.memory_system import MemorySystem
 
 
 @pytest.mark.parametrize("name", WORKLOADS)
-def test_it_asks_only_for_what_it_needs(name: str) -> None:
+def test_workload_calls_only_the_methods_it_declares(name: str) -> None:
     workload = WORKLOADS[name](random.Random(1).random, "a", 1)
     system = MemorySystem()
     assert offers(system, WORKLOADS[name]) == []
@@ -30,7 +30,7 @@ def test_it_asks_only_for_what_it_needs(name: str) -> None:
     assert asked == set(WORKLOADS[name].needs) <= set(METHODS)
 
 
-def test_what_is_written_is_written_once() -> None:
+def test_every_written_value_is_unique() -> None:
     draw = random.Random(2).random
     values = [
         request.arguments[0]
@@ -42,11 +42,11 @@ def test_what_is_written_is_written_once() -> None:
     assert len(values) == len(set(values)) > 100
 
 
-def test_a_system_that_lacks_a_method() -> None:
+def test_missing_client_method_is_reported() -> None:
     assert offers(object(), WORKLOADS["bank"]) == ["transfer", "balances"]
 
 
-def test_a_value_as_the_history_has_it() -> None:
+def test_request_value_matches_the_history_format() -> None:
     assert Request("read", "k").value is None
     assert Request("write", "k", (1,)).value == 1
     assert Request("cas", "k", (1, 2)).value == [1, 2]
@@ -66,7 +66,7 @@ class Votes(Workload):
 """
 
 
-def test_a_workload_of_ones_own(tmp_path: Path) -> None:
+def test_workload_is_loaded_from_a_user_file(tmp_path: Path) -> None:
     file = tmp_path / "votes.py"
     file.write_text(OWN)
     for name in (str(file), f"{file}:Votes"):
@@ -88,7 +88,7 @@ def test_a_workload_of_ones_own(tmp_path: Path) -> None:
         (OWN, "regster", "did you mean 'register'?"),
     ],
 )
-def test_what_is_said_of_a_name_that_does_not_fit(
+def test_unknown_workload_name_is_explained(
     text: str, name: str, told: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -98,7 +98,7 @@ def test_what_is_said_of_a_name_that_does_not_fit(
     assert told in str(error.value)
 
 
-def test_a_workload_with_settings_of_ones_own() -> None:
+def test_user_workload_can_have_its_own_settings() -> None:
     found = find_workload("append@serializable,keys=1,steps=1,writes=2")
     assert found.level == "serializable"
     workload = found(random.Random(1).random, "v")
@@ -109,7 +109,7 @@ def test_a_workload_with_settings_of_ones_own() -> None:
 
 
 @pytest.mark.parametrize("name", ["append@keys=0", "append@key=3", "echo@keys=3"])
-def test_a_setting_that_is_not_there(name: str) -> None:
+def test_unknown_setting_is_refused(name: str) -> None:
     with pytest.raises(UserError, match="setting"):
         find_workload(name)
 
@@ -122,13 +122,13 @@ def test_full_logs_are_replaced() -> None:
     assert {request.key for request in workload.last(0)} >= {request.key for request in asked}
 
 
-def test_no_stranger_is_told_to_release_a_lock_at_the_end() -> None:
+def test_lock_workload_has_no_final_requests() -> None:
     workload = WORKLOADS["lock"](random.Random(1).random)
     workload.answered(0, Request("acquire", "lock"), None)
     assert workload.last(0) == []
 
 
-def test_a_queue_is_emptied_however_long_it_has_grown() -> None:
+def test_queue_is_drained_however_long_it_has_grown() -> None:
     workload = WORKLOADS["queue"](lambda: 0.0)
     enqueues = [workload.next(0) for _ in range(5000)]
     assert len(workload.last(0)) > len(enqueues)

@@ -33,7 +33,7 @@ def overwrite(run: Run) -> None:
     run.op(22, "n1", "read", result="last")
 
 
-def test_a_write_that_stays_missing_after_a_crash_is_lost(run: Run) -> None:
+def test_write_that_stays_missing_after_a_crash_is_a_lost_write(run: Run) -> None:
     run.fault("power", 4.2, 5, *NODES)
     run.fault("partition", 9, 11, "n1")
     run.op(10, "n1", "read", result="old")
@@ -44,7 +44,7 @@ def test_a_write_that_stays_missing_after_a_crash_is_lost(run: Run) -> None:
     assert run.violation().details["proof"]
 
 
-def test_a_write_that_a_restarted_node_misses_only_at_first_is_not_called_lost(run: Run) -> None:
+def test_write_briefly_missed_by_a_restarted_node_is_not_called_lost(run: Run) -> None:
     run.fault("power", 4.2, 5, *NODES)
     run.op(5.1, "n1", "read", result="old")
     overwrite(run)
@@ -52,7 +52,7 @@ def test_a_write_that_a_restarted_node_misses_only_at_first_is_not_called_lost(r
     assert run.check("durability").verdict is Verdict.PASS
 
 
-def test_a_replica_that_catches_up_during_the_final_reads_has_lost_nothing(run: Run) -> None:
+def test_replica_that_catches_up_during_final_reads_has_no_lost_write(run: Run) -> None:
     run.op(22, "n2", "read", result="new")
     run.op(22.1, "n1", "read", result="old")
     run.op(22.4, "n1", "read", result="new")
@@ -71,7 +71,7 @@ def test_every_kind_of_fault_before_a_violation_is_listed(run: Run) -> None:
     assert all(word in sentence for word in ("clock_jump", "killed", "sync_error"))
 
 
-def test_only_a_rerun_blames_a_fault(run: Run) -> None:
+def test_fault_is_blamed_only_after_a_rerun_without_it(run: Run) -> None:
     run.fault("sync_error", 2, 3, "n1")
     run.fault("power", 4.2, 5, *NODES)
     run.op(22, "n1", "read", result="old")
@@ -81,7 +81,7 @@ def test_only_a_rerun_blames_a_fault(run: Run) -> None:
     assert blamed(run.violation("linearizability")) == []
 
 
-def test_a_write_on_an_isolated_leader_is_lost(run: Run) -> None:
+def test_write_on_an_isolated_leader_is_reported_as_lost(run: Run) -> None:
     run.note(0, "leader", "n2")
     run.fault("partition", 3, 6, "n2")
     run.note(5, "leader", "n1")
@@ -91,7 +91,7 @@ def test_a_write_on_an_isolated_leader_is_lost(run: Run) -> None:
 
 
 @pytest.mark.parametrize("read_again", [True, False])
-def test_a_deposed_leader_serves_a_stale_read(run: Run, read_again: bool) -> None:
+def test_read_from_a_deposed_leader_is_reported_as_stale(run: Run, read_again: bool) -> None:
     run.note(0, "leader", "n1")
     run.fault("partition", 3, 6, "n1")
     run.fault("delay", 3.5, 6, "n3")
@@ -104,14 +104,14 @@ def test_a_deposed_leader_serves_a_stale_read(run: Run, read_again: bool) -> Non
     assert run.check("durability").verdict is Verdict.PASS
 
 
-def test_a_stale_read_without_a_fault_blames_none(run: Run) -> None:
+def test_stale_read_without_faults_blames_no_fault(run: Run) -> None:
     run.op(4.1, "n3", "read", result="old")
     run.fault("kill", 8, 9, "n3")
     overwrite(run)
     assert facts(run.violation()) == ("Stale read", ("n2", "n3"), [])
 
 
-def test_writes_on_both_sides_of_a_partition_are_a_split_brain(run: Run) -> None:
+def test_writes_on_both_sides_of_a_partition_are_reported_as_split_brain(run: Run) -> None:
     run.fault("partition", 3, 8, "n1")
     run.op(3.5, "n1", "write", "x", key="other")
     run.op(5, "n1", "read", result="old")
@@ -119,14 +119,14 @@ def test_writes_on_both_sides_of_a_partition_are_a_split_brain(run: Run) -> None
     assert facts(run.violation()) == ("Split brain", ("n2", "n1"), [0])
 
 
-def test_nodes_that_differ_at_the_end_have_diverged(run: Run) -> None:
+def test_nodes_that_differ_at_the_end_are_reported_as_divergence(run: Run) -> None:
     run.op(22, "n3", "read", result="new")
     run.op(22.1, "n1", "read", result="old")
     assert run.violation("durability").anomaly == "Divergence"
 
 
 @pytest.mark.parametrize("outcome", ["fail", "info"])
-def test_reading_a_write_that_never_committed_is_a_dirty_read(run: Run, outcome: str) -> None:
+def test_read_of_an_uncommitted_write_is_reported_as_dirty_read(run: Run, outcome: str) -> None:
     run.op(5, "n1", "write", "dirty", outcome=outcome)
     run.op(6, "n1", "read", result="dirty")
     run.fault("power", 6.5, 7, "n1")
@@ -135,7 +135,7 @@ def test_reading_a_write_that_never_committed_is_a_dirty_read(run: Run, outcome:
 
 
 @pytest.mark.parametrize(("found", "anomaly"), [(["a", "b", "b"], "Duplicate"), (["a"], "Lost write")])
-def test_lists(tmp_path: Path, found: list[str], anomaly: str) -> None:
+def test_list_violations_are_named_by_anomaly(tmp_path: Path, found: list[str], anomaly: str) -> None:
     run = Run(tmp_path, model="kv")
     run.op(1, "n1", "append", "a")
     run.op(2, "n2", "append", "b")

@@ -37,7 +37,9 @@ def write(run: Run, text: str, incarnation: int = 1) -> None:
         (line("always", condition=True) + line("always")[:60], [], []),  # killed while writing
     ],
 )
-def test_what_each_kind_demands(tmp_path: Path, text: str, rules: list[str], never_held: list[str]) -> None:
+def test_each_assertion_kind_has_the_right_verdict(
+    tmp_path: Path, text: str, rules: list[str], never_held: list[str]
+) -> None:
     run = Run(tmp_path)
     write(run, text)
     check = run.check("assertions")
@@ -45,7 +47,7 @@ def test_what_each_kind_demands(tmp_path: Path, text: str, rules: list[str], nev
     assert check.verdict is (Verdict.FAIL if rules else Verdict.PASS)
 
 
-def test_sometimes_needs_to_hold_in_one_incarnation_only(tmp_path: Path) -> None:
+def test_sometimes_assertion_needs_to_hold_in_only_one_incarnation(tmp_path: Path) -> None:
     run = Run(tmp_path)
     write(run, line("sometimes", condition=True))
     write(run, line("sometimes"), incarnation=2)
@@ -53,7 +55,7 @@ def test_sometimes_needs_to_hold_in_one_incarnation_only(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize(("start", "verdict"), [(SHARED, Verdict.PASS), (b"", Verdict.INCONCLUSIVE)])
-def test_a_shared_file_that_was_truncated_is_not_a_pass(tmp_path: Path, start: bytes, verdict: Verdict) -> None:
+def test_truncated_shared_assertion_file_does_not_pass(tmp_path: Path, start: bytes, verdict: Verdict) -> None:
     run = Run(tmp_path)
     path = Path(environment(run.directory, "n2", 1)[VARIABLE])
     part(path, PARTS_MAX).touch()
@@ -61,19 +63,19 @@ def test_a_shared_file_that_was_truncated_is_not_a_pass(tmp_path: Path, start: b
     assert run.check("assertions").verdict is verdict
 
 
-def test_an_assertion_that_a_client_prints_counts(tmp_path: Path) -> None:
+def test_assertion_printed_by_a_client_is_checked(tmp_path: Path) -> None:
     run = Run(tmp_path)
     (tmp_path / "logs" / "clients-2.log").write_text(line("always"))
     assert run.rules("assertions") == ["assertion/always"]
 
 
-def test_a_printed_assertion_has_a_time(tmp_path: Path) -> None:
+def test_printed_assertion_has_a_timestamp(tmp_path: Path) -> None:
     run = Run(tmp_path)
     run.log(4, "n3", line("always").strip())
     assert (run.violation("assertions").time_ns, run.violation("assertions").agents) == (4 * 10**9, ("n3",))
 
 
-def test_an_unreadable_assertion_is_not_a_pass(tmp_path: Path) -> None:
+def test_unreadable_assertion_does_not_pass(tmp_path: Path) -> None:
     run = Run(tmp_path)
     write(run, '{"antithesis_assert": {"assert_type": "always", "condition": "no"}}\n')
     assert run.check("assertions").verdict is Verdict.INCONCLUSIVE

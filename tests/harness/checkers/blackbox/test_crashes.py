@@ -41,7 +41,7 @@ ASAN = "==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x602"
         ("warning: a fatal error: would stop the server", None),
     ],
 )
-def test_reports_of_common_runtimes(tmp_path: Path, text: str, rule: str | None) -> None:
+def test_panic_messages_of_common_runtimes_are_recognised(tmp_path: Path, text: str, rule: str | None) -> None:
     run = Run(tmp_path)
     run.log(3, "n1", text)
     assert run.rules("crashes") == ([f"crash/{rule}"] if rule else [])
@@ -64,7 +64,9 @@ def test_reports_of_common_runtimes(tmp_path: Path, text: str, rule: str | None)
         ("disk_full", "n1", ASAN, 1, ["crash/sanitizer"]),
     ],
 )
-def test_which_exits_are_bugs(tmp_path: Path, fault: str, target: str, text: str, code: int, rules: list[str]) -> None:
+def test_only_unprovoked_exits_are_violations(
+    tmp_path: Path, fault: str, target: str, text: str, code: int, rules: list[str]
+) -> None:
     run = Run(tmp_path, "expected_errors = 'lease expired'")
     run.fault(fault, 2, 4, target)
     run.log(4.2, "n1", text)
@@ -80,7 +82,9 @@ def test_which_exits_are_bugs(tmp_path: Path, fault: str, target: str, text: str
         ("starting", "an error has occurred", "bye"),
     ],
 )
-def test_a_crash_quotes_its_cause_and_not_the_advice(tmp_path: Path, before: str, cause: str, after: str) -> None:
+def test_crash_report_quotes_the_cause_and_not_trailing_advice(
+    tmp_path: Path, before: str, cause: str, after: str
+) -> None:
     run = Run(tmp_path)
     run.log(4.2, "n1", f"{before}\n{cause}\n\n{after}")
     run.note(4.3, "exit", "n1", code=1)
@@ -95,7 +99,7 @@ def test_an_io_error_excuses_only_the_incarnation_that_saw_it(tmp_path: Path) ->
     assert run.rules("crashes") == ["crash/panic"]
 
 
-def test_a_late_stop_after_an_io_error_fails_no_check(tmp_path: Path) -> None:
+def test_late_exit_after_an_io_error_is_not_a_violation(tmp_path: Path) -> None:
     run = Run(tmp_path)
     run.fault("sync_error", 19, 20, "n1")
     run.note(20.1, "exit", "n1", code=1, said="fsync failed")
@@ -103,7 +107,7 @@ def test_a_late_stop_after_an_io_error_fails_no_check(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("exits", "rules"), [((6.2,), []), ((6.2, 20.2), ["crash/cannot-restart"])])
-def test_a_node_may_fail_to_start_once_but_not_for_good(
+def test_node_may_fail_to_start_once_but_not_permanently(
     tmp_path: Path, exits: tuple[float, ...], rules: list[str]
 ) -> None:
     run = Run(tmp_path)
@@ -117,7 +121,7 @@ def test_a_node_may_fail_to_start_once_but_not_for_good(
 
 
 @pytest.mark.parametrize(("met", "rules"), [(1, []), (0, ["crash/panic"])])
-def test_a_disk_fault_excuses_only_a_node_that_has_met_it(tmp_path, met, rules):
+def test_disk_fault_excuses_only_a_node_that_hit_it(tmp_path, met, rules):
     run = Run(tmp_path)
     run.fault("io_error", 2, 3, "n1", "n2")
     run.rows[-1].evidence["met"] = {"n1": met, "n2": 1}

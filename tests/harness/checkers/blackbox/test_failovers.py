@@ -17,7 +17,7 @@ def checked(run: Run) -> CheckResult:
     return result
 
 
-def test_only_changes_of_the_leader_under_faults_count(tmp_path: Path) -> None:
+def test_only_leader_changes_during_faults_count_as_failovers(tmp_path: Path) -> None:
     run = Run(tmp_path)
     run.fault("partition", 2, 6, "n2")
     for at, name in ((-2, "n1"), (-1, "n2"), (1, "n2"), (5, "n3"), (22, "n1")):
@@ -26,7 +26,7 @@ def test_only_changes_of_the_leader_under_faults_count(tmp_path: Path) -> None:
     assert (stats["failovers"], stats["median_failover_ns"]) == (1, 3 * 10**9)
 
 
-def test_a_pass_without_a_failover_says_how_to_get_one(tmp_path: Path) -> None:
+def test_pass_without_a_failover_explains_how_to_cause_one(tmp_path: Path) -> None:
     run = Run(tmp_path)
     run.fault("partition", 2, 3, "n1")
     run.note(-1, "leader", "n1")
@@ -40,7 +40,7 @@ def test_a_pass_without_a_failover_says_how_to_get_one(tmp_path: Path) -> None:
     ("refused_until", "count", "words"),
     [(2, 0, "define leader()"), (4, 1, "1 failover"), (7, 0, failovers.NO_FAILOVER)],
 )
-def test_without_a_leader_a_failover_is_an_outage_in_which_writes_resume(tmp_path, refused_until, count, words):
+def test_leaderless_failover_is_detected_from_writes_resuming_during_an_outage(tmp_path, refused_until, count, words):
     run = Run(tmp_path)
     run.fault("kill", 2, 6, "n1")
     for tenth in range(10, 80):
@@ -50,7 +50,7 @@ def test_without_a_leader_a_failover_is_an_outage_in_which_writes_resume(tmp_pat
     assert words in failovers.mention([result])
 
 
-def test_a_crash_counts_as_during_catch_up_only_before_the_node_has_served(tmp_path: Path) -> None:
+def test_crash_counts_as_during_catch_up_only_before_the_node_serves_a_client(tmp_path: Path) -> None:
     run = Run(tmp_path)
     run.note(-1, "leader", "n1")
     for start in (2, 4, 6):

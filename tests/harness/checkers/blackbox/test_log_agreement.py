@@ -28,7 +28,7 @@ DIGEST = "def digest(self, node, cluster): ..."
         ("n2", 1, "leads term 1", "", []),
     ],
 )
-def test_one_value_for_each_key(
+def test_nodes_must_log_the_same_value_for_each_key(
     tmp_path: Path, node: str, incarnation: int, text: str, end: str, rules: list[str]
 ) -> None:
     run = Run(tmp_path, PATTERNS)
@@ -50,7 +50,7 @@ def test_one_value_for_each_key(
         ("never_decreases_until_restart", "9", 1, "kill", True),
     ],
 )
-def test_numbers_never_decrease(
+def test_logged_number_must_not_decrease(
     tmp_path: Path, attribute: str, value: str, incarnation: int, fault: str, fails: bool
 ) -> None:
     run = Run(tmp_path, rf"{attribute} = {{'term': r'term (?P<value>\w+)'}}")
@@ -62,7 +62,7 @@ def test_numbers_never_decrease(
 
 
 @pytest.mark.parametrize("text", ["something else", "term high"])
-def test_patterns_that_checked_nothing_are_not_a_pass(tmp_path: Path, text: str) -> None:
+def test_patterns_that_match_no_line_do_not_pass(tmp_path: Path, text: str) -> None:
     run = Run(tmp_path, r"never_decreases = {'term': r'term (?P<value>\w+)'}")
     run.log(1, "n1", text)
     assert run.check("agreement").verdict is Verdict.INCONCLUSIVE
@@ -88,7 +88,7 @@ def test_digests_must_be_equal_once_they_stop_changing(
     assert [one.agents for one in check.violations] == [("n2",)] * (verdict is Verdict.FAIL)
 
 
-def test_a_lagging_node_gets_time_and_order_does_not_matter() -> None:
+def test_lagging_node_gets_time_to_converge_and_digest_order_is_ignored() -> None:
     answers: dict[str, Any] = {"n1": iter([{"a": 1, "b": 2}] * 3), "n2": iter([{}, {"a": 1}, {"b": 2, "a": 1}])}
 
     class Lagging(System):

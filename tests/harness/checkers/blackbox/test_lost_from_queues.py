@@ -1,4 +1,4 @@
-"""A queue that was emptied at the end has lost what never came out, unless unanswered dequeues may have taken it."""
+"""A value that a drained queue never delivered is lost, unless an indeterminate dequeue may have taken it."""
 
 from collections import defaultdict
 from types import SimpleNamespace
@@ -23,22 +23,22 @@ def judged(*operations: tuple[str, Any, str]) -> CheckResult:
     return check(case, END_NS, NAME, ABOUT)
 
 
-def test_a_value_that_never_came_out_is_lost() -> None:
+def test_value_never_dequeued_is_lost() -> None:
     result = judged(("enqueue", "a", "ok"), ("enqueue", "b", "ok"), ("dequeue", "a", "ok"), ("dequeue", None, "ok"))
     assert result.verdict is Verdict.FAIL
     assert [violation.operations[0]["value"] for violation in result.violations] == ["b"]
 
 
-def test_a_dequeue_without_an_answer_may_have_taken_it() -> None:
+def test_indeterminate_dequeue_may_have_taken_a_missing_value() -> None:
     result = judged(("enqueue", "a", "ok"), ("dequeue", None, "info"), ("dequeue", None, "ok"))
     assert result.verdict is Verdict.PASS
 
 
-def test_an_enqueue_without_an_answer_may_never_have_been() -> None:
+def test_indeterminate_enqueue_may_not_have_happened() -> None:
     assert judged(("enqueue", "a", "info"), ("dequeue", None, "ok")).verdict is Verdict.PASS
 
 
-def test_nothing_is_known_of_a_queue_that_was_not_emptied() -> None:
+def test_undrained_queue_is_inconclusive() -> None:
     assert (
         judged(("enqueue", "a", "ok"), ("enqueue", "b", "ok"), ("dequeue", "a", "ok")).verdict is Verdict.INCONCLUSIVE
     )

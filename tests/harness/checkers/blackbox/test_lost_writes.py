@@ -1,4 +1,4 @@
-"""What was acknowledged must be found by whoever asks at the end, by reads or by compare-and-sets."""
+"""The final reads and compare-and-sets must reflect every acknowledged write."""
 
 from collections import defaultdict
 from types import SimpleNamespace
@@ -36,7 +36,7 @@ def judged(last: Call) -> CheckResult:
         ({"f": "cas", "value": [None, "new"], "applied": False}, Verdict.INCONCLUSIVE),
     ],
 )
-def test_a_compare_and_set_tells_what_it_found_as_a_read_does(asked: dict[str, Any], verdict: Verdict) -> None:
+def test_final_cas_reveals_a_lost_write_like_a_read(asked: dict[str, Any], verdict: Verdict) -> None:
     f, value = asked.pop("f"), asked.pop("value")
     last = Call(1, 2, 0, f, "i1", value, END_NS + 10, END_NS + 10, "ok", END_NS + 20, **asked)
     assert judged(last).verdict is verdict

@@ -1,4 +1,4 @@
-"""Who has not come back after the last power cut is missed; who is still answering has come back."""
+"""Every node must answer again after the final power loss."""
 
 from collections import defaultdict
 from types import SimpleNamespace
@@ -22,7 +22,7 @@ from harness.record.rows import FaultEvent
         ({"n1": "refuses"}, Verdict.FAIL),
     ],
 )
-def test_a_node_is_back_if_it_answers(states: dict[str, str], verdict: Verdict) -> None:
+def test_node_that_answers_final_reads_has_recovered(states: dict[str, str], verdict: Verdict) -> None:
     evidence = {"read_back": False, "last_reads": states}
     cut = [FaultEvent(1000, edge, -1, "power", tuple(states), evidence) for edge in ("begin", "end")]
     assert verdict_of(cut) is verdict
@@ -32,7 +32,7 @@ def test_a_node_is_back_if_it_answers(states: dict[str, str], verdict: Verdict) 
     ("time_ns", "evidence", "verdict"),
     [(500, {}, Verdict.PASS), (500, {"bug": "assertion failed"}, Verdict.FAIL), (950, {}, Verdict.FAIL)],
 )
-def test_a_node_may_end_under_faults_unless_it_admits_a_bug(
+def test_node_may_exit_during_faults_unless_it_prints_a_bug_line(
     time_ns: int, evidence: dict[str, str], verdict: Verdict
 ) -> None:
     assert verdict_of([FaultEvent(time_ns, "note", -1, "exit", ("n1",), evidence)]) is verdict

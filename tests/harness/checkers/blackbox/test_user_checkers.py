@@ -48,28 +48,28 @@ def test_history_faults_and_logs_share_one_clock(tmp_path: Path, read_at: float,
         ("raise SystemExit", Verdict.ERROR),
     ],
 )
-def test_what_a_function_does_decides_its_verdict(tmp_path: Path, body: str, verdict: Verdict) -> None:
+def test_checker_function_result_decides_the_verdict(tmp_path: Path, body: str, verdict: Verdict) -> None:
     assert Run(tmp_path, "checkers = [mine]", f"def mine(run): {body}").check("mine").verdict is verdict
 
 
-def test_an_exception_names_the_users_line(tmp_path: Path) -> None:
+def test_checker_exception_names_the_line_in_the_users_file(tmp_path: Path) -> None:
     summary = Run(tmp_path, "checkers = [mine]", "def mine(run): run.grep('(')").check("mine").summary
     assert "store.py, line 4" in summary
 
 
-def test_a_checker_cannot_replace_a_built_in_check(tmp_path: Path) -> None:
+def test_user_checker_cannot_replace_a_built_in_check(tmp_path: Path) -> None:
     run = Run(tmp_path, "checkers = [recovery]", "def recovery(run): return 'wrong'")
     assert run.check("recovery").verdict is Verdict.PASS
     assert run.results().verdict is Verdict.FAIL
 
 
-def test_a_checker_that_cannot_be_loaded_is_not_a_pass(tmp_path: Path) -> None:
+def test_checker_that_cannot_be_loaded_does_not_pass(tmp_path: Path) -> None:
     run = Run(tmp_path, "checkers = [mine]", "def mine(run): pass")
     run.system = msgspec.structs.replace(run.system, text="import not_installed_here")
     assert run.check("mine").verdict is Verdict.INCONCLUSIVE
 
 
-def test_a_run_without_checkers_is_checked_without_the_systems_code(tmp_path: Path) -> None:
+def test_run_without_user_checkers_does_not_load_the_system_file(tmp_path: Path) -> None:
     run = Run(tmp_path)
     run.system = msgspec.structs.replace(run.system, text="import not_installed_here")
     assert run.results().verdict is Verdict.PASS
@@ -87,6 +87,6 @@ def test_a_run_without_checkers_is_checked_without_the_systems_code(tmp_path: Pa
         "never_decreases = {'term': 'term (?P<key>.*)'}",
     ],
 )
-def test_a_mistake_in_the_declaration_is_refused_before_the_run(tmp_path: Path, body: str) -> None:
+def test_invalid_checker_declaration_is_refused_before_the_run(tmp_path: Path, body: str) -> None:
     with pytest.raises(SystemMistake, match=body.partition(" ")[0]):
         Run(tmp_path, body)

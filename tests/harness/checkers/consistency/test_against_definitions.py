@@ -170,7 +170,7 @@ def ops_by(ops, index):
 @pytest.mark.parametrize("count", HISTORIES)
 @pytest.mark.parametrize("kind", ["cas-register", "set"])
 @pytest.mark.parametrize("level", WEAK)
-def test_the_checker_agrees_with_the_definition(level, kind, count):
+def test_checker_agrees_with_brute_force_definition(level, kind, count):
     definition, verdicts = globals()[level.replace("-", "_")], Counter()
     for seed in range(count):
         ops = random_history(seed, kind)

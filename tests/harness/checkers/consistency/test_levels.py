@@ -1,4 +1,4 @@
-"""What separates the levels, what the final reads must show, and what a failure says."""
+"""Histories that distinguish the levels, the requirements on final reads, and the messages of failures."""
 
 import pytest
 
@@ -42,7 +42,7 @@ def held(text, init=None, **more):
         ("Aa1? Bm1 Bm", "read-after-write eventual"),
     ],
 )
-def test_histories_that_separate_the_levels(text, levels):
+def test_example_histories_distinguish_the_levels(text, levels):
     assert held(text) == set(levels.split())
 
 
@@ -63,7 +63,7 @@ def test_final_reads_must_have_converged(text, levels):
     assert held(text, final_from=4) == set(levels.split())
 
 
-def test_without_marked_final_reads_each_clients_last_read_counts():
+def test_last_read_of_each_client_is_final_if_none_are_marked():
     assert "eventual" in held("Aw1 Br Br1", final_from=None)
     assert held("Aw1 Br Ar1", final_from=None) == {"sequential", "session"}
     assert check(history("Br Aw1", None), make_model("register", level="eventual")).legal is None
@@ -75,12 +75,12 @@ def test_a_client_that_reconnects_begins_a_new_session():
     assert "session" not in held("Aw1 Ar", failed=failed)
 
 
-def test_an_unknown_initial_value_is_one_value():
+def test_unknown_initial_value_must_be_a_single_value():
     assert "sequential" in held("Ar7 Aw1 Br7", init="any")
     assert not held("Ar7 Br8", init="any")
 
 
-def test_a_failure_names_the_weaker_levels():
+def test_failure_lists_the_weaker_levels_that_hold():
     def hint(text, **more):
         return weaker_levels(history(text, **more), make_model("register"))["weaker_levels"]
 

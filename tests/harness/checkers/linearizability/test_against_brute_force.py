@@ -1,4 +1,4 @@
-"""Every engine against the obvious judge: small random histories over all models."""
+"""Every engine against a brute-force checker, on small random histories of all models."""
 
 from __future__ import annotations
 
@@ -160,7 +160,7 @@ def compare(model: Model, asks: Asks, seed: int, histories: int) -> tuple[int, i
 
 
 @pytest.mark.parametrize(("name", "asks"), CASES)
-def test_a_few_histories_of_every_model(name: str, asks: Asks) -> None:
+def test_every_model_agrees_with_brute_force_on_a_few_histories(name: str, asks: Asks) -> None:
     legal, illegal = compare(MODELS[name](FIRST[name]) if name in FIRST else MODELS[name](), asks, 1, 400)
     assert legal > 20
     assert illegal > 10
@@ -170,11 +170,11 @@ def test_a_few_histories_of_every_model(name: str, asks: Asks) -> None:
     "histories", [pytest.param(4000, marks=pytest.mark.slow), pytest.param(15_000, marks=pytest.mark.nightly)]
 )
 @pytest.mark.parametrize(("name", "asks"), CASES)
-def test_many_histories_of_every_model(name: str, asks: Asks, histories: int) -> None:
+def test_every_model_agrees_with_brute_force_on_many_histories(name: str, asks: Asks, histories: int) -> None:
     compare(MODELS[name](FIRST[name]) if name in FIRST else MODELS[name](), asks, 2, histories)
 
 
-def test_zones_judge_most_unambiguous_histories_alone() -> None:
+def test_zones_decide_most_unambiguous_histories_without_search() -> None:
     """Otherwise the comparison above would be of the search with itself."""
     generator = Generator(3)
     model = CasRegister()
@@ -187,7 +187,7 @@ def test_zones_judge_most_unambiguous_histories_alone() -> None:
     assert alone > 250
 
 
-def test_several_keys_are_judged_at_once() -> None:
+def test_several_keys_are_checked_at_once() -> None:
     generator = Generator(4)
     model = CasRegister()
     for _ in range(200):
@@ -203,7 +203,7 @@ def test_several_keys_are_judged_at_once() -> None:
 
 
 @pytest.mark.parametrize("asks", [ask_few_values, ask_unique_values])
-def test_a_first_value_that_is_not_known(asks: Asks) -> None:
+def test_unknown_initial_value_agrees_with_brute_force(asks: Asks) -> None:
     """Legal if it is with some first value: one that was seen, or another."""
     generator = Generator(5)
     legal = {True: 0, False: 0}
@@ -220,7 +220,7 @@ def test_a_first_value_that_is_not_known(asks: Asks) -> None:
 
 
 @pytest.mark.parametrize("engine", ["auto", "search"])
-def test_pending_compare_and_sets_that_need_each_other(engine: Any) -> None:
+def test_mutually_dependent_pending_cas_operations_are_handled(engine: Any) -> None:
     """Neither has to have happened: legal."""
     ops = [
         Op(0, 0, "cas", "k", (3, 2), UNKNOWN, 0, NEVER),
@@ -230,7 +230,7 @@ def test_pending_compare_and_sets_that_need_each_other(engine: Any) -> None:
     assert check(History(ops), CasRegister(), engine=engine).legal is True
 
 
-def test_a_budget_that_is_spent_gives_no_verdict() -> None:
+def test_exhausted_budget_gives_no_verdict() -> None:
     ops = [Op(i, i, "write", "k", i % 3, None, i, 100 + i) for i in range(12)]
     ops += [Op(20 + i, 20 + i, "read", "k", None, i % 3, 200 + 2 * i, 201 + 2 * i) for i in range(3)]
     result = check(History(ops), CasRegister(), engine="search", steps=10)
@@ -256,7 +256,7 @@ def test_a_small_budget_never_gives_a_wrong_verdict(name: str, asks: Asks, monke
     assert verdicts[None] < 200 > verdicts[True] > 0
 
 
-def test_states_are_forgotten_while_nothing_is_in_flight(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_state_cache_is_cleared_while_nothing_is_in_flight(monkeypatch: pytest.MonkeyPatch) -> None:
     """Else a list that grows would need memory by the square of its length."""
     monkeypatch.setattr(search, "MAX_CACHED_STATES", 10)
     kept: list[int] = []
@@ -273,7 +273,7 @@ def test_states_are_forgotten_while_nothing_is_in_flight(monkeypatch: pytest.Mon
 
 
 @pytest.mark.parametrize(("model", "asks"), [(CasRegister(), ask_few_values), (MODELS["text"](), ask_text)])
-def test_no_legal_history_has_an_illegal_part_from_a_write_on(model: Model, asks: Asks) -> None:
+def test_suffix_from_a_write_of_a_legal_history_is_legal(model: Model, asks: Asks) -> None:
     generator = Generator(6)
     told = 0
     for _ in range(300):

@@ -1,4 +1,4 @@
-"""What the checker says of histories one can read: verdict, rule, operations, reasons."""
+"""The verdict, rule, operations and reasons for small example histories."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def judge(*ops: Op, failed: tuple[Op, ...] = (), model: Model | None = None) -> 
     return check(History(list(ops), list(failed)), model or CasRegister(), certify=True)
 
 
-def test_a_register_read_while_it_is_written() -> None:
+def test_read_concurrent_with_a_write_is_legal() -> None:
     result = judge(write(1, 0, 10), read(None, 1, 2), read(1, 3, 4))
     assert result.legal is True
     assert result.certificate is not None
@@ -76,7 +76,7 @@ def test_a_register_read_while_it_is_written() -> None:
         ([write(1, 0, 1), cas(1, 2, 2, 3, (False, 1))], "failed-on-a-match"),
     ],
 )
-def test_each_way_to_break_a_register(ops: list[Op], rule: str) -> None:
+def test_each_register_violation_has_its_rule(ops: list[Op], rule: str) -> None:
     result = judge(*ops)
     assert result.legal is False
     assert result.rule == rule
@@ -98,7 +98,7 @@ def append(value: Any, call: int, ret: int = NEVER) -> Op:
         (["ba"], "append-order", "in this order"),
     ],
 )
-def test_a_read_without_what_was_there_is_told_from_values_in_the_wrong_order(
+def test_missing_element_is_distinguished_from_wrong_order(
     model: type[Model], texts: list[str], rule: str, told: str
 ) -> None:
     reads = [read(text if model is Text else tuple(text), 4 + 2 * i, 5 + 2 * i) for i, text in enumerate(texts)]
@@ -109,14 +109,14 @@ def test_a_read_without_what_was_there_is_told_from_values_in_the_wrong_order(
     assert judge(*result.ops, model=model()).legal is False
 
 
-def test_a_text_is_shown_so_that_its_ends_can_be_seen() -> None:
+def test_strings_with_unclear_ends_are_quoted() -> None:
     assert show(append("x 1 y", 0, 1)) == 'append k "x 1 y" by client 0'
     assert show(read("", 0, 1)) == 'read k -> "" by client 0'
     assert show(read(None, 0, 1)) == "read k -> nothing by client 0"
     assert show(read("x", 0, 1)) == "read k -> x by client 0"
 
 
-def test_a_pending_write_may_have_happened_late_or_never() -> None:
+def test_pending_write_may_take_effect_late_or_never() -> None:
     assert judge(write(1, 0, 1), write(2, 2), read(1, 3, 4), read(2, 5, 6)).legal is True
     assert judge(write(1, 0, 1), write(2, 2), read(1, 3, 4), read(1, 5, 6)).legal is True
     assert judge(write(1, 0, 1), write(2, 2), read(2, 3, 4), read(1, 5, 6)).legal is False
@@ -127,12 +127,12 @@ def test_equal_times_are_concurrent() -> None:
     assert judge(write(1, 0, 1), write(2, 2, 3), read(1, 4, 5)).legal is False
 
 
-def test_reading_nothing_is_strict() -> None:
+def test_nil_read_is_strict_by_default() -> None:
     assert judge(write(1, 0, 1), read(None, 2, 3)).legal is False
     assert judge(write(1, 0, 1), op("read", None, UNKNOWN, 2, 3)).legal is True
 
 
-def test_a_first_value_that_is_not_known() -> None:
+def test_unknown_initial_value_is_inferred() -> None:
     model = CasRegister()
     model.init = UNKNOWN
     assert judge(read(5, 0, 1), write(1, 2, 3), read(1, 4, 5), model=model).legal is True
@@ -141,7 +141,7 @@ def test_a_first_value_that_is_not_known() -> None:
     assert check(History([read(5, 0, 1), cas(5, 6, 2, 3), read(6, 4, 5)]), model, engine="search").legal is True
 
 
-def test_deletes_leave_a_tombstone_of_their_own() -> None:
+def test_each_delete_leaves_a_distinct_tombstone() -> None:
     dead = (("tombstone", "d1"),)
     ops = [write("a", 0, 1), op("delete", "d1", None, 2, 3), read(dead, 4, 5)]
     assert judge(*ops, model=KeyValue()).legal is True
@@ -160,14 +160,14 @@ def test_deletes_leave_a_tombstone_of_their_own() -> None:
         ([add(7, 0, 1), read((7, 7), 2, 3)], "twice-in-set"),
     ],
 )
-def test_each_way_to_break_a_set(ops: list[Op], rule: str) -> None:
+def test_each_set_violation_has_its_rule(ops: list[Op], rule: str) -> None:
     result = judge(*ops, model=SetModel())
     assert (result.legal, result.rule, result.engine) == (False, rule, "levels")
     assert judge(*result.ops, model=SetModel()).legal is False
     assert check(History(ops), SetModel(), engine="search").legal is False
 
 
-def test_many_that_add_to_a_set_at_once() -> None:
+def test_many_concurrent_adds_to_a_set_are_checked() -> None:
     """The search would look at every subset."""
     ops = [add(n, n, 1000 + n) for n in range(300)] + [add(-1, 5)]
     ops += [read(tuple(range(0, 300, 3)), 100 + n, 900 + n) for n in range(50)]
@@ -186,7 +186,7 @@ def test_many_that_add_to_a_set_at_once() -> None:
         (["aab"], False),
     ],
 )
-def test_texts_are_chains(texts: list[str], legal: bool) -> None:
+def test_text_appends_are_checked_as_chains(texts: list[str], legal: bool) -> None:
     ops = [
         op("append", 2 * letter, None if letter == "a" else UNKNOWN, 0, 90 if letter == "a" else NEVER)
         for letter in "abc"
@@ -209,7 +209,7 @@ def test_texts_are_chains(texts: list[str], legal: bool) -> None:
         (["b"], False),
     ],
 )
-def test_lists_that_only_grow(contents: list[str], legal: bool) -> None:
+def test_append_only_lists_are_checked(contents: list[str], legal: bool) -> None:
     ops = [op("append", "a", 1, 0, 1), op("append", "b", UNKNOWN, 2)]
     ops += [read(tuple(content), 10 + 2 * i, 11 + 2 * i) for i, content in enumerate(contents)]
     result = judge(*ops, model=KeyValue())
@@ -217,14 +217,14 @@ def test_lists_that_only_grow(contents: list[str], legal: bool) -> None:
     assert result.engine == "zones"
 
 
-def test_an_append_nobody_saw_fills_a_gap_in_the_lengths() -> None:
+def test_unread_append_fills_a_gap_in_list_lengths() -> None:
     second = op("append", "b", 2, 10, 11)
     assert judge(op("append", "x", UNKNOWN, 0), second, model=KeyValue()).legal is True
     assert judge(op("append", "x", UNKNOWN, 12), second, model=KeyValue()).legal is False
     assert judge(second, model=KeyValue()).rule == "missing-append"
 
 
-def test_an_explanation_says_why_each_comes_before_the_other() -> None:
+def test_explanation_says_why_each_operation_precedes_the_next() -> None:
     result = judge(write(1, 0, 1, process=4), write(2, 2, 3, process=5), read(1, 4, 5, process=6))
     text = "\n".join(result.because)
     assert "write k 2 by client 5 comes before read k -> 1 by client 6" in text
@@ -232,14 +232,14 @@ def test_an_explanation_says_why_each_comes_before_the_other() -> None:
     assert "key k" in result.sentence
 
 
-def test_a_search_tells_the_states_that_were_possible() -> None:
+def test_search_reports_the_possible_states() -> None:
     result = check(History([write(1, 0, 1), write(1, 2, 3), read(2, 4, 5)]), Register())
     assert result.engine == "search"
     assert result.states == ("1",)
     assert "is 1: cannot read 2" in result.because[0]
 
 
-def test_a_model_of_ones_own() -> None:
+def test_user_defined_model_is_checked() -> None:
     class Counter(Model):
         init = 0
 
@@ -257,21 +257,21 @@ def test_a_model_of_ones_own() -> None:
     assert "from a counter of 3" in result.because[0]
 
 
-def test_zones_alone_refuse_what_they_cannot_judge() -> None:
+def test_zones_engine_refuses_histories_it_cannot_check() -> None:
     history = History([write(1, 0, 1), write(1, 2, 3)])
     result = check(history, CasRegister(), engine="zones")
     assert result.legal is None
     assert "produced more than once" in result.sentence
 
 
-def test_a_value_whose_write_failed() -> None:
+def test_read_of_a_failed_write_is_an_aborted_read() -> None:
     failed = write(2, 2, 3)
     result = judge(write(1, 0, 1), read(2, 4, 5), failed=(failed,))
     assert result.rule == "aborted-read"
     assert failed in result.ops
 
 
-def test_a_timeout_reported_as_a_failure_is_suspected() -> None:
+def test_timeout_reported_as_failure_is_suggested_as_client_mistake() -> None:
     history = History([write(1, 0, 1), read(2, 4, 5)], [write(9, 1, 2), write(2, 2, 3)])
     mistake = find_mistake(history, CasRegister(), check(history, CasRegister()))
     assert "write k 2" in mistake
@@ -280,13 +280,13 @@ def test_a_timeout_reported_as_a_failure_is_suspected() -> None:
     assert find_mistake(honest, CasRegister(), check(honest, CasRegister())) == ""
 
 
-def test_of_several_suspects_the_last_before_the_violation_is_named() -> None:
+def test_latest_failure_before_the_violation_is_suggested_first() -> None:
     failed = [write(1, 4, 5), write(1, 6, 7), write(1, 30, 31)]
     history = History([write(1, 0, 1), write(0, 2, 3), read(1, 20, 21)], failed)
     assert "(operation 6)" in find_mistake(history, CasRegister(), check(history, CasRegister()))
 
 
-def test_suspects_are_searched_within_a_budget() -> None:
+def test_search_for_client_mistakes_has_a_budget() -> None:
     failed = [write(1, 10 * i, 10 * i + 1) for i in range(1, 9)]
     history = History([write(0, 0, 1), write(1, 2, 3), write(0, 4, 5), read(1, 100, 101)], failed)
     model = CasRegister()
@@ -297,13 +297,13 @@ def test_suspects_are_searched_within_a_budget() -> None:
     assert "one or more of the failures" in find_mistake(history, model, result, steps=spent)
 
 
-def test_a_delete_without_an_identity_leaves_nothing() -> None:
+def test_delete_without_identity_leaves_nil() -> None:
     ops = [write("a", 0, 1), op("delete", None, None, 2, 3)]
     assert judge(*ops, read(None, 4, 5), model=KeyValue()).legal is True
     assert judge(*ops, read("a", 4, 5), model=KeyValue()).legal is False
 
 
-def test_many_crashed_appends_of_transactions_do_not_multiply() -> None:
+def test_many_pending_transaction_appends_do_not_blow_up_the_search() -> None:
     """Where each stands is told by the list that was read."""
     ops = [op("txn", (("append", "x", i),), UNKNOWN, i) for i in range(14)]
     asked = (("r", "x", None),)
@@ -317,14 +317,14 @@ def test_many_crashed_appends_of_transactions_do_not_multiply() -> None:
     assert check(lost, MultiRegister(), steps=20_000).legal is False
 
 
-def test_nothing_is_appended_to_a_number() -> None:
+def test_append_to_a_number_is_illegal() -> None:
     ops = [op("txn", ((f, "x", 1),), ((f, "x", 1),), at, at + 1) for at, f in ((0, "w"), (2, "append"))]
     result = check(History(ops), MultiRegister())
     assert result.legal is False
     assert "not a list" in result.because[0]
 
 
-def test_a_value_that_comes_back_as_another_type_is_pointed_at() -> None:
+def test_value_read_back_as_another_type_gets_a_hint() -> None:
     result = judge(write(8, 0, 1), read("8", 2, 3))
     assert result.rule == "phantom-read"
     assert "the type" in result.because[-1]
@@ -332,13 +332,13 @@ def test_a_value_that_comes_back_as_another_type_is_pointed_at() -> None:
     assert "the type" not in judge(write(8, 0, 1, key="x"), read("8", 2, 3, key="y")).because[-1]
 
 
-def test_true_is_not_one() -> None:
+def test_true_is_not_equal_to_1() -> None:
     assert freeze([1, 0]) != freeze([True, False])
     assert judge(write(freeze(1), 0, 1), read(freeze(True), 2, 3)).legal is False
     assert judge(write(freeze(True), 0, 1), read(freeze(True), 2, 3)).legal is True
 
 
-def test_long_values_are_cut_for_readers() -> None:
+def test_long_values_are_truncated_in_messages() -> None:
     assert show_value(freeze([":r", None, [1, True], {"b": 2}])) == "[:r nil [1 true] [[b 2]]]"
     assert show_value(frozenset({3, 1})) == "{1 3}"
     assert len(show_value(tuple(range(1000)))) < 250
@@ -351,7 +351,7 @@ def noisy() -> History:
     return History([*ops, read(2, 100, 101), write(2, 102, 103)])
 
 
-def test_shrinking_keeps_a_violation_and_little_else() -> None:
+def test_shrinking_keeps_the_violation_and_drops_the_rest() -> None:
     history = noisy()
     result = check(history, CasRegister())
     assert result.legal is False
@@ -361,7 +361,7 @@ def test_shrinking_keeps_a_violation_and_little_else() -> None:
     assert shrink_result(history, CasRegister(), result).ops
 
 
-def test_a_write_that_replaced_all_before_it_and_the_stale_read_are_enough() -> None:
+def test_stale_read_shrinks_to_the_overwriting_write_and_the_read() -> None:
     """Few values, written again and again, and compare-and-sets without an answer that might have made any of them."""
     crashed = [cas(1, 3, 4), cas(3, 2, 5), cas(4, 1, 6)]
     before = [write(i % 3, 10 + 2 * i, 11 + 2 * i) for i in range(20)]
@@ -377,7 +377,7 @@ def test_a_write_that_replaced_all_before_it_and_the_stale_read_are_enough() -> 
     assert "if the state before is 4: cannot read 2" in " ".join(told.because)
 
 
-def test_what_a_violation_rests_on_is_kept_however_long_ago() -> None:
+def test_shrinking_keeps_old_operations_that_the_violation_needs() -> None:
     """A write without an answer may have made the value once, not twice."""
     once = [write(1, -4, -3), write(3, 0), write(4, 1, 2), read(3, 3, 4), write(1, 5, 6)]
     assert check(History(once), CasRegister()).legal is True
@@ -386,7 +386,7 @@ def test_what_a_violation_rests_on_is_kept_however_long_ago() -> None:
     assert [op.call for op in told.ops] == [0, 1, 3, 5, 7]
 
 
-def test_more_operations_than_can_be_told_one_by_one_are_named() -> None:
+def test_large_violation_lists_its_operations_without_explaining_each() -> None:
     crashed = [cas(2, 1, 0), cas(2, 0, 1), cas(1, 3, 2), cas(3, 1, 3), cas(0, 2, 4)]
     history = History([write(0, 5, 6), *crashed, write(2, 10, 11), cas(2, 1, 12, 13), read(0, 14, 15)])
     told = shrink_result(history, CasRegister(), check(history, CasRegister()))
@@ -394,13 +394,13 @@ def test_more_operations_than_can_be_told_one_by_one_are_named() -> None:
     assert any("cas k 2 to 1 (no answer)" in reason for reason in told.because)
 
 
-def test_only_an_illegal_history_is_shrunk() -> None:
+def test_only_an_illegal_history_can_be_shrunk() -> None:
     history = History([write(1, 0, 1)])
     with pytest.raises(ValueError, match="illegal"):
         shrink(history, CasRegister(), check(history, CasRegister()))
 
 
-def test_a_verdict_for_results_json() -> None:
+def test_result_converts_to_check_result() -> None:
     history = History([write(1, 0, 1), read(None, 2, 3)])
     model = CasRegister()
     told = to_check_result(check(history, model), history, model)
@@ -412,7 +412,7 @@ def test_a_verdict_for_results_json() -> None:
     assert to_check_result(unknown, history, model).verdict is Verdict.INCONCLUSIVE
 
 
-def test_what_became_of_pending_operations_is_shown_by_an_answer() -> None:
+def test_explanation_includes_the_read_that_proves_a_pending_cas_happened() -> None:
     """Two compare-and-sets from one value: one has no answer, and only a read, two steps on, tells that it happened."""
     steps = [cas(None, 1, 0), cas(1, 2, 0), cas(None, 3, 4, 8), read(2, 2, 6)]
     result = judge(*steps)
@@ -423,14 +423,14 @@ def test_what_became_of_pending_operations_is_shown_by_an_answer() -> None:
     assert to_check_result(result, History(steps), CasRegister()).violations[0].details["assumed"]
 
 
-def test_a_budget_that_is_spent_at_the_last_event_is_told_like_any_other(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_budget_exhausted_at_the_last_event_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(search, "WIDTH", 1)
     ops = [write(0, 0, 1), write(1, 4, 6), write(0, 5, 8)]
     assert "--steps" in check(History(ops), Register(), engine="search", configurations=1).sentence
     assert check(History(ops), Register(), engine="search", configurations=100).legal is True
 
 
-def test_a_stale_read_among_many_in_flight_is_found_without_going_far_back(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_stale_read_under_high_concurrency_is_found_without_deep_backtracking(monkeypatch: pytest.MonkeyPatch) -> None:
     """Of clients that never pause: something is always in flight, and so the search could go back to the very start."""
     draw = random.Random(0)
     ops: list[Op] = []

@@ -1,4 +1,4 @@
-"""Which model a history is taken for, and what is said where two fit."""
+"""Which model is inferred for a history, and what is reported if two fit."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def one_by_one(*asked: tuple[Any, ...]) -> History:
         ([("add", 1, None), ("read", None, 1)], "counter"),
     ],
 )
-def test_the_model_that_is_guessed(asked: list[tuple[Any, ...]], name: str) -> None:
+def test_model_is_inferred_from_the_history(asked: list[tuple[Any, ...]], name: str) -> None:
     assert guess_model(one_by_one(*asked)) == name
 
 
@@ -51,7 +51,7 @@ def judge(history: History) -> Any:
     return compare_other_models(history, name, check(history, make_model(name)))
 
 
-def test_two_objects_that_differ_in_the_verdict_give_none() -> None:
+def test_disagreeing_models_of_different_objects_give_no_verdict() -> None:
     two_at_once = one_by_one(("acquire", None, None), ("acquire", None, None, 1), ("release", None, None))
     result = judge(two_at_once)
     assert result.legal is None
@@ -61,14 +61,14 @@ def test_two_objects_that_differ_in_the_verdict_give_none() -> None:
     assert "--model unordered-queue or --model fifo-queue" in judge(out_of_order).sentence
 
 
-def test_two_objects_that_agree_give_their_verdict() -> None:
+def test_agreeing_models_of_different_objects_give_their_verdict() -> None:
     assert judge(one_by_one(("acquire", None, None), ("release", None, None))).legal is True
     assert judge(one_by_one(("release", None, None))).legal is False
     assert judge(one_by_one(("enqueue", 1, None), ("dequeue", None, 1))).legal is True
     assert judge(one_by_one(("dequeue", None, 1))).legal is False
 
 
-def test_another_promise_of_the_same_object_is_a_note() -> None:
+def test_stronger_or_weaker_model_of_the_same_object_adds_a_note() -> None:
     late = judge(one_by_one(("add", "a", None), ("read", None, []), ("read", None, ["a"])))
     assert late.legal is False
     assert "it is legal: --model stale-set" in late.stats["other_models"][0]
@@ -76,13 +76,13 @@ def test_another_promise_of_the_same_object_is_a_note() -> None:
     assert "other_models" not in lost.stats
 
 
-def test_a_level_is_of_transactions_alone() -> None:
+def test_isolation_level_applies_only_to_transactions() -> None:
     assert make_model("multi-register", level="serializable").level == "serializable"
     with pytest.raises(ValueError, match="multi-register"):
         make_model("register", level="serializable")
 
 
-def test_a_model_of_ones_own(tmp_path: Path) -> None:
+def test_model_is_loaded_from_a_user_file(tmp_path: Path) -> None:
     file = tmp_path / "mine.py"
     file.write_text(
         "from harness.checkers.linearizability.models import Illegal, Model\n"
@@ -99,6 +99,6 @@ def test_a_model_of_ones_own(tmp_path: Path) -> None:
         make_model(f"{file}:Ligt")
 
 
-def test_every_workload_of_the_list_has_its_model() -> None:
+def test_every_bundled_workload_has_a_model() -> None:
     for workload in WORKLOADS.values():
         assert workload.name == "write-only" or make_model(workload.model, workload.init).functions

@@ -1,4 +1,4 @@
-"""Longer histories: legal ones accepted by every engine, and the same with one answer changed caught by all or by none."""
+"""All engines accept long legal histories, and agree on them after one result is changed."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ def verdicts(ops: list[Op]) -> set[bool | None]:
 
 
 @pytest.mark.parametrize("unique", [True, False])
-def test_longer_histories_that_are_legal(unique: bool) -> None:
+def test_long_legal_histories_are_accepted(unique: bool) -> None:
     draw = random.Random(1)
     for _ in range(30):
         assert verdicts(legal(draw, 120, 6, 3, unique=unique)) == {True}
@@ -104,7 +104,7 @@ def compare_ambiguous(seeds: range) -> None:
 
 
 @pytest.mark.parametrize("width", [1, 3, search.WIDTH])
-def test_ambiguous_histories_of_a_dozen_operations(monkeypatch: pytest.MonkeyPatch, width: int) -> None:
+def test_ambiguous_histories_agree_with_brute_force(monkeypatch: pytest.MonkeyPatch, width: int) -> None:
     """A narrow search has to come back often, and must come to the same verdict."""
     monkeypatch.setattr(search, "WIDTH", width)
     compare_ambiguous(range(400))
@@ -112,7 +112,7 @@ def test_ambiguous_histories_of_a_dozen_operations(monkeypatch: pytest.MonkeyPat
 
 @pytest.mark.slow
 @pytest.mark.parametrize("width", [2, search.WIDTH])
-def test_many_ambiguous_histories_of_a_dozen_operations(monkeypatch: pytest.MonkeyPatch, width: int) -> None:
+def test_many_ambiguous_histories_agree_with_brute_force(monkeypatch: pytest.MonkeyPatch, width: int) -> None:
     """Short histories hide mistakes in the prunings: several writes of one value in flight are needed."""
     monkeypatch.setattr(search, "WIDTH", width)
     compare_ambiguous(range(1000, 16_000))
@@ -147,13 +147,13 @@ def test_many_ambiguous_histories_of_a_dozen_operations(monkeypatch: pytest.Monk
         ],
     ],
 )
-def test_writes_that_hide(ops: list[Op]) -> None:
+def test_overwritten_writes_that_nobody_reads_are_legal(ops: list[Op]) -> None:
     assert brute_force(ops, CasRegister())
     assert check(History(ops), CasRegister(), engine="search").legal is True
 
 
 @pytest.mark.slow
-def test_a_thousand_legal_histories_each_changed_in_one_place() -> None:
+def test_engines_agree_on_a_thousand_histories_with_one_changed_result() -> None:
     """Zones and search agree on each; short ones are also tried by brute force."""
     draw = random.Random(2)
     caught = 0
@@ -194,5 +194,5 @@ operations = st.builds(
 
 @settings(max_examples=200, deadline=None, derandomize=True)
 @given(st.lists(operations, max_size=6, unique_by=lambda op: op.index))
-def test_any_small_history_is_judged_as_by_brute_force(ops: list[Op]) -> None:
+def test_any_small_history_agrees_with_brute_force(ops: list[Op]) -> None:
     assert verdicts(ops) == {brute_force(ops, CasRegister())}

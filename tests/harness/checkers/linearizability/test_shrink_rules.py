@@ -1,4 +1,4 @@
-"""What shrinking may leave out: no rule makes a legal history illegal."""
+"""No shrinking rule makes a legal history illegal."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ RULES: dict[str, Rule] = {
 
 
 @pytest.mark.parametrize("rule", RULES)
-def test_a_legal_history_stays_legal(rule: str) -> None:
+def test_shrink_rules_keep_a_legal_history_legal(rule: str) -> None:
     generator, draw, used = Generator(7), random.Random(8), 0
     for number in range(3000):
         ops = generator.history(CasRegister(), ask_few_values)
@@ -60,7 +60,7 @@ def test_a_legal_history_stays_legal(rule: str) -> None:
     assert used > 50, used
 
 
-def test_a_legal_text_stays_legal() -> None:
+def test_shrink_rules_keep_a_legal_text_history_legal() -> None:
     generator, draw, used = Generator(9), random.Random(10), 0
     for number in range(2000):
         ops = generator.history(Text(), ask_text)

@@ -1,4 +1,4 @@
-"""A decided log as the order: accepted and rejected as by trying every order that keeps it."""
+"""Verifying a decided log as the order of operations, compared with brute force."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ def columns_of(ops: list[Op], place: list[int]) -> tuple[Encoded, np.typing.NDAr
     return encoded, np.array([place[op.index] for op in encoded.ops], np.int64)
 
 
-def test_small_logs_are_judged_as_by_brute_force() -> None:
+def test_small_logs_agree_with_brute_force() -> None:
     draw = random.Random(5)
     tally = {True: 0, False: 0}
     for number in range(3000):
@@ -104,14 +104,14 @@ def test_small_logs_are_judged_as_by_brute_force() -> None:
         ([ABSENT, 0], "answer-without-place"),
     ],
 )
-def test_a_write_and_a_later_read(place: list[int], rule: str | None) -> None:
+def test_log_order_of_a_write_and_a_later_read_is_verified(place: list[int], rule: str | None) -> None:
     ops = [Op(0, 0, "write", "k", 7, None, 0, 1), Op(1, 1, "read", "k", None, 7, 2, 3)]
     encoded, places = columns_of(ops, place)
     found = check_witness(encoded.columns, places)
     assert (found.rule if found else None) == rule
 
 
-def test_a_stale_local_read() -> None:
+def test_stale_local_read_is_rejected() -> None:
     ops = [
         Op(0, 0, "write", "k", 7, None, 0, 1),
         Op(1, 0, "write", "k", 8, None, 2, 3),

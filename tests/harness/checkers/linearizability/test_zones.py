@@ -1,4 +1,4 @@
-"""The parts of zones that are too large for brute force: chains of any length, in any order of their operations."""
+"""Compare-and-set chains that are too long for brute force, with their operations in any order."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def random_links(random: Random) -> dict[int, int]:
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_chains_are_rank_chains_from_their_starts_and_circles_left_out(seed: int) -> None:
+def test_chains_are_ranked_from_their_starts_and_cycles_are_omitted(seed: int) -> None:
     random = Random(seed)
     links = random_links(random)
     pairs = list(links.items())
@@ -70,7 +70,7 @@ def one_chain(order: list[int], *, circle: bool = False) -> Columns:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_a_long_chain_in_any_order_is_legal(seed: int) -> None:
+def test_long_cas_chain_is_legal_in_any_input_order(seed: int) -> None:
     order = list(range(50 * LINKS_PER_RULER))
     Random(seed).shuffle(order)
     found = check_columns(one_chain(order))
@@ -78,7 +78,7 @@ def test_a_long_chain_in_any_order_is_legal(seed: int) -> None:
     assert found.columns.cluster[found.order()].tolist() == list(range(len(order)))
 
 
-def test_a_circle_of_compare_and_sets_is_found_however_long() -> None:
+def test_cas_cycle_of_any_length_is_found() -> None:
     for length in (2, 3, 50 * LINKS_PER_RULER):
         found = check_columns(one_chain(list(range(length)), circle=True)).finding
         assert found is not None

@@ -30,11 +30,11 @@ def begin_and_end(builder: Any, kind: str, begin: dict[str, Any], end: dict[str,
     builder.faults.append(FaultEvent(builder.tick(), "end", 0, kind, ("r1",), end))
 
 
-def test_a_plan_without_faults_owes_nothing(good: Any) -> None:
+def test_plan_without_faults_passes(good: Any) -> None:
     assert weigh(good.case()).verdict is Verdict.PASS
 
 
-def test_a_fault_that_landed(builder: Any) -> None:
+def test_fault_that_took_effect_passes(builder: Any) -> None:
     builder.with_faults(KILL)
     begin_and_end(builder, "kill", {"killed": 1}, {"restarted": ["r1"]})
     builder.operate(1, "write", "k", "after")
@@ -58,7 +58,9 @@ def test_a_fault_that_landed(builder: Any) -> None:
         (DROP, {"links": 4}, {}),
     ],
 )
-def test_a_fault_that_did_not_land(builder: Any, fault: Fault, begin: dict[str, Any], end: dict[str, Any]) -> None:
+def test_fault_without_effect_is_inconclusive(
+    builder: Any, fault: Fault, begin: dict[str, Any], end: dict[str, Any]
+) -> None:
     builder.with_faults(fault)
     begin_and_end(builder, fault.kind, begin, end)
     result = weigh(builder.case())
@@ -66,14 +68,14 @@ def test_a_fault_that_did_not_land(builder: Any, fault: Fault, begin: dict[str, 
     assert "had no effect" in result.summary
 
 
-def test_the_summary_says_why_a_link_fault_touched_nothing(builder: Any) -> None:
+def test_summary_says_why_a_link_fault_affected_no_message(builder: Any) -> None:
     builder.with_faults(DROP)
     why = "chance spared all messages that met it: 7"
     begin_and_end(builder, "drop", {"links": 4}, {"links": 4, "messages": 7, "dropped": 0, "untouched": why})
     assert weigh(builder.case()).summary.endswith(f"fault 0 (drop): {why}")
 
 
-def test_a_link_fault_without_an_end_in_the_record_shows_nothing(builder: Any) -> None:
+def test_link_fault_without_an_end_event_has_no_evidence(builder: Any) -> None:
     builder.with_faults(DROP)
     builder.faults.append(FaultEvent(builder.tick(), "begin", 0, "drop", ("r1",), {"links": 4}))
     builder.operate(1, "write", "k", "inside")
@@ -81,7 +83,7 @@ def test_a_link_fault_without_an_end_in_the_record_shows_nothing(builder: Any) -
 
 
 @pytest.mark.parametrize("met", [0, 3])
-def test_a_link_fault_whose_messages_another_one_took_did_not_land_and_costs_no_verdict(builder: Any, met: int) -> None:
+def test_link_fault_overshadowed_by_another_does_not_change_the_verdict(builder: Any, met: int) -> None:
     """The near miss: three messages got as far as to it, and it let them pass."""
     builder.with_faults(DROP, Fault("partition", target="agent:r1", at_ns=0, duration_ns=10_000_000))
     begin = builder.tick()
@@ -103,24 +105,24 @@ def test_a_link_fault_whose_messages_another_one_took_did_not_land_and_costs_no_
     assert evidence.check(builder.case(), (drop, partition)).verdict is (Verdict.INCONCLUSIVE if met else Verdict.PASS)
 
 
-def test_a_link_fault_that_met_messages(builder: Any) -> None:
+def test_link_fault_that_affected_messages_took_effect(builder: Any) -> None:
     builder.with_faults(DROP)
     begin_and_end(builder, "drop", {"links": 4}, {"links": 4, "messages": 7, "dropped": 2})
     assert weigh(builder.case()).verdict is Verdict.PASS
 
 
-def test_a_trigger_that_never_came(builder: Any) -> None:
+def test_trigger_that_never_fired_is_reported(builder: Any) -> None:
     builder.with_faults(KILL)
     builder.faults.append(FaultEvent(builder.tick(), "note", 0, "kill", (), {"not_begun": "trigger did not come"}))
     assert "did not come" in weigh(builder.case()).summary
 
 
-def test_a_fault_the_record_knows_nothing_of(builder: Any) -> None:
+def test_fault_missing_from_the_record_is_reported(builder: Any) -> None:
     builder.with_faults(KILL)
     assert weigh(builder.case()).verdict is Verdict.INCONCLUSIVE
 
 
-def test_faults_that_nobody_worked_through(builder: Any) -> None:
+def test_no_success_during_any_fault_is_inconclusive(builder: Any) -> None:
     builder.with_faults(KILL)
     begin_and_end(builder, "kill", {"killed": 1}, {}, work=False)
     builder.operate(1, "write", "k", "after")
@@ -129,7 +131,7 @@ def test_faults_that_nobody_worked_through(builder: Any) -> None:
     assert "no operation succeeded" in result.summary
 
 
-def test_begin_and_end_are_both_told_where_they_differ(builder: Any) -> None:
+def test_evidence_keeps_both_begin_and_end_values_if_they_differ(builder: Any) -> None:
     builder.with_faults(KILL)
     begin_and_end(builder, "kill", {"r1": {"state": "gone", "ms": 3}, "n": 1}, {"r1": {"ms": 9, "pid": 7}, "n": 1})
     (fault,) = evidence.fault_results(builder.case())
@@ -137,7 +139,7 @@ def test_begin_and_end_are_both_told_where_they_differ(builder: Any) -> None:
 
 
 @pytest.mark.parametrize(("length", "verdict"), [(500, Verdict.PASS), (50, Verdict.INCONCLUSIVE)])
-def test_a_link_of_an_agent_that_was_down_all_the_while_has_nothing_to_touch(
+def test_link_fault_on_a_node_that_was_down_throughout_is_overshadowed(
     builder: Any, length: int, verdict: Verdict
 ) -> None:
     """The kill of 500 ms covers the drop, the one of 50 ms does not."""
@@ -155,7 +157,7 @@ def test_a_link_of_an_agent_that_was_down_all_the_while_has_nothing_to_touch(
         assert (result.stats["landed"], result.stats["planned"]) == (1, 2)
 
 
-def test_a_link_fault_that_found_no_link_has_not_landed(builder: Any) -> None:
+def test_link_fault_that_matched_no_link_had_no_effect(builder: Any) -> None:
     builder.with_faults(DROP)
     begin_and_end(builder, "drop", {"links": 0}, {})
     (fault,) = evidence.fault_results(builder.case())
@@ -163,7 +165,7 @@ def test_a_link_fault_that_found_no_link_has_not_landed(builder: Any) -> None:
     assert evidence.check(builder.case(), (fault,)).verdict is Verdict.INCONCLUSIVE
 
 
-def test_of_two_partitions_of_one_agent_in_a_simulated_run_the_first_alone_landed(tmp_path: Path) -> None:
+def test_only_first_of_two_simulated_partitions_of_one_node_takes_effect(tmp_path: Path) -> None:
     """So it is in every world: all ask the same ``Links``."""
     faults = tuple(
         Fault("partition", "agent:r2", at_ns=at_ms * MILLISECOND, duration_ns=long_ms * MILLISECOND)
@@ -178,7 +180,7 @@ def test_of_two_partitions_of_one_agent_in_a_simulated_run_the_first_alone_lande
     assert results.verdict is Verdict.PASS
 
 
-def test_a_fault_that_waits_for_a_bug_owes_nothing(builder: Any) -> None:
+def test_fault_triggered_only_by_a_bug_need_not_fire(builder: Any) -> None:
     waits = Fault("power", target="it", trigger="first would_forget")
     builder.with_faults(waits)
     builder.operate(1, "write", "k", "v")

@@ -1,4 +1,4 @@
-"""Each anomaly: a history that shows it, the level it breaks, and how that is told."""
+"""For each anomaly: a history that shows it, the level that it violates, and its explanation."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ RC, SI, SERIALIZABLE, STRICT = Level
         (one_by_one([r("x", (1,))], [a("x", 1)]), "G1c-realtime", STRICT),
     ],
 )
-def test_each_anomaly(ops: list[Op], name: str, weakest: Level) -> None:
+def test_each_anomaly_violates_its_level(ops: list[Op], name: str, weakest: Level) -> None:
     judgement = check_levels(ops)
     assert judgement.weakest_broken is weakest
     assert judgement.broken_by[weakest].name == name
@@ -104,17 +104,17 @@ def test_each_anomaly(ops: list[Op], name: str, weakest: Level) -> None:
         one_by_one([r("x", None), w("x", 1)], [r("x", 1), w("x", 2)], [r("x", 2)]),
     ],
 )
-def test_near_misses_keep_every_level(ops: list[Op]) -> None:
+def test_near_misses_satisfy_every_level(ops: list[Op]) -> None:
     assert set(check_levels(ops).holds.values()) == {True}
 
 
-def test_a_dirty_read() -> None:
+def test_dirty_read_violates_read_committed() -> None:
     failed = Op(0, 0, "txn", None, (a("x", 1),), UNKNOWN, 0, 1)
     judgement = check_levels([Op(1, 1, "txn", None, (r("x", None),), (r("x", (1,)),), 2, 3)], [failed])
     assert judgement.broken_by[RC].name == "G1a"
 
 
-def test_a_transaction_without_an_answer_happened_if_anybody_saw_it() -> None:
+def test_pending_transaction_counts_as_committed_if_its_write_was_read() -> None:
     pending = Op(0, 0, "txn", None, (a("x", 1), a("y", 1)), UNKNOWN, 0, NEVER)
     half = Op(1, 1, "txn", None, (), (r("x", (1,)), r("y", None)), 2, 3)
     assert check_levels([pending, half]).broken_by[SI].name == "G-single"
@@ -122,7 +122,7 @@ def test_a_transaction_without_an_answer_happened_if_anybody_saw_it() -> None:
     assert check_levels([pending, none]).weakest_broken is None
 
 
-def test_the_verdict_is_that_of_the_level_asked_for() -> None:
+def test_verdict_follows_the_requested_level() -> None:
     skew = History(together([r("x", None), w("y", 1)], [r("y", None), w("x", 1)]))
     verdicts = {}
     for level in Level:
@@ -141,7 +141,7 @@ def uncommitted(ops: list[Op]) -> bool | None:
     return check(History(ops), model).legal
 
 
-def test_below_read_committed_only_the_writes_have_an_order() -> None:
+def test_read_uncommitted_orders_only_the_writes() -> None:
     assert uncommitted(together([a("x", 1), a("x", 2)], [r("x", (1,))])), "G1b"
     assert uncommitted(together([a("x", 1), r("y", (1,))], [a("x", 2), a("y", 1)], [r("x", (1, 2))])), "G1c"
     assert not uncommitted(
@@ -150,7 +150,7 @@ def test_below_read_committed_only_the_writes_have_an_order() -> None:
     assert not uncommitted(together([a("x", 1)], [a("x", 2)], [r("x", (1,))], [r("x", (2, 1))])), "incompatible-order"
 
 
-def test_what_is_said_of_a_cycle() -> None:
+def test_cycle_is_explained_edge_by_edge() -> None:
     result = check(History(together([r("x", None), a("y", 1)], [r("y", None), a("x", 1)])), MultiRegister())
     assert (result.rule, [op.index for op in result.ops]) == ("G2-item", [0, 1])
     assert "snapshot isolation holds" in result.sentence
@@ -158,7 +158,7 @@ def test_what_is_said_of_a_cycle() -> None:
     assert any(reason.startswith("T2") and "from y" in reason for reason in result.because)
 
 
-def test_a_long_history_with_many_readers_and_writers_in_one_place() -> None:
+def test_long_history_with_many_readers_and_writers_of_one_key_is_checked() -> None:
     """Where every one of many comes before every one of many others, the graph must not grow by their product."""
     many = 3000
     ops = together(*([r("x", None)] for _ in range(many)), *([a("x", i)] for i in range(many)))

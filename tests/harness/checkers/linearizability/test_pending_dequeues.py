@@ -1,4 +1,4 @@
-"""First in, first out, where some dequeues never returned: they may have taken a value, or nothing."""
+"""FIFO queues with dequeues that never returned, and so may or may not have taken a value."""
 
 from __future__ import annotations
 
@@ -39,13 +39,13 @@ def queueing(seed: int, count: int, clients: int, unanswered: float, spoilt: boo
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_a_long_history_is_judged_at_once(seed: int) -> None:
+def test_long_fifo_history_with_pending_dequeues_is_decided_without_search(seed: int) -> None:
     result = check(queueing(seed, 3000, 10, 0.05), FifoQueue(), steps=1000)
     assert (result.legal, result.engine) == (True, "values")
 
 
 @pytest.mark.parametrize("spoilt", [False, True])
-def test_the_search_says_the_same(spoilt: bool) -> None:
+def test_fifo_check_agrees_with_search(spoilt: bool) -> None:
     verdicts = set()
     for seed in range(300):
         history = queueing(seed, 12, 3, 0.4, spoilt)

@@ -1,4 +1,4 @@
-"""Models with rules of their own: what each must accept, and what it must reject by which rule."""
+"""Models with their own invariants: the histories that each accepts, and those that it rejects by which rule."""
 
 from __future__ import annotations
 
@@ -142,37 +142,37 @@ ILLEGAL = [
 
 
 @pytest.mark.parametrize(("name", "ops"), LEGAL)
-def test_what_must_be_accepted(name: str, ops: list[Op]) -> None:
+def test_legal_histories_are_accepted(name: str, ops: list[Op]) -> None:
     assert judge(name, ops) == (True, "")
 
 
 @pytest.mark.parametrize(("name", "ops", "rule"), ILLEGAL)
-def test_what_must_be_rejected(name: str, ops: list[Op], rule: str) -> None:
+def test_illegal_histories_are_rejected_with_the_right_rule(name: str, ops: list[Op], rule: str) -> None:
     assert judge(name, ops) == (False, rule)
 
 
 @pytest.mark.parametrize("name", ["bank", "unique-ids", "leader", "stale-set", "stale-counter", "watch", "log"])
-def test_nothing_answered_is_no_pass(name: str) -> None:
+def test_history_without_replies_does_not_pass(name: str) -> None:
     asks = {"bank": "transfer", "unique-ids": "generate", "stale-set": "add", "stale-counter": "add", "log": "send"}
     value = [0, 1, 2] if name == "bank" else 1
     op = Op(0, 0, asks.get(name, name), None, freeze(value), UNKNOWN, 0, NEVER)
     assert judge(name, [op])[0] is None
 
 
-def test_what_failed_is_named() -> None:
+def test_phantom_value_names_the_failed_operation_that_wrote_it() -> None:
     failed = Op(0, 0, "add", None, 1, UNKNOWN, 0, 1)
     result = check(History([Op(1, 1, "read", None, None, (1,), 2, 3)], [failed]), MODELS["stale-set"]())
     assert (result.rule, result.ops[1]) == ("phantom", failed)
 
 
-def test_how_late_an_element_came() -> None:
+def test_stale_set_reports_how_late_an_element_appeared() -> None:
     ops = one_by_one(("add", "x", None), ("read", None, []), ("read", None, []), ("read", None, ["x"]))
     result = check(History(ops), MODELS["stale-set"]())
     assert (result.legal, result.stats["late_elements"], result.stats["late_by"]) == (True, 1, 3)
     assert "(x) by 3 events" in result.sentence
 
 
-def test_a_read_that_overlaps_may_show_an_element_later() -> None:
+def test_overlapping_read_may_show_an_element_later() -> None:
     """It began before the one that lacks the element, and ended after it."""
     ops = [
         Op(0, 0, "add", None, 1, None, 0, 1),
@@ -182,13 +182,13 @@ def test_a_read_that_overlaps_may_show_an_element_later() -> None:
     assert judge("stale-set", ops) == (True, "")
 
 
-def test_the_total_that_a_bank_began_with() -> None:
+def test_bank_total_can_be_given_as_init() -> None:
     ops = one_by_one(("read", None, {0: 10, 1: 10}))
     assert judge("bank", ops, init=20) == (True, "")
     assert judge("bank", ops, init={"0": 15, "1": 15}) == (False, "total-changed")
 
 
-def test_a_semaphore_says_how_many_permits_it_takes() -> None:
+def test_semaphore_reports_the_number_of_permits_needed() -> None:
     ops = one_by_one(("acquire", None, None), ("acquire", None, None, 1), ("release", None, None))
     result = check(History(ops), MODELS["semaphore"]())
     assert (result.legal, "semaphore of 2 or more" in result.sentence) == (True, True)
@@ -196,14 +196,14 @@ def test_a_semaphore_says_how_many_permits_it_takes() -> None:
     assert judge("semaphore", one_by_one(("release", None, None))) == (False, "nothing-to-release")
 
 
-def test_clients_that_drain_at_once_share_what_there_is() -> None:
+def test_concurrent_drains_share_the_queue_contents() -> None:
     ops = one_by_one(("enqueue", 1, None), ("enqueue", 2, None))
     ops += [Op(9, 1, "drain", None, None, (1,), 10, 20), Op(10, 2, "drain", None, None, (2,), 11, 21)]
     for name in ("unordered-queue", "fifo-queue"):
         assert judge(name, ops) == (True, "")
 
 
-def test_a_dequeue_without_an_answer_may_have_taken_what_a_drain_does_not_find() -> None:
+def test_indeterminate_dequeue_may_have_taken_a_value_that_drain_misses() -> None:
     ops = [*one_by_one(("enqueue", 1, None)), Op(1, 1, "dequeue", None, None, UNKNOWN, 3, NEVER)]
     ops.append(Op(2, 2, "drain", None, None, (), 5, 6))
     assert judge("unordered-queue", ops) == (True, "")

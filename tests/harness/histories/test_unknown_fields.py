@@ -1,4 +1,4 @@
-"""Home-made records: an outcome or a value is either understood, or the file is refused with the option that settles it."""
+"""Custom record formats: a field is either understood, or the file is refused with the option that resolves it."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def cas(expect: str, value: str, **reply: Any) -> Record:
     ],
     ids=json.dumps,
 )
-def test_a_write_that_did_not_succeed_is_not_acknowledged(save: Any, reply: Record) -> None:
+def test_unsuccessful_write_is_not_treated_as_acknowledged(save: Any, reply: Record) -> None:
     assert check_file(save(put("a"), put("b", **reply), get("a"))).verdict is Verdict.PASS
     assert check_file(save(put("a"), put("b", **reply), get("b"), get("a"))).verdict is Verdict.FAIL
 
@@ -87,7 +87,7 @@ def test_a_write_that_did_not_succeed_is_not_acknowledged(save: Any, reply: Reco
     ],
     ids=json.dumps,
 )
-def test_a_refused_swap_has_no_effect(save: Any, reply: Record) -> None:
+def test_refused_cas_has_no_effect(save: Any, reply: Record) -> None:
     assert check_file(save(put("a"), cas("z", "b", **reply), get("a"))).verdict is Verdict.PASS
     assert check_file(save(put("a"), cas("z", "b", **reply), get("b"))).verdict is Verdict.FAIL
 
@@ -107,7 +107,9 @@ def test_a_refused_swap_has_no_effect(save: Any, reply: Record) -> None:
         ([put("a"), {"op": "get", "reply": {"ok": True, "body": "a"}}], "result=reply.body", Verdict.PASS),
     ],
 )
-def test_the_first_mapping_offered_settles_it(save: Any, records: list[Record], option: str, verdict: Verdict) -> None:
+def test_first_suggested_fields_mapping_resolves_the_error(
+    save: Any, records: list[Record], option: str, verdict: Verdict
+) -> None:
     path = save(*records)
     with pytest.raises(ValueError, match="--fields") as refusal:
         check_file(path)
@@ -115,18 +117,18 @@ def test_the_first_mapping_offered_settles_it(save: Any, records: list[Record], 
     assert check_file(path, fields=dict([option.split("=")])).verdict is verdict
 
 
-def test_a_field_can_be_declared_irrelevant(save: Any) -> None:
+def test_field_can_be_ignored_with_fields_option(save: Any) -> None:
     path = save(put("a", warm=True), put("b", warm=False), get("a"))
     assert check_file(path, fields={"ignore": "warm"}).verdict is Verdict.FAIL
 
 
-def test_context_and_constants_are_not_asked_about(save: Any) -> None:
+def test_context_and_constant_fields_are_accepted_without_a_mapping(save: Any) -> None:
     extra = [{"node": f"n{at % 2}", "trace_id": f"t{at}", "attempt": at % 2, "took_ms": 3} for at in range(3)]
     records = [one | more for one, more in zip([put("a"), put("b"), get("b")], extra, strict=True)]
     assert check_file(save(*records)).verdict is Verdict.PASS
 
 
-def test_an_unknown_status_word_can_be_named(save: Any) -> None:
+def test_unknown_status_word_can_be_mapped_with_names_option(save: Any) -> None:
     path = save(put("a"), put("b", result="NACK"), get("b"))
     with pytest.raises(ValueError, match="--names"):
         check_file(path)
@@ -134,7 +136,7 @@ def test_an_unknown_status_word_can_be_named(save: Any) -> None:
     assert check_file(path, names={"NACK": "info"}).verdict is Verdict.PASS
 
 
-def test_an_unsuccessful_swap_is_asked_about_only_if_it_matters(save: Any) -> None:
+def test_ambiguous_failed_cas_is_refused_only_if_it_changes_the_verdict(save: Any) -> None:
     assert check_file(save(put("a"), cas("z", "b", success=False), get("a"))).verdict is Verdict.PASS
     path = save(put("a"), cas("a", "b", success=False), get("b"))
     with pytest.raises(ValueError, match="--fails differed"):
@@ -143,19 +145,19 @@ def test_an_unsuccessful_swap_is_asked_about_only_if_it_matters(save: Any) -> No
     assert check_file(path, fails="unknown").verdict is Verdict.PASS
 
 
-def test_a_read_that_found_no_key_returns_nothing(save: Any) -> None:
+def test_key_not_found_reads_as_nil(save: Any) -> None:
     missing = {"op": "get", "result": {"found": False, "value": ""}}
     assert check_file(save(missing | {"key": "other"}, put("a"), missing)).verdict is Verdict.FAIL
 
 
-def test_a_document_stays_a_value(save: Any) -> None:
+def test_written_json_document_is_kept_as_one_value(save: Any) -> None:
     old, new = {"status": "error", "n": 1}, {"status": "ok", "n": 2}
     writes = [{"op": "put", "value": old}, {"op": "put", "value": new}]
     assert check_file(save(*writes, {"op": "get", "result": new})).verdict is Verdict.PASS
     assert check_file(save(*writes, {"op": "get", "result": old})).verdict is Verdict.FAIL
 
 
-def test_numbers_that_writes_return_are_asked_about_if_they_look_like_a_status(save: Any) -> None:
+def test_numeric_write_results_that_look_like_status_codes_are_refused(save: Any) -> None:
     assert check_file(save(put("a", result=7), put("b", result=8), get("a"))).verdict is Verdict.FAIL
     path = save(put("a", result=0), put("b", result=110), get("a"))
     with pytest.raises(ValueError, match="--names"):
@@ -163,7 +165,7 @@ def test_numbers_that_writes_return_are_asked_about_if_they_look_like_a_status(s
     assert check_file(path, names={"0": "ok", "110": "info"}).verdict is Verdict.PASS
 
 
-def test_a_completion_whose_value_is_no_echo(tmp_path: Path) -> None:
+def test_cas_completion_with_a_different_value_needs_a_fields_mapping(tmp_path: Path) -> None:
     line = '{"type": "%s", "process": 0, "f": "cas", "value": %s}\n'
     with pytest.raises(ValueError, match="--fields applied=value"):
         checked(tmp_path, line % ("invoke", "[null, 2]") + line % ("ok", 0))
@@ -171,7 +173,7 @@ def test_a_completion_whose_value_is_no_echo(tmp_path: Path) -> None:
     assert checked(tmp_path, text, fields={"applied": "value"}).verdict is Verdict.FAIL
 
 
-def test_an_unknown_field_that_could_be_the_key(tmp_path: Path) -> None:
+def test_unknown_field_that_could_be_the_key_is_refused(tmp_path: Path) -> None:
     rows = [
         f"{op},{row},{row + 100},{at + row},{at + row}" for op, at in (("put", 1), ("get", 50)) for row in range(20)
     ]
@@ -186,14 +188,14 @@ def checked(tmp_path: Path, text: str, **options: Any) -> Any:
     return check_file(tmp_path / "history", **options)
 
 
-def test_a_table_without_values_names_the_likely_column(tmp_path: Path) -> None:
+def test_table_without_value_column_suggests_the_likely_column(tmp_path: Path) -> None:
     text = "client,op,node,text,start,end\n0,write,n1,a,1,2\n0,write,n2,b,3,4\n1,read,n1,a,5,6\n"
     with pytest.raises(ValueError, match="--fields value=text"):
         checked(tmp_path, text)
     assert checked(tmp_path, text, fields={"value": "text"}).verdict is Verdict.FAIL
 
 
-def test_edn_with_an_outcome_of_its_own(tmp_path: Path) -> None:
+def test_custom_outcome_field_in_edn_is_honoured(tmp_path: Path) -> None:
     rows = [("write", 1, 1, ""), ("cas", "[1 2]", "[1 2]", " :swapped? false"), ("read", "nil", 2, "")]
     text = "".join(
         f"{{:type :invoke :f :{f} :value {asked} :process 0}}\n{{:type :ok :f :{f} :value {answer} :process 0{more}}}\n"
@@ -203,18 +205,18 @@ def test_edn_with_an_outcome_of_its_own(tmp_path: Path) -> None:
     assert checked(tmp_path, text.replace("false", "true")).verdict is Verdict.PASS
 
 
-def test_every_event_on_a_line_counts(tmp_path: Path) -> None:
+def test_several_events_on_one_log_line_are_all_read(tmp_path: Path) -> None:
     text = '0 :invoke :write "1 :ok :read" 0 :ok :write "1 :ok :read"\n1 :invoke :read 1 :ok :read 5\n'
     assert checked(tmp_path, text).verdict is Verdict.FAIL
 
 
-def test_the_proof_is_about_the_text_that_was_read(tmp_path: Path) -> None:
+def test_explanation_quotes_the_text_that_was_read(tmp_path: Path) -> None:
     text = "op,value,start,end\nappend,left,1,2\nappend,right,3,4\nread,left,5,6\n"
     conclusion = checked(tmp_path, text).violations[0].because[-1]
     assert "left" in conclusion and "right" in conclusion and '""' not in conclusion
 
 
-def test_a_client_keeps_its_name_without_invocations(tmp_path: Path) -> None:
+def test_client_names_are_kept_in_a_history_without_invocations(tmp_path: Path) -> None:
     result = checked(tmp_path, "{:type :ok :process 41 :f :txn :value [[:r :x 3]]}")
     assert result.violations[0].operations[0]["process"] == 41
 
@@ -222,7 +224,7 @@ def test_a_client_keeps_its_name_without_invocations(tmp_path: Path) -> None:
 SKEW = "{:type :ok :value [[:r :a 5] [:r :b 6] [:w :a 7]]}\n{:type :ok :value [[:r :a 5] [:r :b 6] [:w :b 8]]}\n"
 
 
-def test_a_level_applies_with_unknown_initial_values(tmp_path: Path) -> None:
+def test_isolation_level_applies_with_unknown_initial_values(tmp_path: Path) -> None:
     assert checked(tmp_path, SKEW, init="any", level="snapshot-isolation").verdict is Verdict.PASS
     assert checked(tmp_path, SKEW, init="any", level="serializable").verdict is Verdict.FAIL
 
@@ -235,6 +237,6 @@ def test_a_level_applies_with_unknown_initial_values(tmp_path: Path) -> None:
         ("0 :invoke :generate nil\n0 :ok :generate 1\n", {"init": 3}),
     ],
 )
-def test_an_option_that_cannot_apply_is_refused(tmp_path: Path, text: str, options: Record) -> None:
+def test_inapplicable_option_is_refused(tmp_path: Path, text: str, options: Record) -> None:
     with pytest.raises(ValueError, match=next(iter(options))):
         checked(tmp_path, text, **options)

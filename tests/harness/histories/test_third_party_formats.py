@@ -1,4 +1,4 @@
-"""The notations of harnesses that people wrote for themselves, of Maelstrom, Elle and Porcupine: each as it is, and spoilt."""
+"""The notations of custom harnesses, Maelstrom, Elle and Porcupine, each with a correct and a wrong history."""
 
 from __future__ import annotations
 
@@ -81,13 +81,13 @@ def put(path: Path, text: str) -> Path:
 
 
 @pytest.mark.parametrize("notation", NOTATIONS)
-def test_a_notation_is_read_and_a_wrong_answer_in_it_found(tmp_path: Path, notation: str) -> None:
+def test_each_third_party_notation_is_read_and_its_wrong_result_is_found(tmp_path: Path, notation: str) -> None:
     for found, expected in ((2, Verdict.PASS), (9, Verdict.FAIL)):
         result = check_file(put(tmp_path / "history", NOTATIONS[notation].replace("@", str(found))))
         assert result.verdict is expected, result.summary
 
 
-def test_a_field_that_only_some_lines_have_is_no_part_of_a_value(tmp_path: Path) -> None:
+def test_field_present_on_only_some_lines_is_not_part_of_the_value(tmp_path: Path) -> None:
     """Maelstrom marks its last reads."""
     text = """\
 {:type :invoke, :f :add, :value 1, :process 0}
@@ -100,7 +100,7 @@ def test_a_field_that_only_some_lines_have_is_no_part_of_a_value(tmp_path: Path)
     assert [op.key for op in read_history(put(tmp_path / "h.edn", keyed)).ops] == [None, 5]
 
 
-def test_a_broadcast_may_come_late_but_not_get_lost(tmp_path: Path) -> None:
+def test_broadcast_may_arrive_late_but_must_not_be_lost(tmp_path: Path) -> None:
     text = "".join(
         f"{client}\t:{type_}\t:{f}\t{value}\n"
         for client, f, asked, told in ((0, "broadcast", 1, 1), (1, "read", "nil", "[]"), (1, "read", "nil", "@"))
@@ -110,20 +110,20 @@ def test_a_broadcast_may_come_late_but_not_get_lost(tmp_path: Path) -> None:
     assert check_file(put(tmp_path / "history.txt", text.replace("@", "[]"))).verdict is Verdict.FAIL
 
 
-def test_texts_with_spaces_in_a_log(tmp_path: Path) -> None:
+def test_strings_with_spaces_in_a_log_are_read(tmp_path: Path) -> None:
     text = '0\t:invoke\t:write\t"a b"\n0\t:ok\t:write\t"a b"\n0\t:invoke\t:read\tnil\n0\t:ok\t:read\t"a %s"\n'
     assert check_file(put(tmp_path / "history.txt", text % "b")).verdict is Verdict.PASS
     assert check_file(put(tmp_path / "history.txt", text % "c")).verdict is Verdict.FAIL
 
 
-def test_an_echo_within_the_whole_answer(tmp_path: Path) -> None:
+def test_echo_is_found_inside_the_whole_reply_body(tmp_path: Path) -> None:
     asked, answered = '"a b"', '{:type "echo_ok" :echo "%s"}'
     text = f"0\t:invoke\t:echo\t{asked}\n0\t:ok\t:echo\t{answered}\n"
     assert check_file(put(tmp_path / "h.edn", text % "a b")).verdict is Verdict.PASS
     assert check_file(put(tmp_path / "h.edn", text % "a")).verdict is Verdict.FAIL
 
 
-def test_transactions_of_which_only_the_end_is_told(tmp_path: Path) -> None:
+def test_transactions_without_invocations_are_checked(tmp_path: Path) -> None:
     """As in the examples of Elle: any order in time may be the right one."""
     text = "[{:type :ok, :value [[:r :x [1]]]} {:type :ok, :value [[:append :x 1]]} {:type :ok, :value [[:r :x nil]]}]"
     result = check_file(put(tmp_path / "h.edn", text))
@@ -133,7 +133,7 @@ def test_transactions_of_which_only_the_end_is_told(tmp_path: Path) -> None:
     assert check_file(put(tmp_path / "h.edn", cyclic)).verdict is Verdict.FAIL
 
 
-def test_reads_of_accounts_alone_are_of_a_bank(tmp_path: Path) -> None:
+def test_history_of_balance_reads_is_inferred_as_a_bank(tmp_path: Path) -> None:
     text = "0\t:invoke\t:read\tnil\n0\t:ok\t:read\t{0 10, 1 -5}\n0\t:invoke\t:read\tnil\n0\t:ok\t:read\t{0 %s, 1 0}\n"
     result = check_file(put(tmp_path / "history.txt", text % 5))
     assert result.verdict is Verdict.PASS
@@ -141,7 +141,7 @@ def test_reads_of_accounts_alone_are_of_a_bank(tmp_path: Path) -> None:
     assert check_file(put(tmp_path / "history.txt", text % 6)).verdict is Verdict.FAIL
 
 
-def test_a_queue_that_was_emptied_by_dequeues(tmp_path: Path) -> None:
+def test_queue_drained_by_single_dequeues_is_checked(tmp_path: Path) -> None:
     """As Jepsen's client of RabbitMQ tells it."""
     told = (("enqueue", 1, 1), ("dequeue", "nil", 1), ("drain", "nil", ":exhausted"))
     text = "".join(f"0\t:invoke\t:{f}\t{asked}\n0\t:ok\t:{f}\t{answer}\n" for f, asked, answer in told)
@@ -163,12 +163,12 @@ def test_a_queue_that_was_emptied_by_dequeues(tmp_path: Path) -> None:
         ("{'op': 'write', 'value': <object at 0x7f>, 'start': 1, 'end': 2}\n", "line 1: .* json.dumps"),
     ],
 )
-def test_what_cannot_be_judged_so_is_refused_with_the_way_on(tmp_path: Path, text: str, what: str) -> None:
+def test_uncheckable_history_is_refused_with_advice(tmp_path: Path, text: str, what: str) -> None:
     with pytest.raises(FormatError, match=what):
         read_history(put(tmp_path / "h.csv", text))
 
 
-def test_a_register_that_answers_all_that_was_written_is_asked_about(tmp_path: Path) -> None:
+def test_register_whose_reads_return_all_written_values_is_refused_as_ambiguous(tmp_path: Path) -> None:
     text = "0\t:invoke\t:write\t1\n0\t:ok\t:write\t1\n0\t:invoke\t:read\tnil\n0\t:ok\t:read\t#{1}\n"
     path = put(tmp_path / "history.txt", text)
     with pytest.raises(ValueError, match="--names write=add"):
@@ -176,6 +176,6 @@ def test_a_register_that_answers_all_that_was_written_is_asked_about(tmp_path: P
     assert check_file(path, names={"write": "add"}).verdict is Verdict.PASS
 
 
-def test_fields_of_events_that_are_not_used_are_told(tmp_path: Path) -> None:
+def test_unused_event_fields_get_a_note(tmp_path: Path) -> None:
     text = '{"type": "invoke", "process": 0, "f": "read", "region": "eu"}\n'
     assert read_history(put(tmp_path / "h.jsonl", text)).notes[0].startswith("not used: region")

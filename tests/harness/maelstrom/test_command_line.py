@@ -1,4 +1,4 @@
-"""What beginners do wrong is answered in one sentence that says what to do."""
+"""Mistakes on the command line get one sentence that says what to do."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Every workload with several clients at once: what a right system answers passes, and a system that forgets is found."""
+"""Every workload with concurrent clients: a correct system passes, and one that loses data fails."""
 
 from __future__ import annotations
 
@@ -72,17 +72,17 @@ def verdict(name: str, rows: list[Operation]) -> bool | None:
 
 
 @pytest.mark.parametrize("name", CHECKED)
-def test_a_right_system_passes(name: str) -> None:
+def test_correct_system_passes_every_workload(name: str) -> None:
     assert verdict(name, run(name, 400)) is True
 
 
 @pytest.mark.parametrize("name", [name for name in CHECKED if name not in ("bank", "lock", "echo")])
-def test_a_system_that_forgets_is_found(name: str) -> None:
+def test_system_that_loses_data_is_detected(name: str) -> None:
     """Of a bank the total stays; a lock that is always wanted is held before and after; an echo needs no memory."""
     assert any(verdict(name, run(name, count, forgets_at=count // 2)) is False for count in (400, 404, 408, 412))
 
 
-def test_a_bank_that_loses_half_a_transfer_is_found() -> None:
+def test_bank_that_loses_half_a_transfer_is_detected() -> None:
     """One that goes back as a whole keeps its total: that is a matter of the model current-bank."""
 
     class Careless(MemorySystem):

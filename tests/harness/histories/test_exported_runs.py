@@ -17,7 +17,7 @@ from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS
 from harness.runs.execute import execute
 from harness.workloads.catalogue import WORKLOADS
 from nemesis.plan import DEFAULT_MIX, MILLISECOND, Fault, Plan, Workload
-from tests.harness.workloads.test_judged import run
+from tests.harness.workloads.test_verdicts import run
 
 WRITERS = {".jsonl": write_native, ".edn": write_edn}
 VERDICTS = {True: "PASS", False: "FAIL"}
@@ -40,7 +40,7 @@ def as_recorded(row):
 
 @pytest.mark.parametrize("suffix", WRITERS)
 @pytest.mark.parametrize("name", [name for name, workload in WORKLOADS.items() if workload.model])
-def test_an_export_of_each_workload_keeps_its_verdict(tmp_path, name, suffix):
+def test_export_of_each_workload_keeps_its_verdict(tmp_path, name, suffix):
     path, model = tmp_path / f"history{suffix}", WORKLOADS[name].model
     for forgets_at in (100, -1):
         rows = [as_recorded(row) for row in run(name, 120, forgets_at=forgets_at)]
@@ -55,7 +55,7 @@ def test_an_export_of_each_workload_keeps_its_verdict(tmp_path, name, suffix):
 @pytest.mark.parametrize(
     "mix", [DEFAULT_MIX, {f: 1.0 for mix in MIXES.values() for f in mix}], ids=["default", "multi-key"]
 )
-def test_an_export_of_the_built_in_paxos_reads_back(tmp_path, mix):
+def test_export_of_built_in_paxos_run_can_be_read_back(tmp_path, mix):
     faults = (Fault("kill", "leader", at_ns=400 * MILLISECOND, duration_ns=100 * MILLISECOND),)
     plan = Plan(duration_ns=800 * MILLISECOND, faults=faults, workload=Workload(mix=mix, keys=2))
     directory = execute(plan, tmp_path, backend="simulator", report=False).directory
@@ -72,7 +72,7 @@ def test_an_export_of_the_built_in_paxos_reads_back(tmp_path, mix):
             assert check_file(path).verdict == "FAIL"
 
 
-def test_an_export_cannot_name_a_file_to_run(tmp_path):
+def test_export_cannot_load_a_model_file(tmp_path):
     write_native(tmp_path / "h.jsonl", map(as_recorded, run("set", 20)), metadata={"model": "mine.py:Model"})
     with pytest.raises(ValueError, match="--model"):
         check_file(tmp_path / "h.jsonl")
